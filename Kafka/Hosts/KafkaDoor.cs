@@ -25,9 +25,12 @@ internal static class KafkaDoor
         };
         var topics = new KafkaTopics(port.Store);
         KafkaReads.AddTo(port, topics, replica.LocalPages);
-        var appends = new AppendStore(requests.Client, port.Budget, TimeProvider.System);
+        var rounds = new AppendRounds(requests.Client, TimeProvider.System);
+        var appends = new AppendStore(rounds, port.Budget, TimeProvider.System);
         var produce = new KafkaProduce(appends, new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
-        port.AddPipelined(KafkaApi.Produce, ProduceRequest.Read, produce.BeginAsync);
+        port.AddPipelined(
+            KafkaApi.Produce, ProduceRequest.Read,
+            (request, call) => rounds.Gather(() => produce.BeginAsync(request, call)));
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, produce.InitProducerAsync);
         var settings = new SettingsWriter(requests.Client, appends);
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
