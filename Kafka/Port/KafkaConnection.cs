@@ -34,13 +34,20 @@ internal sealed class KafkaConnection : IDisposable
     private const int PendingMax = 256;
     private const int PendingBytesMax = 8 << 20;
 
+    // Small requests share a read, and their responses a write.
+    private const int ReadAheadBytes = 8 << 10;
+    private const int GatheredBytesMax = 16 << 10;
+
     private readonly DoorClient _client;
+    private readonly BufferedStream _input;
+    private readonly PooledBuffer _gathered;
     private readonly CancellationTokenSource _closed;
     private readonly byte[] _size = new byte[sizeof(int)];
     private readonly Queue<(Task Answered, int Bytes)> _pending = [];
     private readonly Dictionary<Type, object> _states = [];
     private readonly string? _address;
     private long _pendingBytes;
+    private KafkaRequest? _lastPipelined;
     private CancellationTokenRegistration _revocation;
     private volatile bool _hasHungUp;
 
@@ -51,6 +58,8 @@ internal sealed class KafkaConnection : IDisposable
     public KafkaConnection(KafkaPort port, DoorClient client)
     {
         (Port, _client, Login) = (port, client, new KafkaLogin(this));
+        _input = new BufferedStream(client.Stream, ReadAheadBytes);
+        _gathered = new PooledBuffer(port.Responses.Budget);
         _closed = CancellationTokenSource.CreateLinkedTokenSource(client.Stop);
         Closed = _closed.Token;
         Peer = client.Socket.RemoteEndPoint as IPEndPoint;
@@ -115,6 +124,7 @@ internal sealed class KafkaConnection : IDisposable
     {
         _revocation.Dispose();
         _closed.Dispose();
+        _gathered.Dispose();
     }
 
     private async ValueTask<int?> ReadSizeAsync()
@@ -126,8 +136,7 @@ internal sealed class KafkaConnection : IDisposable
             await oldest.Answered.ConfigureAwait(false);
             _pendingBytes -= _pending.Dequeue().Bytes;
         }
-        if (await _client.Stream.ReadAtLeastAsync(_size, _size.Length, false, Closed).ConfigureAwait(false)
-            < _size.Length)
+        if (await _input.ReadAtLeastAsync(_size, _size.Length, false, Closed).ConfigureAwait(false) < _size.Length)
             return null;
         int size = BinaryPrimitives.ReadInt32BigEndian(_size);
         long sizeMax = IsAdmitted ? Math.Min(RequestBytesMost, Port.Budget.BytesMax / 4) : SmallBytes;
@@ -153,7 +162,7 @@ internal sealed class KafkaConnection : IDisposable
             {
                 int part = Math.Min(size - frame.Length, PartBytes);
                 using var timeout = CancellationTokenSource.CreateLinkedTokenSource(Closed);
-                ValueTask read = _client.Stream.ReadExactlyAsync(frame.GetMemory(part)[..part], timeout.Token);
+                ValueTask read = _input.ReadExactlyAsync(frame.GetMemory(part)[..part], timeout.Token);
                 if (!read.IsCompleted)
                     timeout.CancelAfter(Patience);
                 await read.ConfigureAwait(false);
@@ -187,10 +196,17 @@ internal sealed class KafkaConnection : IDisposable
             {
                 await _barrier.ConfigureAwait(false);
                 Closed.ThrowIfCancellationRequested();
-                _answered = AnswerAsync(request, _answered, await begin(request).ConfigureAwait(false));
+                Task begun = await begin(request).ConfigureAwait(false);
+                if (request.HasResponse)
+                    _lastPipelined?.NextResponse = begun;
+                _lastPipelined = request;
+                _answered = AnswerAsync(request, _answered, begun);
             }
             else
+            {
+                _lastPipelined = null;
                 _answered = _barrier = AnswerAsync(request, _answered, null);
+            }
         }
         catch
         {
@@ -213,7 +229,7 @@ internal sealed class KafkaConnection : IDisposable
             if (begun is not null || !_hasHungUp)
                 await (begun ?? request.Handler.Answer!(request)).ConfigureAwait(false);
             if (request.HasResponse && !_hasHungUp)
-                await SendAsync(request.Finish()).ConfigureAwait(false);
+                await RespondAsync(request).ConfigureAwait(false);
             if (request.HangsUp)
                 HangUp();
         }
@@ -223,6 +239,23 @@ internal sealed class KafkaConnection : IDisposable
             HangUp();
         }
         request.Dispose();
+    }
+
+    // A response stays behind only if the next one is ready, and will take it along.
+    private async Task RespondAsync(KafkaRequest request)
+    {
+        ReadOnlyMemory<byte> frame = request.Finish();
+        bool staysBehind = request is { NextResponse.IsCompletedSuccessfully: true, HangsUp: false }
+            && _gathered.Length + frame.Length <= GatheredBytesMax;
+        if (staysBehind || _gathered.Length > 0)
+        {
+            frame.Span.CopyTo(_gathered.Append(frame.Length));
+            frame = _gathered.Written;
+        }
+        if (staysBehind)
+            return;
+        await SendAsync(frame).ConfigureAwait(false);
+        _gathered.Dispose();
     }
 
     private async Task SendAsync(ReadOnlyMemory<byte> frame)

@@ -44,6 +44,9 @@ internal sealed class KafkaRequest : KafkaCall, IDisposable
 
     public KafkaWriter Response { get; }
 
+    /// <summary>Makes the next response of the connection, if that request has begun already.</summary>
+    public Task? NextResponse { get; set; }
+
     public override void ReleaseBody() => _frame.Dispose();
 
     /// <summary>Ends the response, and returns its frame.</summary>
