@@ -16,9 +16,13 @@ internal sealed class FetchPositions
 
     private const int EntriesMax = 65_536;
 
-    private readonly Dictionary<(string Topic, int Partition), Position> _positions = [];
+    private readonly Dictionary<string, Dictionary<int, Position>> _positions = [];
     private readonly Dictionary<(string Topic, int Epoch), (int Count, long NextAtMs)> _refusals = [];
     private readonly Dictionary<string, ulong> _firstFiles = [];
+    private int _positionCount;
+
+    // Saves a fetch of a thousand partitions from hashing their topic's name for each.
+    private (string Topic, Dictionary<int, Position> Positions)? _latest;
 
     /// <summary>Whether the name has meant another topic, to which an offset beyond the end then belongs.</summary>
     public bool IsReplaced(TopicInfo topic) =>
@@ -40,9 +44,11 @@ internal sealed class FetchPositions
     /// <summary>For clients without epochs: refuses once to go on in a topic where an earlier one was left.</summary>
     public KafkaError Check(TopicInfo topic, int partition, long offset)
     {
-        if (!_positions.TryGetValue((topic.Name, partition), out Position last) || last.Files == topic.Files)
+        Dictionary<int, Position> positions = PositionsOf(topic);
+        if (!positions.TryGetValue(partition, out Position last) || last.Files == topic.Files)
             return KafkaError.None;
-        _positions.Remove((topic.Name, partition));
+        positions.Remove(partition);
+        _positionCount--;
         return offset > 0 && (offset == last.Asked || offset == last.Next)
             ? KafkaError.OffsetOutOfRange
             : KafkaError.None;
@@ -51,9 +57,26 @@ internal sealed class FetchPositions
     /// <summary>Notes that the messages from an offset on were served, or that there were none.</summary>
     public void Note(TopicInfo topic, int partition, long offset, int count)
     {
-        if (_positions.Count >= EntriesMax)
+        if (_positionCount + _positions.Count >= EntriesMax)
+        {
             _positions.Clear();
-        _positions[(topic.Name, partition)] = new Position(topic.Files, offset, offset + count);
+            _positionCount = 0;
+            _latest = null;
+        }
+        Dictionary<int, Position> positions = PositionsOf(topic);
+        int countBefore = positions.Count;
+        positions[partition] = new Position(topic.Files, offset, offset + count);
+        _positionCount += positions.Count - countBefore;
+    }
+
+    private Dictionary<int, Position> PositionsOf(TopicInfo topic)
+    {
+        if (_latest is { } latest && latest.Topic == topic.Name)
+            return latest.Positions;
+        if (!_positions.TryGetValue(topic.Name, out Dictionary<int, Position>? positions))
+            _positions[topic.Name] = positions = [];
+        _latest = (topic.Name, positions);
+        return positions;
     }
 
     private readonly record struct Position(ulong Files, long Asked, long Next);

@@ -109,6 +109,30 @@ public sealed class LocalPagesTests : IDisposable
     }
 
     [Fact]
+    public void A_reader_is_woken_by_its_partitions_of_each_topic_and_by_no_others()
+    {
+        var create = new TopicStep { Kind = Kind.Create, Topic = "u", Settings = new() { Partitions = 3 } };
+        ulong id = TopicReply.Parser.ParseFrom(_world.Cluster.Ask(MessageWorld.Write(create)).Payload)
+            .Results[0].TopicId;
+        var other = new TopicInfo { Name = "u", Id = id, Files = id };
+        TailPlace[] places = [new(other, 0, 0, 1_000), PlaceAt(Messages), new(other, 2, 0, 1_000)];
+        int wakes = 0;
+        Action wake = () => wakes++;
+        Assert.True(Tail.TryWatch(places, bytesMin: 1, wake));
+
+        _world.Do(MessageWorld.Publish("u", 10, partition: 1));
+        Assert.Equal(0, wakes);
+        _world.Do(MessageWorld.Publish("u", 10, partition: 0));
+        _world.Do(MessageWorld.Publish("u", 10, partition: 2));
+        _world.Do(MessageWorld.Publish("t", 10));
+        Assert.Equal(3, wakes);
+
+        Tail.Unwatch(places, wake);
+        _world.Do(MessageWorld.Publish("u", 10, partition: 2));
+        Assert.Equal(3, wakes);
+    }
+
+    [Fact]
     public void All_readers_together_copy_a_limited_amount_in_each_round_of_the_loop()
     {
         TailPlace[] places = [PlaceAt(Messages - 1)];

@@ -1,3 +1,4 @@
+using System.Collections;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
@@ -18,7 +19,8 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     // Of all reads between two rounds of the loop. Further readers share their pages through TopicReads.
     private const int RoundBytesMax = 4 << 20;
 
-    private readonly Dictionary<(ulong Files, int Partition), HashSet<Action>> _waiting = [];
+    // By the files of a topic: its readers, and the partitions that each waits for.
+    private readonly Dictionary<ulong, Dictionary<Action, BitArray>> _waiting = [];
     private readonly Dictionary<Action, long> _missingBytes = [];
     private readonly HashSet<Action> _woken = [];
     private readonly PageBuilder _page = new();
@@ -51,21 +53,22 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     {
         lock (state.Lock)
         {
-            foreach (TailPlace place in places)
+            foreach (ArraySegment<TailPlace> run in RunsOf(places))
             {
-                if (Find(place.Topic)?.Partitions[place.Partition] is not { } partition
-                    || place.Offset < partition.First)
+                if (Find(run[0].Topic) is not { } topic)
                     return false;
-                bytesMin -= EstimateBytes(partition, place.Offset, bytesMin);
-                if (bytesMin <= 0)
-                    return false;
+                foreach (TailPlace place in run)
+                {
+                    Partition partition = topic.Partitions[place.Partition];
+                    if (place.Offset < partition.First)
+                        return false;
+                    bytesMin -= EstimateBytes(partition, place.Offset, bytesMin);
+                    if (bytesMin <= 0)
+                        return false;
+                }
             }
-            foreach ((ulong, int) key in places.Select(KeyOf))
-            {
-                if (!_waiting.TryGetValue(key, out HashSet<Action>? actions))
-                    _waiting[key] = actions = [];
-                actions.Add(appended);
-            }
+            foreach (ArraySegment<TailPlace> run in RunsOf(places))
+                Watch(run, appended);
             _missingBytes[appended] = bytesMin;
             return true;
         }
@@ -75,11 +78,11 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     {
         lock (state.Lock)
         {
-            foreach ((ulong, int) key in places.Select(KeyOf))
+            foreach (ulong files in RunsOf(places).Select(run => run[0].Topic.Files))
             {
-                if (_waiting.TryGetValue(key, out HashSet<Action>? actions) && actions.Remove(appended)
-                    && actions.Count == 0)
-                    _waiting.Remove(key);
+                if (_waiting.TryGetValue(files, out Dictionary<Action, BitArray>? readers) && readers.Remove(appended)
+                    && readers.Count == 0)
+                    _waiting.Remove(files);
             }
             _missingBytes.Remove(appended);
         }
@@ -110,10 +113,12 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     /// <summary>A batch is appended. The loop holds the lock.</summary>
     public void Wake(ExtentKey key, int bytes)
     {
-        if (_waiting.Count == 0 || !_waiting.TryGetValue((key.Files, key.Partition), out HashSet<Action>? actions))
+        if (_waiting.Count == 0 || !_waiting.TryGetValue(key.Files, out Dictionary<Action, BitArray>? readers))
             return;
-        foreach (Action appended in actions)
+        foreach ((Action appended, BitArray partitions) in readers)
         {
+            if (!partitions[key.Partition])
+                continue;
             long missingBytes = _missingBytes[appended] - bytes;
             _missingBytes[appended] = missingBytes;
             if (missingBytes <= 0)
@@ -132,7 +137,29 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
         _woken.Clear();
     }
 
-    private static (ulong, int) KeyOf(TailPlace place) => (place.Topic.Files, place.Partition);
+    // The places that follow each other in one topic.
+    private static IEnumerable<ArraySegment<TailPlace>> RunsOf(TailPlace[] places)
+    {
+        int from = 0;
+        for (int until = 1; until <= places.Length; until++)
+        {
+            if (until < places.Length && ReferenceEquals(places[until].Topic, places[from].Topic))
+                continue;
+            yield return new ArraySegment<TailPlace>(places, from, until - from);
+            from = until;
+        }
+    }
+
+    private void Watch(ArraySegment<TailPlace> run, Action appended)
+    {
+        ulong files = run[0].Topic.Files;
+        if (!_waiting.TryGetValue(files, out Dictionary<Action, BitArray>? readers))
+            _waiting[files] = readers = [];
+        if (!readers.TryGetValue(appended, out BitArray? partitions))
+            readers[appended] = partitions = new BitArray(TopicLimits.PartitionsMax);
+        foreach (TailPlace place in run)
+            partitions[place.Partition] = true;
+    }
 
     // An extent counts whole if the offset has left the cache, so no reader waits in vain. It stops above a limit.
     private long EstimateBytes(Partition partition, ulong offset, long bytesMax)
