@@ -131,6 +131,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     /// <summary>Syncs of message files so far.</summary>
     public int Syncs { get; private set; }
 
+    /// <summary>Writes to message files so far.</summary>
+    public int Writes { get; private set; }
+
     /// <summary>Files that are empty on the disk until they are written again, while the page cache has them.</summary>
     public HashSet<string> LostOnDisk { get; } = [];
 
@@ -204,6 +207,7 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
         public void Write(long offset, ReadOnlySpan<byte> bytes)
         {
             file.Write(offset, bytes);
+            disk.Writes += ExtentKey.TryParse(Name, out _) ? 1 : 0;
             if (offset == 0)
                 disk.LostOnDisk.Remove(Name);
             disk.BadSectors.ExceptWith(BadIn(offset, bytes.Length));

@@ -11,6 +11,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     private readonly Dictionary<ExtentKey, List<Block>> _byExtent = [];
     private readonly Queue<Block> _byAge = new();
     private readonly List<Block> _unwritten = [];
+    private readonly HashSet<ExtentKey> _unwrittenExtents = [];
     private long _bytes;
 
     /// <summary>Memory of the blocks that wait for the disk.</summary>
@@ -18,6 +19,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
 
     /// <summary>Whether anything waits for the disk.</summary>
     public bool HasUnwritten => _unwritten.Count > 0;
+
+    /// <summary>The number of files that it belongs into.</summary>
+    public int UnwrittenExtents => _unwrittenExtents.Count;
 
     /// <summary>Adds the next batch of an extent.</summary>
     public void Add(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
@@ -28,11 +32,14 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         {
             // Blocks begin small, so that thousands of quiet partitions do not fill the cache.
             int usual = Math.Min(blockBytes, 4 * (block?.Buffer.Length ?? length));
+            // A block waits for the disk as a whole, so the last ones of all partitions must stay a small share.
+            usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, _byExtent.Count));
             block = Begin(key, position, Math.Max(length, usual));
         }
         if (block.Written == block.Used)
         {
             _unwritten.Add(block);
+            _unwrittenExtents.Add(key);
             UnwrittenBytes += block.Buffer.Length;
         }
         header.CopyTo(block.Buffer.AsSpan(block.Used));
@@ -52,6 +59,8 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             UnwrittenBytes -= piece.Until == piece.Block.Used ? piece.Block.Buffer.Length : 0;
         }
         _unwritten.RemoveAll(block => block.Written == block.Used);
+        _unwrittenExtents.Clear();
+        _unwrittenExtents.UnionWith(_unwritten.Select(block => block.Key));
     }
 
     /// <summary>Adds the batches of an extent to a page, as long as they are here.</summary>

@@ -14,11 +14,17 @@ internal sealed class MessageStore : IMessageSink
 {
     private const long LookMicros = 250_000;
 
+    // A write costs about the same whether it has one message or fifty. So the delay grows with the number of files, up
+    // to a limit, because Loggers copy from the files.
+    private const int FilesPerDelay = 10;
+    private const int DelaysMax = 20;
+
     private readonly ReplicaOptions _options;
     private readonly TopicPort _port;
     private readonly TopicState _state;
     private readonly TopicDisk _disk;
     private readonly MessageFlush _flush;
+    private readonly PieceWriter _pieces;
     private readonly IClock _clock;
     private readonly ILogger _logger;
 
@@ -30,7 +36,8 @@ internal sealed class MessageStore : IMessageSink
     private List<Action> _afterWrite = [];
     private bool _isWriting;
     private bool _isDiskFull;
-    private long _writeAtMicros;
+    private long _unwrittenSinceMicros;
+    private long _retryAtMicros;
     private long _lookAtMicros;
     private long _freeBytes;
 
@@ -43,6 +50,7 @@ internal sealed class MessageStore : IMessageSink
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
+        _pieces = new PieceWriter(Writer);
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
@@ -163,7 +171,7 @@ internal sealed class MessageStore : IMessageSink
         else
             MayLack = true;
         if (!Cache.HasUnwritten)
-            _writeAtMicros = _clock.MonotonicMicros + _port.WriteMicros;
+            _unwrittenSinceMicros = _clock.MonotonicMicros;
         Cache.Add(key, position, header, messages);
     }
 
@@ -192,10 +200,19 @@ internal sealed class MessageStore : IMessageSink
         long now = _clock.MonotonicMicros;
         while (_trimmed.Count > 0 && _trimmed.TakeDeletable(durable, now, FreeBytes, IsShortOfSpace) is { } key)
             _garbage.Add(key);
-        bool isUrgent = _afterWrite.Count > 0 || Cache.UnwrittenBytes >= _port.CacheBytes / 16;
-        bool isDue = (isUrgent || Cache.HasUnwritten) && now >= _writeAtMicros;
-        if (_garbage.Count > 0 || isDue || (isUrgent && !_isDiskFull))
+        if (_garbage.Count > 0 || IsWriteDue(now))
             Write();
+    }
+
+    private bool IsWriteDue(long now)
+    {
+        if (_isDiskFull)
+            return (_afterWrite.Count > 0 || Cache.HasUnwritten) && now >= _retryAtMicros;
+        int files = Cache.UnwrittenExtents;
+        long bytesMax = Math.Clamp(2L * files * _port.BlockBytes, _port.CacheBytes / 16, _port.CacheBytes / 4);
+        long delayMicros = _port.WriteMicros * Math.Clamp(files / FilesPerDelay, 1, DelaysMax);
+        return _afterWrite.Count > 0 || Cache.UnwrittenBytes >= bytesMax
+            || (Cache.HasUnwritten && now - _unwrittenSinceMicros >= delayMicros);
     }
 
     private void Write()
@@ -203,6 +220,7 @@ internal sealed class MessageStore : IMessageSink
         (List<ExtentKey> garbage, List<Action> written) = (_garbage, _afterWrite);
         (_garbage, _afterWrite, _isWriting) = ([], [], true);
         BatchCache.Piece[] pieces = Cache.TakeUnwritten();
+        _unwrittenSinceMicros = _clock.MonotonicMicros;
         List<ExtentKey> cut = [];
         _disk.Run(() => WriteFiles(garbage, pieces, cut), hasRoom =>
         {
@@ -221,7 +239,7 @@ internal sealed class MessageStore : IMessageSink
             // The next attempt must not create the deleted files again.
             HashSet<ExtentKey> gone = [.. garbage];
             Cache.NoteWritten([.. pieces.Where(piece => gone.Contains(piece.Block.Key))]);
-            _writeAtMicros = _clock.MonotonicMicros + LookMicros;
+            _retryAtMicros = _clock.MonotonicMicros + LookMicros;
             _afterWrite.AddRange(written);
         });
     }
@@ -231,11 +249,10 @@ internal sealed class MessageStore : IMessageSink
     {
         garbage.ForEach(Writer.Delete);
         HashSet<ExtentKey> gone = [.. garbage];
-        foreach (BatchCache.Piece piece in pieces.Where(piece => !gone.Contains(piece.Block.Key))
-            .GroupBy(piece => piece.Block.Key).SelectMany(file => file))
+        foreach (IGrouping<ExtentKey, BatchCache.Piece> file in pieces.GroupBy(piece => piece.Block.Key))
         {
-            if (!Writer.Write(piece.Block.Key, piece.Position, piece.Bytes))
-                cut.Add(piece.Block.Key);
+            if (!gone.Contains(file.Key))
+                _pieces.Write(file.Key, file, cut);
         }
     }
 }

@@ -41,7 +41,10 @@ internal sealed record TopicPort
     /// <summary>Memory for those. Applying pauses while as much waits for the disk.</summary>
     public long CacheBytes { get; init; } = MemoryBudget.Share(32, 32 << 20);
 
-    /// <summary>How long a batch may wait for others before it is written. The log holds it meanwhile.</summary>
+    /// <summary>
+    /// How long a batch may wait for others before it is written, and up to 20 times as long if many files have new
+    /// batches. The log holds it meanwhile.
+    /// </summary>
     public long WriteMicros { get; init; } = 50_000;
 
     /// <summary>Free space that publishes leave for the log, so that keys can still be written.</summary>
