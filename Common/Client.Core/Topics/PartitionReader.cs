@@ -18,9 +18,14 @@ internal sealed class PartitionReader(
     // A server counts as distant if no page has come faster.
     private const long DistantMs = 40;
 
+    // A link that carries a large page at this rate has room for more. On a slower one they would delay the first.
+    private const int LargePageBytes = 512 << 10;
+    private const int FastBytesPerMs = 2_000;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly TieredPartition _partition = sources.Open();
+    private readonly PagesAhead _ahead = new(sources.Open, TopicLimits.PageBytesMax);
     private bool _beginsAnywhere = beginsAnywhere;
     private bool _isAtEnd;
     private long? _fastestMs;
@@ -35,6 +40,9 @@ internal sealed class PartitionReader(
     /// The size of pages from a distant server. A page names the offset of the next, so each takes a round trip.
     /// </summary>
     public uint DistantPageBytes { get; init; }
+
+    /// <summary>Whether it keeps several such pages under way, because no other partition fills the link.</summary>
+    public bool ReadsAhead { get; init; }
 
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next => fetch.Offset;
@@ -97,6 +105,11 @@ internal sealed class PartitionReader(
     // Only a fetch that does not wait counts against the connection's window.
     private async ValueTask<ReadResult> FetchAsync(CancellationToken cancellation)
     {
+        if (await _ahead.TakeAsync(fetch.Offset).ConfigureAwait(false) is { } early)
+        {
+            _ahead.Extend(fetch, early, cancellation);
+            return early;
+        }
         if (!_isAtEnd)
         {
             var prompt = new TopicFetch(fetch) { WaitMs = 0 };
@@ -104,8 +117,12 @@ internal sealed class PartitionReader(
                 prompt.BytesMax = Math.Max(fetch.BytesMax, DistantPageBytes);
             long startMs = sources.NowMs;
             ReadResult read = await _partition.ReadAsync(prompt, cancellation).ConfigureAwait(false);
+            long elapsedMs = sources.NowMs - startMs;
             if (read.Page.HasMessages)
-                _fastestMs = Math.Min(_fastestMs ?? long.MaxValue, sources.NowMs - startMs);
+                _fastestMs = Math.Min(_fastestMs ?? long.MaxValue, elapsedMs);
+            bool isFast = read.Page.Bytes >= Math.Max(LargePageBytes, FastBytesPerMs * elapsedMs);
+            if (ReadsAhead && _fastestMs >= DistantMs && isFast)
+                _ahead.Extend(fetch, read, cancellation);
             if (read.Outcome != ReadOutcome.AtEnd || WaitMs == 0)
                 return read;
         }

@@ -53,6 +53,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     {
         IsConsumer = from is null,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
+        ReadsAhead = topic.Partitions.Count == 1,
     };
 
     /// <summary>The offset of a position in a partition; 0 for one that the reader finds.</summary>
