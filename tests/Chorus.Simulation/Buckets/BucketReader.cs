@@ -34,7 +34,7 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
     }
 
     public override ValueTask<string[]?> LoggersAsync(CancellationToken cancellation) =>
-        new([.. loggers.Select(NameOf)]);
+        new([.. loggers.Select(run.NameOf)]);
 
     protected override string AnyReplica() => Replica;
 
@@ -43,22 +43,24 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
     protected override void Fetch(string address, TopicFetch fetch, Action<byte[]?> done)
     {
         string topic = Target.Topic;
-        UploadingLogger? logger = Array.Find(loggers, one => NameOf(one) == address);
+        UploadingLogger? logger = Array.Find(loggers, one => run.NameOf(one) == address);
         After(Random.Next(2), () => done(logger is null ? FetchKept(fetch) : FetchAt(logger, topic, fetch)));
     }
 
     protected override ExtentPrefix[] FindHeld()
     {
         string prefix = ObjectKey.Of(ExtentObject.Folder, Target.Files, (ulong)Target.Partition);
+        // Retention moves the start of a partition some time before it deletes the objects.
+        PartitionStarts starts = PartitionStarts.Read(run.Watch.Folder)
+            .With(loggers.SelectMany(logger => logger.Stored?.Starts.All ?? []));
         return
         [
             .. loggers.SelectMany(logger => logger.RunningArchive?.Find(Target.Files, Target.Partition)?.Extents ?? [])
                 .Select(extent => extent.Content),
-            .. run.Watch.Folder.List(prefix).Select(listed => ExtentObject.Parse(listed.Key)!.Value.Content),
+            .. run.Watch.Folder.List(prefix).Select(listed => ExtentObject.Parse(listed.Key)!.Value)
+                .Where(stored => !starts.Hides(stored)).Select(stored => stored.Content),
         ];
     }
-
-    private string NameOf(UploadingLogger logger) => $"log{Array.IndexOf(loggers, logger)}";
 
     private byte[] FetchKept(TopicFetch fetch)
     {
