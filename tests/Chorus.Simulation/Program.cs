@@ -7,4 +7,5 @@ if (Arguments.Parse(args, out string error) is not { } arguments)
 }
 if (arguments.History is { } history)
     return HistoryCheck.Run(history, Console.Out);
-return arguments.Mutant == "all" ? MutantHunt.Run(arguments) : new Sweep(arguments, Console.Out).Run();
+return arguments.ChooseSeeds().Max(seeds =>
+    arguments.Mutant == "all" ? MutantHunt.Run(arguments, seeds) : new Sweep(arguments, seeds, Console.Out).Run());

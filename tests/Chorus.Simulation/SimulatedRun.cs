@@ -62,6 +62,8 @@ internal sealed class SimulatedRun
     /// <summary>Runs a seed.</summary>
     public static SimulationResult Run(ulong seed, SimulationOptions options)
     {
+        if (Plan.KindOf(seed) is RunKind.Bucket or RunKind.History)
+            return Buckets.BucketScenario.Run(seed, options);
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
         if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Slow or RunKind.Topics))

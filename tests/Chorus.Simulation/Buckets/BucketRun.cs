@@ -55,6 +55,9 @@ internal sealed class BucketRun : IClock
 
     public UploadOptions Options { get; init; }
 
+    /// <summary>Where events are printed as they happen; null for silence.</summary>
+    public TextWriter? Live { get; init; }
+
     public SimulatedBucket Bucket { get; } = new();
 
     public ModelCluster Cluster { get; private set; } = new([]);
@@ -154,6 +157,12 @@ internal sealed class BucketRun : IClock
         }
         return reader;
     }
+
+    /// <summary>Prints an event, if that is wanted.</summary>
+    public void Trace(string what) => Live?.WriteLine($"{MonotonicMicros / 1_000,8} ms  {what}");
+
+    /// <summary>The name of a Logger in traces and addresses.</summary>
+    public string NameOf(UploadingLogger logger) => $"log{Array.IndexOf(_loggers, logger)}";
 
     /// <summary>Lets others run while a call to the bucket is under way.</summary>
     public void Interleave()

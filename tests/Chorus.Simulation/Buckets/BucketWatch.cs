@@ -34,6 +34,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     public void Stored(string path)
     {
         string key = path[(path.IndexOf('/') + 1)..];
+        run.Trace($"put {key}");
         if (PutsBreak is { } promise)
             throw new Violation(promise, $"{key} is uploaded");
         if (LogObject.Parse(key) is { } records)
@@ -48,6 +49,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     public void Deleted(string path)
     {
         string key = path[(path.IndexOf('/') + 1)..];
+        run.Trace($"delete {key}");
         if (LogObject.Parse(key) is { } records && IsInWindow(records.TimeMicros))
             throw new Violation("retention keeps its window", $"{key} is deleted");
         if (BaseObject.Parse(key) is not null)
@@ -219,6 +221,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
 
     private void Lose(string path)
     {
+        run.Trace($"lose {path}");
         run.Bucket.Lose(path);
         _lost.Add(path);
         _lostAtMicros = run.MonotonicMicros;

@@ -58,6 +58,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
             return;
         if (_log is null)
             BeginRecord(after: 0);
+        Trace("starts");
         StartedMicros = run.UnixMicros;
         var view = new LogView();
         view.Show(_log!.ExtentUpTo(_log.DurableIndex));
@@ -76,11 +77,16 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         Storage = new MemoryStorage();
     }
 
-    public void Kill() => _life = null;
+    public void Kill()
+    {
+        Trace("is killed");
+        _life = null;
+    }
 
     public void LoseDisk()
     {
         Kill();
+        Trace("loses its disk");
         _log = null;
         _archiveDisk = (new(), new());
     }
@@ -88,6 +94,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     /// <summary>Begins a new record, as after a gap that no source can fill.</summary>
     public void BeginRecord(ulong after)
     {
+        Trace($"begins its log after {after}");
         foreach (string name in _segments.List())
             _segments.Delete(name);
         RecordHeader start = after == 0 ? default : SnapshotHeader.Mark(run.Cluster.HeaderAt(after));
@@ -134,6 +141,8 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         : run.Cluster.WriteSnapshot(Storage, maker: 1 + (ulong)random.Next(3));
 
     public byte[]? FetchExtent(ExtentPrefix extent) => run.Cluster.ReadExtent(extent.Key);
+
+    private void Trace(string what) => run.Trace($"{run.NameOf(this)} {what}");
 
     private void Flush(RecordLog log)
     {

@@ -8,21 +8,29 @@ internal sealed record Arguments
     public const string Usage = """
         Runs the production loop, log and state machine over a simulated network, disk and clock.
 
-          scripts/simulate --seeds 1..300            a sweep; exit code 4 when a seed fails
+          scripts/simulate --new 300                 new seeds of every scenario; exit code 4 when a seed fails
+          scripts/simulate --scenario slow,bucket    new seeds of these
+          scripts/simulate --seeds 1..300            these seeds; their number chooses the scenario
           scripts/simulate --seeds 4711 -v           one seed, everything it does
           scripts/simulate --seeds 1..500 --mutant CommitOldTerms
                                                      until the mutant is found; exit code 4 when it is not
           scripts/simulate --seeds 1..500 --mutant all
-          scripts/simulate --seeds 900001..900100    seeds above 900,000 have a disk or a link that stays slow
-          scripts/simulate --seeds 1000001..1000300  seeds above a million run a sharded store of three groups
-          scripts/simulate --seeds 2000001..2000300  above two million: a cluster with topics
-          scripts/simulate --seeds 2200001..2200300  the same, each with work queues
-          scripts/simulate --seeds 3000001..3000100  above three million: a sharded store with topics
-          scripts/simulate --seeds 4000001..4000100  above four million: Kafka's consumer groups in a sharded store
-          scripts/simulate --seeds 5000001..5000100  above five million: Kafka's clients over deletions and restores
           scripts/simulate --history FILE            whether what 'Client history' has written is linearizable
 
+          scenario        seeds above
+          core                        0  one cluster with keys
+          slow                  900,000  a disk or a link that stays slow
+          shards              1,000,000  a sharded store of three groups
+          topics              2,000,000  a cluster with topics; above 2,200,000 each has work queues
+          sharded-topics      3,000,000  a sharded store with topics
+          kafka-groups        4,000,000  Kafka's consumer groups in a sharded store
+          kafka-clients       5,000,000  Kafka's clients over deletions and restores
+          bucket          1,000,000,000  Loggers that upload to a bucket which fails and loses objects
+          history         2,000,000,000  a reader of what those Loggers and their bucket have
+
           --seeds A..B | N   seeds to run, both ends included; default 1..100
+          --new N            instead, so many seeds from a random place in each scenario; default 100
+          --scenario A,B     the scenarios for --new; default all
           --mutant NAME      break a rule on purpose (all: one after the other)
           --jobs N           runs at the same time; default 2
           --bit-flips        bits flip on disks, too
@@ -33,12 +41,13 @@ internal sealed record Arguments
           -v                 print every event; with one seed only
         """;
 
-    public ulong First { get; private init; } = 1;
+    private const ulong DefaultSeeds = 100;
 
-    public ulong Last { get; private init; } = 100;
+    public SeedRange? Seeds { get; private init; }
 
-    /// <summary>What the seeds run.</summary>
-    public Nodes.RunKind Kind => Nodes.Plan.KindOf(First);
+    public ulong? NewSeeds { get; private init; }
+
+    public IReadOnlyList<Scenario>? Scenarios { get; private init; }
 
     public string? Mutant { get; private init; }
 
@@ -54,6 +63,8 @@ internal sealed record Arguments
 
     public bool Verbose { get; private init; }
 
+    private bool DrawsSeeds => NewSeeds is not null || Scenarios is not null;
+
     /// <summary>Reads the command line; null and an error when it makes no sense.</summary>
     public static Arguments? Parse(string[] args, out string error)
     {
@@ -65,9 +76,23 @@ internal sealed record Arguments
             switch (args[i])
             {
                 case "--seeds" when TryRange(value, out ulong first, out ulong last):
-                    parsed = parsed with { First = first, Last = last };
+                    parsed = parsed with { Seeds = new SeedRange(first, last) };
                     i++;
                     break;
+                case "--new" when ulong.TryParse(value, out ulong count) && count > 0 && count <= Scenario.CountMax:
+                    parsed = parsed with { NewSeeds = count };
+                    i++;
+                    break;
+                case "--new":
+                    error = $"--new needs a number from 1 to {Scenario.CountMax}";
+                    return null;
+                case "--scenario" when FindScenarios(value) is { } scenarios:
+                    parsed = parsed with { Scenarios = scenarios };
+                    i++;
+                    break;
+                case "--scenario":
+                    error = $"no scenario {value}; the table below names them";
+                    return null;
                 case "--mutant" when value == "all" || MutantSwitch.AllNames.Contains(value):
                     parsed = parsed with { Mutant = value };
                     i++;
@@ -100,12 +125,29 @@ internal sealed record Arguments
                     return null;
             }
         }
-        if (parsed.Verbose && parsed.First != parsed.Last)
+        if (parsed.Seeds is not null && parsed.DrawsSeeds)
+        {
+            error = "--seeds chooses the scenario by itself; leave out either it, or --new and --scenario";
+            return null;
+        }
+        if (parsed.Verbose && parsed.Seeds?.Count != 1)
         {
             error = "-v needs a single seed: --seeds 4711 -v";
             return null;
         }
         return parsed;
+    }
+
+    /// <summary>The seeds to run, in a range for each sweep.</summary>
+    public SeedRange[] ChooseSeeds() => DrawsSeeds
+        ? [.. (Scenarios ?? Scenario.All).Select(scenario => scenario.Draw(NewSeeds ?? DefaultSeeds))]
+        : [Seeds ?? new SeedRange(1, DefaultSeeds)];
+
+    private static Scenario[]? FindScenarios(string text)
+    {
+        string[] names = [.. text.Split(',').Distinct()];
+        Scenario[] found = [.. Scenario.All.Where(scenario => names.Contains(scenario.Name))];
+        return found.Length == names.Length ? found : null;
     }
 
     private static bool TryRange(string text, out ulong first, out ulong last)

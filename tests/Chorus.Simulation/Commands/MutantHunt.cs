@@ -1,5 +1,7 @@
 using System.Diagnostics;
 using System.Reflection;
+using Chorus.Bucket;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using RunKind = Chorus.Simulation.Nodes.RunKind;
@@ -11,16 +13,13 @@ internal static class MutantHunt
 {
     /// <summary>Runs the hunt.</summary>
     /// <returns>0 when all were found.</returns>
-    public static int Run(Arguments arguments)
+    public static int Run(Arguments arguments, SeedRange seeds)
     {
         List<string> missed = [];
-        IReadOnlyList<string> names = MutantSwitch.NamesOf(arguments.Kind);
+        IReadOnlyList<string> names = MutantSwitch.NamesOf(seeds.Kind);
         foreach (string name in names)
         {
-            string[] words =
-            [
-                "--seeds", $"{arguments.First}..{arguments.Last}", "--mutant", name, "--jobs", $"{arguments.Jobs}",
-            ];
+            string[] words = ["--seeds", $"{seeds}", "--mutant", name, "--jobs", $"{arguments.Jobs}"];
             if (RunChild(words, Console.WriteLine) != 0)
                 missed.Add(name);
         }
@@ -55,7 +54,7 @@ internal static class MutantSwitch
     private static readonly Type[] Types =
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
-        typeof(KafkaClientMutants), typeof(SlowMutants),
+        typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -70,6 +69,8 @@ internal static class MutantSwitch
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),
+        RunKind.Bucket => NamesIn(typeof(BucketMutants)),
+        RunKind.History => NamesIn(typeof(ReadMutants)),
         _ => [OfShardedTopics],
     };
 

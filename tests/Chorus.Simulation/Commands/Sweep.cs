@@ -5,7 +5,7 @@ using Chorus.Simulation.Checks;
 namespace Chorus.Simulation.Commands;
 
 /// <summary>Runs a range of seeds on several threads; runs share nothing but the mutant.</summary>
-internal sealed class Sweep(Arguments arguments, TextWriter output)
+internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter output)
 {
     /// <summary>A check has failed.</summary>
     public const int CheckFailed = 4;
@@ -15,7 +15,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly List<ulong> _failed = [];
     private readonly Situations _situations = new();
-    private ulong _next = arguments.First;
+    private ulong _next = seeds.First;
     private ulong _done;
     private long _lastProgressMs;
 
@@ -34,7 +34,8 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
         {
             if (arguments.Situations)
                 TellSituations();
-            output.WriteLine($"{_done} seeds, {_failed.Count} failed ({seconds} s)");
+            string scenario = Scenario.Of(seeds.Kind).Name;
+            output.WriteLine($"{scenario} {seeds}: {_done} seeds, {_failed.Count} failed ({seconds} s)");
             return _failed.Count == 0 ? 0 : CheckFailed;
         }
         output.WriteLine(_failed.Count > 0
@@ -45,7 +46,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
 
     private void TellSituations()
     {
-        Situation[] wanted = [.. Situations.Of(arguments.Kind)];
+        Situation[] wanted = [.. Situations.Of(seeds.Kind)];
         foreach (Situation situation in wanted)
             output.WriteLine($"{_situations[situation],10}  {Situations.Words(situation)}");
         string missing = string.Join(", ", wanted.Where(one => _situations[one] == 0).Select(Situations.Words));
@@ -69,7 +70,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
         {
             bool enough = arguments.Mutant is not null && _failed.Count > 0;
             seed = _next;
-            if (enough || _next > arguments.Last)
+            if (enough || _next > seeds.Last)
                 return false;
             _next++;
             return true;
@@ -92,7 +93,7 @@ internal sealed class Sweep(Arguments arguments, TextWriter output)
         if (_watch.ElapsedMilliseconds - _lastProgressMs < ProgressMs)
             return;
         _lastProgressMs = _watch.ElapsedMilliseconds;
-        Console.Error.WriteLine($"{_done} of {arguments.Last - arguments.First + 1} seeds, {_failed.Count} failed");
+        Console.Error.WriteLine($"{_done} of {seeds.Count} seeds, {_failed.Count} failed");
     }
 
     private void Report(SimulationResult result)

@@ -69,6 +69,12 @@ internal sealed class Plan
     /// <summary>Higher seeds run Kafka's clients while their topic and their cluster are replaced.</summary>
     public const ulong LastSeedWithoutKafkaClients = 5_000_000;
 
+    /// <summary>Higher seeds run Loggers that upload to a bucket: see <see cref="Buckets.BucketRun"/>.</summary>
+    public const ulong LastSeedWithoutBucket = 1_000_000_000;
+
+    /// <summary>Higher seeds add a reader of the history that the Loggers and their bucket have.</summary>
+    public const ulong LastSeedWithoutHistory = 2_000_000_000;
+
     public Plan(SeededRandom random, ulong seed)
     {
         Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
@@ -240,7 +246,9 @@ internal sealed class Plan
         <= LastUnshardedTopicSeed => RunKind.Topics,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
         <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
-        _ => RunKind.KafkaClients,
+        <= LastSeedWithoutBucket => RunKind.KafkaClients,
+        <= LastSeedWithoutHistory => RunKind.Bucket,
+        _ => RunKind.History,
     };
 
     private static Workload WorkloadOf(SeededRandom random) => new()
@@ -383,6 +391,8 @@ internal enum RunKind
     ShardedTopics,
     KafkaGroups,
     KafkaClients,
+    Bucket,
+    History,
 }
 
 /// <summary>When replicas take snapshots, and how little of their log they keep.</summary>
