@@ -17,7 +17,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     private static readonly TimeSpan ClientTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan RestoreTimeMax = TimeSpan.FromDays(7);
     private static readonly TimeSpan StatusTimeout = TimeSpan.FromSeconds(3);
-    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(3 * ProcessScripts.StopSeconds);
 
     private readonly Dictionary<int, ChorusClient> _clients = [];
@@ -271,6 +271,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         {
             Servers = [AddressOf(plan, ServerProcess.Node(0, group))],
             Timeout = StatusTimeout,
+            WaitsForSlowLinks = true,
             UseSession = false,
             Keys = KeyringOf(plan) is { } keys && (isRemote || !Keyring.IsChosen)
                 ? Keyring.Open(keys, Keyring.ClientName)

@@ -10,7 +10,8 @@ namespace Chorus.Client.Commands;
 /// <summary><c>chaos</c>: breaks the network and slows the disks of a cluster that was started for it.</summary>
 internal sealed class ChaosCommands(CommandContext context)
 {
-    private static readonly TimeSpan PatienceMax = TimeSpan.FromSeconds(2);
+    // Members that chaos has killed do not respond, so each command would wait for the whole default timeout.
+    private static readonly TimeSpan DefaultPatience = TimeSpan.FromSeconds(2);
 
     public Command Create() => new Command(
         "chaos", "Drops and delays messages, and slows disks, in a cluster whose replicas run with -chaos. "
@@ -176,15 +177,13 @@ internal sealed class ChaosCommands(CommandContext context)
             answer.Tell(faults.Faults.ToString(), faults.Faults.ToJson);
             return missing.Count == 0 ? ExitCodes.Ok : answer.Fail(new ChorusException(
                 ExitCodes.Unreachable, "not_told", $"{string.Join(", ", missing)} did not answer and has no faults",
-                "Repeat the command when it is running again."));
+                "Repeat the command when it is running again, or with -timeout 10 if it is far away."));
         });
 
     private ClusterAccess Open(ParseResult parsed, IReadOnlyList<string> servers, CancellationToken stop)
     {
-        TimeSpan timeout = context.TimeoutOf(parsed);
-        return context.Connect(
-            servers, timeout < PatienceMax ? timeout : PatienceMax, completeInline: false, session: false, default,
-            stop);
+        TimeSpan timeout = context.HasDefaultTimeout(parsed) ? DefaultPatience : context.TimeoutOf(parsed);
+        return context.Connect(servers, timeout, completeInline: false, session: false, default, stop);
     }
 
     private double[] Read(string name, int[] sizes, double max)

@@ -113,8 +113,10 @@ internal sealed class Membership(NodeState state, Replication replication)
             return false;
         if (peer.Match == state.Log.Last)
             return true;
-        // A steady lag is latency if little is under way. Otherwise it may be a backlog on a saturated link.
-        bool isLatency = peer.Next > state.Log.Last && peer.Window.Bytes <= 2 * state.Options.MessageBytes;
+        // A steady lag is latency if little is under way, or if the voters are no faster. Otherwise it may be a backlog
+        // on a saturated link.
+        bool isLittle = peer.Next > state.Log.Last && peer.Window.Bytes <= 2 * state.Options.MessageBytes;
+        bool isLatency = isLittle || peer.Match >= state.Commit;
         ulong steadyTicksMax = isLatency ? state.Timeouts.TicksMax : (ulong)state.Options.DiskStallTicks;
         if (peer.CatchUp.IsSteady && peer.CatchUp.IsWithin(steadyTicksMax, state.Now))
             return true;

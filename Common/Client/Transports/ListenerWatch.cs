@@ -68,6 +68,9 @@ internal sealed class ListenerWatch : IDisposable
     /// <summary>Where the socket listens.</summary>
     internal Endpoint Endpoint => _endpoint;
 
+    /// <summary>The connections that stood at the last look.</summary>
+    internal int Connections => _meter.Count;
+
     /// <summary>Opens a ROUTER that listens, and begins to look after its connections.</summary>
     /// <param name="context">Outlives the socket.</param>
     /// <param name="endpoint">Where; port 0 lets the system choose.</param>

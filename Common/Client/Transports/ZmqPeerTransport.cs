@@ -72,6 +72,9 @@ public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
     /// <summary>Messages received that were not of a known shape, since the start.</summary>
     public long GarbageTotal { get; private set; }
 
+    /// <summary>The connections that others have made to it.</summary>
+    internal int IncomingConnections => _watch.Connections;
+
     /// <inheritdoc/>
     public bool TryReceive(out PeerFrame frame)
     {

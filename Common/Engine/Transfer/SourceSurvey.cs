@@ -9,7 +9,7 @@ namespace Chorus.Common.Transfer;
 /// <summary>Asks several sources what they have, before anything is fetched from them.</summary>
 /// <remarks>
 /// Over when all have answered, when the others had a second after the first answer, or when nobody has answered for
-/// five seconds, unless its owner says otherwise. Single-threaded; never waits.
+/// five seconds, unless its owner says otherwise. A slow link adds to these times. Single-threaded; never waits.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SourceSurvey
@@ -24,7 +24,6 @@ public sealed class SourceSurvey
     private readonly long[] _askedMicros;
     private readonly long _graceMicros;
     private readonly long _beganMicros;
-    private readonly long _patienceMicros;
     private long _endMicros;
 
     /// <summary>Prepares a survey.</summary>
@@ -42,7 +41,6 @@ public sealed class SourceSurvey
         _sources = [.. addresses.Distinct().Select(address => new SurveyedSource(address, null))];
         _askedMicros = new long[_sources.Length];
         _beganMicros = clock.MonotonicMicros;
-        _patienceMicros = patienceMicros;
         _endMicros = _beganMicros + patienceMicros;
     }
 
@@ -82,7 +80,7 @@ public sealed class SourceSurvey
                 _endMicros = now + _graceMicros;
             _sources[at] = new SurveyedSource(address, description);
         }
-        IsOver = (now >= _endMicros && !IsFirstAnswerUnderWay(now))
+        IsOver = (now >= _endMicros && !_sources.Any(source => MayStillAnswer(source, now)))
             || _sources.All(source => source.Description is not null || source.Objection.Length > 0);
         NextWorkMicros = now + AgainMicros / 10;
         for (int i = 0; i < _sources.Length && !IsOver; i++)
@@ -94,9 +92,10 @@ public sealed class SourceSurvey
         }
     }
 
-    private bool IsFirstAnswerUnderWay(long now) =>
-        _sources.All(source => source.Description is null)
-        && _sources.Any(source => !_transport.HasTimedOut(source.Address, now - _beganMicros, _patienceMicros));
+    // A distant source may have more than the near one that has answered.
+    private bool MayStillAnswer(SurveyedSource source, long now) =>
+        source is { Description: null, Objection: "" }
+        && !_transport.HasTimedOut(source.Address, now - _beganMicros, _endMicros - _beganMicros);
 }
 
 /// <summary>What a source says of itself.</summary>

@@ -57,6 +57,7 @@ internal sealed class ClusterDiscovery(
         {
             while (!stop.IsCancellationRequested)
             {
+                founding.HasConnections = sockets.Peers.IncomingConnections > 0;
                 founding.DoWork();
                 if (founding.Result is { Outcome: FoundingOutcome.Refused } refused)
                     throw ChorusException.Failed("join_refused", refused.Message, refused.Cure);

@@ -21,6 +21,32 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    public void A_learner_whose_disk_is_as_slow_as_those_of_the_voters_is_promoted_under_load()
+    {
+        var cluster = new TestCluster(3, 1, new RaftOptions { MessageBytes = TestNode.EntryBytes });
+        cluster.Add("d", 103, []);
+        TestNode leader = cluster.Elect("a");
+        Member held = TestCluster.MemberOf("d", 103, MemberKind.Learner) with { IsHeld = true };
+        leader.Propose(leader.Node.Configuration.With(held));
+        cluster.TickUntil(cluster.HasConverged, "it has joined");
+        foreach (TestNode node in cluster.Nodes)
+            node.DiskIsPrompt = false;
+
+        // Each disk flushes every two seconds, and never at the same time as another.
+        for (int tick = 1; tick <= 4_000; tick++)
+        {
+            leader.Propose((ulong)tick);
+            cluster.Tick();
+            if (tick % 50 == 0)
+                cluster[TestCluster.Name(tick / 50 % 4)].Flush();
+            if (tick == 1_000)
+                Assert.Equal(ConfigurationProposal.Accepted, leader.Propose(With(leader, "d", MemberKind.Learner)));
+        }
+
+        Assert.True(leader.Node.Configuration.IsVoter(Say.Node("d")));
+    }
+
+    [Fact]
     public void A_learner_that_does_not_answer_is_not_promoted()
     {
         var cluster = new TestCluster(3);

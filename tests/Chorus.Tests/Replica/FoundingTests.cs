@@ -56,6 +56,18 @@ public sealed class FoundingTests
     }
 
     [Fact]
+    public void A_single_founder_waits_longer_for_what_is_connected_and_silent()
+    {
+        Bootstrap a = Start("a", "a");
+        a.HasConnections = true;
+        Turn(20_000, a);
+        Assert.Null(a.Result);
+        Assert.Contains("is connected", a.Obstacle, StringComparison.Ordinal);
+        Turn(11_000, a);
+        Assert.Equal(FoundingOutcome.Founded, a.Result?.Outcome);
+    }
+
+    [Fact]
     public void Who_is_spoken_to_as_a_member_begins_nothing_and_asks_there()
     {
         Bootstrap a = Start("a", "a");

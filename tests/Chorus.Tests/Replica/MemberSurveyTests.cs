@@ -104,6 +104,28 @@ public sealed class MemberSurveyTests : IDisposable
         Assert.Equal(Code.Refused, _survey.Check(1, out _, out _));
     }
 
+    [Fact]
+    public void The_answer_of_a_distant_member_counts_although_commands_are_refused_at_every_tick()
+    {
+        _survey.Work();
+        List<PeerMessage> first = _peers.Take();
+        for (int tick = 0; tick < 400; tick++)
+        {
+            Assert.Equal(Code.Overloaded, _survey.Check(1, out _, out _));
+            _clock.MonotonicMicros += 10_000;
+            _survey.Work();
+        }
+
+        foreach (PeerMessage question in first)
+        {
+            string id = question.Envelope.To.Value;
+            var status = new Status { Id = id, Incarnation = _cluster[id].Incarnation, CommandVersion = 1 };
+            Answer(question, new Response { Payload = status.ToByteString() });
+        }
+
+        Assert.Equal(Code.Ok, _survey.Check(1, out _, out _));
+    }
+
     private void Ask(Action<string, Common.Protocol.StateMark> change, Func<string, uint>? version = null)
     {
         _clock.MonotonicMicros += MemberSurvey.AskMicros;

@@ -39,6 +39,21 @@ public sealed class SourceSurveyTests
         Assert.True(survey.IsOver);
     }
 
+    [Fact]
+    public void A_distant_source_is_waited_for_although_a_near_one_has_answered()
+    {
+        var pair = new TransferPair { LinkMicros = 3_000_000 };
+        using var near = new TestSource(pair.Listen("a:1"));
+        near.Append(3);
+        near.Show();
+        var survey = new SourceSurvey(pair, near, ["a:1", "b:1"]);
+
+        Work(survey, near, 3_500_000);
+        Assert.False(survey.IsOver);
+        Work(survey, near, 1_000_000);
+        Assert.True(survey.IsOver);
+    }
+
     private static void Work(SourceSurvey survey, TestSource source, long micros)
     {
         for (long end = source.MonotonicMicros + micros; source.MonotonicMicros < end; source.MonotonicMicros += 50_000)

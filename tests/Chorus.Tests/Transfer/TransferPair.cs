@@ -17,6 +17,12 @@ internal sealed class TransferPair : ITransferClientTransport
     /// <summary>Whether sources can still send.</summary>
     public bool IsReading { get; set; } = true;
 
+    /// <summary>What a slow link adds to every timeout.</summary>
+    public long LinkMicros { get; init; }
+
+    bool ITransferClientTransport.HasTimedOut(string address, long waitedMicros, long timeoutMicros) =>
+        waitedMicros >= timeoutMicros + LinkMicros;
+
     public ITransferServerTransport Listen(string address) => _sources[address] = new Source(this, address);
 
     public void Kill(string address) => _sources.Remove(address);

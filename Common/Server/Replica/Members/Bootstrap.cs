@@ -26,6 +26,9 @@ internal sealed class Bootstrap
     // A member that speaks to this node and takes nobody in has no leader, or is of an older version.
     private const long AnswerPatienceMicros = 5_000_000;
 
+    // Members connect at once, but on slow disks they may wait this long before they campaign and so send anything.
+    private const long SilentMembersMicros = 30_000_000;
+
     private readonly FoundingOptions _options;
     private readonly IPeerTransport _peers;
     private readonly IClock _clock;
@@ -38,6 +41,7 @@ internal sealed class Bootstrap
     private readonly Dictionary<string, NodeId> _asked = [];
     private PeerEnvelope? _member;
     private long _memberHeardAt;
+    private bool _hasHeardAnything;
     private long _askAt;
     private long _reportAt;
     private string _obstacle = "";
@@ -64,6 +68,9 @@ internal sealed class Bootstrap
     /// <summary>Whether a cluster may begin: not before everybody else who may know one has been asked.</summary>
     public bool MayBegin { get; set; } = true;
 
+    /// <summary>Whether something is connected to this node's Raft port.</summary>
+    public bool HasConnections { get; set; }
+
     /// <summary>What is waited for, in words.</summary>
     public string Obstacle
     {
@@ -71,6 +78,8 @@ internal sealed class Bootstrap
         {
             if (_member is { } member)
                 return $"{member.From} at {member.PeerAddress} treats this node as a member, but has no leader";
+            if (AwaitsSilentMembers)
+                return "something is connected to its Raft port, which may be a member of an existing cluster";
             string missing = string.Join(", ", _options.Founders.Where(one => !IsPresent(one)).Select(Text));
             return _obstacle.Length > 0 ? _obstacle
                 : missing.Length > 0 ? "a new cluster starts when all its initial voters are running; missing: "
@@ -82,6 +91,10 @@ internal sealed class Bootstrap
     private NodeId Self => new(_options.Request.Member.Id);
 
     private bool IsFounder => _options.Founders.Any(founder => founder.Id == Self);
+
+    private bool AwaitsSilentMembers => HasConnections && !_hasHeardAnything
+        && _options is { Founders.Count: 1, QuietMicros: > 0 }
+        && _clock.MonotonicMicros - _beganAt < SilentMembersMicros;
 
     /// <summary>Takes what has arrived, asks again, begins. To be called every few milliseconds.</summary>
     public void DoWork()
@@ -115,6 +128,7 @@ internal sealed class Bootstrap
     private bool IsComplete(long now) =>
         _member is null && IsFounder && _options.Founders[0].Id == Self
         && now - _beganAt >= (_options.Founders.Count == 1 ? _options.QuietMicros : 0)
+        && !AwaitsSilentMembers
         && (Mutants.FoundersNotAwaited || _options.Founders.All(IsPresent));
 
     private bool IsPresent(Member founder) =>
@@ -123,6 +137,7 @@ internal sealed class Bootstrap
 
     private void Take(in PeerFrame frame, long now)
     {
+        _hasHeardAnything = true;
         if (!PeerCodec.TryDecode(frame.Header, frame.Records, out PeerMessage message, out _)
             || message.Envelope.To != Self || message.Envelope.From == Self)
             return;

@@ -24,10 +24,16 @@ internal sealed class MemberSurvey(
     // The same while a disk may be full, a removal waits, or a learner's quota is not known.
     private const long UrgentAskMicros = 250_000;
 
+    // While commands wait for an answer, the pause grows from this to the urgent one. Without a pause, new questions
+    // would displace those that a distant member is still answering.
+    private const long RepeatMicrosMin = 5_000;
+
     private readonly Dictionary<NodeId, Said> _said = [];
     private readonly HashSet<NodeId> _differing = [];
     private Term _term;
     private long _nextMicros;
+    private long _askedMicros;
+    private long _repeatMicros;
     private bool _saidNoDigest;
 
     private readonly record struct Said(ulong Incarnation, uint CommandVersion);
@@ -74,14 +80,16 @@ internal sealed class MemberSurvey(
             return;
         if (node.Term != _term)
         {
-            (_term, _nextMicros) = (node.Term, clock.MonotonicMicros);
+            (_term, _nextMicros, _repeatMicros) = (node.Term, clock.MonotonicMicros, 0);
             _said.Clear();
         }
         bool isUrgent = Resources is { IsUrgent: true } || Removals is { IsActive: true }
             || Learners is { IsUrgent: true };
         if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
-        _nextMicros = clock.MonotonicMicros + AskMicros;
+        _askedMicros = clock.MonotonicMicros;
+        _nextMicros = _askedMicros + AskMicros;
+        _repeatMicros = Math.Clamp(2 * _repeatMicros, RepeatMicrosMin, UrgentAskMicros);
         foreach (Member member in Others())
         {
             StatusRequest question = Resources?.Request() ?? new StatusRequest();
@@ -128,7 +136,7 @@ internal sealed class MemberSurvey(
                 cure = $"Start {member.Id} with the newer program, or remove it from the cluster";
                 return Code.Refused;
             }
-            _nextMicros = Math.Min(_nextMicros, clock.MonotonicMicros);
+            _nextMicros = Math.Min(_nextMicros, _askedMicros + _repeatMicros);
             message = $"{member.Id} has not yet reported whether it supports this command";
             cure = Responder.TryLater;
             return Code.Overloaded;
