@@ -49,7 +49,7 @@ internal sealed class CommandHandler(
                 topics.Warn($"warning: {NameOf(message)} is no longer this worker's, and its command was ended");
             return code switch
             {
-                0 => await CommitAsync(job, files.Effects).ConfigureAwait(false),
+                0 => await CommitAsync(job, files).ConfigureAwait(false),
                 null => FailedAttempt.Of(
                     $"the command has run past its time limit of {TopicWords.AgeText(options.Timeout)}"),
                 _ => FailedAttempt.Of($"the command has ended with code {code}") with { IsFinal = code == RejectCode },
@@ -118,11 +118,11 @@ internal sealed class CommandHandler(
         return await processes.RunAsync(input, variables, grace, end.Token).ConfigureAwait(false);
     }
 
-    private async Task<FailedAttempt?> CommitAsync(HeldJob job, string file)
+    private async Task<FailedAttempt?> CommitAsync(HeldJob job, JobFiles files)
     {
         try
         {
-            CommitEffects effects = await ReadEffectsAsync(file).ConfigureAwait(false);
+            CommitEffects effects = ReadEffects(files);
             if (effects.IsEmpty)
             {
                 job.Acknowledge();
@@ -143,15 +143,14 @@ internal sealed class CommandHandler(
         }
     }
 
-    private async Task<CommitEffects> ReadEffectsAsync(string file)
+    private CommitEffects ReadEffects(JobFiles files)
     {
-        var info = new FileInfo(file);
-        if (!info.Exists || info.Length == 0)
+        using Stream file = files.OpenEffects();
+        if (file.Length == 0)
             return CommitEffects.None;
-        if (info.Length > EffectsBytesMax)
+        if (file.Length > EffectsBytesMax)
             throw new IOException($"the file has more than {EffectsBytesMax >> 20} MiB");
-        byte[] bytes = await File.ReadAllBytesAsync(file).ConfigureAwait(false);
-        using var input = new ByteLineReader(new MemoryStream(bytes));
+        using var input = new ByteLineReader(file);
         List<string> lines = [];
         while (input.ReadLine() is { } line)
             lines.Add(line);

@@ -53,7 +53,7 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
             throw new InvalidOperationException($"its {setting} {name} needs the same {{tag}} as {topic}");
         // A refusal must not keep the consumer from starting. Its next dead letter tries again.
         if (found is not null && found.Partitions.Any(partition => partition.End > partition.First))
-            await KeepLettersAsync(found, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await KeepOlderLettersAsync(found, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <summary>Creates it with its replayer, unless they exist.</summary>
@@ -85,13 +85,12 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
         if (await FindAsync(cancellation).ConfigureAwait(false) is not { } found)
             yield break;
         ConsumerPosition replayed = ReplayerIn(found)?.Positions[0] ?? new();
-        var from = TopicPosition.At((long)Math.Max(replayed.Offset, found.Partitions[0].First));
-        var reading = new TopicReading(requests, name, new ReadOptions { StopAtEnd = true, OnGap = static _ => { } });
+        ulong from = Math.Max(replayed.Offset, found.Partitions[0].First);
         HashSet<ulong> skipped = [.. replayed.Skipped];
 
         // Held back, because the next message may be its second half.
         DeadLetter? last = null;
-        await foreach (List<StoredMessage> page in reading.ReadAsync(from, 0, cancellation).ConfigureAwait(false))
+        await foreach (List<StoredMessage> page in ReadPagesAsync(from, cancellation).ConfigureAwait(false))
         {
             foreach (StoredMessage stored in page.Where(one => !skipped.Contains((ulong)one.Offset)))
             {
@@ -127,12 +126,39 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
     private ValueTask<TopicInfo?> FindAsync(CancellationToken cancellation) =>
         requests.PollAsync(name, new TopicQuery { Consumers = true, Consumer = Replayer }, cancellation);
 
+    // An application may publish to it, too, and must not be refused because letters keep the topic full.
+    private async Task<bool> HasOtherMessagesAsync(TopicInfo found, CancellationToken cancellation)
+    {
+        if (name == JobRules.DeadLettersOf(topic, consumer))
+            return false;
+        if (found.Partitions.Skip(1).Any(partition => partition.End > partition.First))
+            return true;
+        await foreach (List<StoredMessage> page in ReadPagesAsync(found.Partitions[0].First, cancellation)
+            .ConfigureAwait(false))
+        {
+            if (page is [var first, ..])
+                return DeadLetters.TakeOrigin(TopicMessage.Parser.ParseFrom(first.Bytes.Span)) is null;
+        }
+        return false;
+    }
+
+    private IAsyncEnumerable<List<StoredMessage>> ReadPagesAsync(ulong from, CancellationToken cancellation) =>
+        new TopicReading(requests, name, new ReadOptions { StopAtEnd = true, OnGap = static _ => { } })
+            .ReadAsync(TopicPosition.At((long)from), 0, cancellation);
+
+    private async Task KeepOlderLettersAsync(TopicInfo found, CancellationToken cancellation)
+    {
+        if (ReplayerIn(found) is null && !await HasOtherMessagesAsync(found, cancellation).ConfigureAwait(false))
+            await KeepLettersAsync(found, cancellation).ConfigureAwait(false);
+    }
+
     // Whoever has created the topic before its first letter has hardly chosen to lose any after a week. Once it has a
     // replayer, the same settings are an operator's choice.
     private async Task ReplaceDefaultsAsync(CancellationToken cancellation)
     {
         TopicInfo? found = await requests.FindAsync(name, true, cancellation).ConfigureAwait(false);
-        if (found is null || found.Consumers.Any(one => JobRules.IsReplayer(one.Name)))
+        if (found is null || found.Consumers.Any(one => JobRules.IsReplayer(one.Name))
+            || await HasOtherMessagesAsync(found, cancellation).ConfigureAwait(false))
             return;
         await Client.ConfigureAsync(Settings, cancellation).ConfigureAwait(false);
         (requests.Client as RoutedClient)?.First.Logger?.KeepsDeadLetters(name);

@@ -22,9 +22,10 @@ internal static class ConsumerTroubles
         TimeSpan stall = TimeSpan.FromSeconds(progress.StalledSeconds);
         if (stall >= StallMax)
         {
+            string where = progress.HasStalledPartition ? $" in partition {progress.StalledPartition}" : "";
             yield return new()
             {
-                Text = $"{name} is stalled: it has finished nothing for {TextOf(stall)}, with a lag of "
+                Text = $"{name} is stalled: it has finished nothing{where} for {TextOf(stall)}, with a lag of "
                     + Plural.Grouped(consumer.Lag, "message"),
                 Cure = "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
                     + $"{words} shows where it stands",
@@ -45,6 +46,8 @@ internal static class ConsumerTroubles
         TimeSpan letterAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.DeadMicros / 1_000);
         if (progress.Dead > 0 && letterAge < NewLetterAge)
         {
+            if (progress.DeadLetters.Length > 0)
+                words += $" -dead-letters {progress.DeadLetters}";
             yield return new()
             {
                 Text = $"{name} has {Plural.Grouped(progress.Dead, "dead letter")}, and got the last "

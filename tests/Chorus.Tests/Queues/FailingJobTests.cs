@@ -153,6 +153,36 @@ public sealed class FailingJobTests : ConsumerTestBase
     }
 
     [Fact]
+    public async Task The_small_jobs_of_the_oldest_file_make_room_without_waiting_for_each_other()
+    {
+        await Jobs.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
+        for (int job = 0; job < 105; job++)
+            await Jobs.PublishAsync($"{job}".PadLeft(10_000));
+
+        // The first job is still running when the others of its file have had their try.
+        await StartAsync(
+            (message, _, token) => message.Value == 0 ? Gate.Task : Jobs.PublishAsync(-1, null, token),
+            Patient with { Tries = 1, RetryDelay = TimeSpan.FromHours(1), RetryFor = TimeSpan.FromDays(1) });
+
+        await UntilAsync(consumer => consumer.Jobs is { Waiting: 0, Running: 1 });
+        ulong[] dead = [.. (await ListAsync(ListedJob.Dead)).Select(job => job.Offset).Order()];
+        Assert.Equal([1ul, 2, 3, 4, 5, 6], dead);
+    }
+
+    [Fact]
+    public async Task A_dead_letter_topic_with_other_messages_keeps_its_retention()
+    {
+        await Store.Topic("errors").PublishAsync("an event of the application");
+        var letters = new DeadLetterTopic(Jobs.Requests, "errors", "jobs", "c");
+
+        await letters.CheckAsync("DeadLetterTopic", default);
+        Assert.Empty((await Jobs.Requests.FindAsync("errors", true, default))!.Consumers);
+        await letters.CreateAsync(default);
+
+        Assert.False((await Jobs.Requests.FindAsync("errors", false, default))!.Settings.UntilConsumed);
+    }
+
+    [Fact]
     public async Task A_host_gives_its_jobs_back_before_its_time_to_stop_is_over()
     {
         ShutdownTimeout = TimeSpan.FromMilliseconds(120);

@@ -385,6 +385,69 @@ public sealed class JobStateTests
     }
 
     [Theory]
+    [InlineData(false, 0, 1)]
+    [InlineData(true, 24, 26)]
+    public void Leases_that_keep_lapsing_spread_the_tries_of_a_day_over_a_day(bool hasVersion6, int least, int most)
+    {
+        if (hasVersion6)
+            Apply(CommandVersions.Enable(CommandVersions.Jobs), new());
+        Publish(1);
+        Write(Step(Kind.Share));
+        long beganMicros = _timeMicros;
+        TakenJob job = Take(1)[0];
+
+        while (job.Attempt < 36)
+        {
+            _timeMicros = Jobs.Consumers["c"].Queue!.DueMicros(sparesLeases: false);
+            Write(Step(Kind.Wake));
+            job = Take(1).FirstOrDefault(job);
+        }
+
+        Assert.InRange((_timeMicros - beganMicros) / (3_600.0 * Second), least, most);
+        _timeMicros += 11 * Second;
+        Write(Step(Kind.Wake));
+        Assert.Equal(JobOutcome.Ok, Settle(job, JobAction.Ack));
+    }
+
+    [Fact]
+    public void An_ordered_consumer_is_stalled_by_one_partition_while_the_others_go_on()
+    {
+        var clock = new ManualClock();
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), clock, NullLogger.Instance);
+        Write(new TopicStep { Kind = Kind.Create, Topic = "t", Settings = new() { Partitions = 2 } });
+        Write(new TopicStep(PublishStep(30, 0)) { Partition = 0 });
+        Write(new TopicStep(PublishStep(1, 0)) { Partition = 1 });
+        Write(Step(Kind.Reset));
+
+        for (ulong minute = 1; minute <= 20; minute++)
+        {
+            Write(new TopicStep(Step(Kind.Commit)) { Partition = 0, Offset = minute });
+            clock.MonotonicMicros += 60 * Second;
+            monitor.Work(leads: true);
+        }
+
+        ConsumerTrouble trouble = Assert.Single(ConsumerTroubles.Of(monitor.Describe().Single(), default));
+        Assert.Contains("finished nothing in partition 1 for 19 minutes", trouble.Text);
+    }
+
+    [Fact]
+    public void The_cure_for_dead_letters_names_a_topic_that_is_not_the_default()
+    {
+        Publish(1);
+        Write(Step(Kind.Reset));
+        Write(new TopicStep(PublishStep(1, 0)) { Topic = "errors" });
+        Write(new TopicStep { Kind = Kind.Reset, Topic = "errors", Consumer = "replay/t/c" });
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), new ManualClock(), NullLogger.Instance);
+
+        ConsumerTrouble trouble = Assert.Single(ConsumerTroubles.Of(
+            monitor.Describe().Single(one => one.Consumer == "c"),
+            DateTimeOffset.FromUnixTimeSeconds(_timeMicros / Second)));
+
+        Assert.Contains("jobs t c -dead-letters errors -state dead", trouble.Cure);
+        Assert.EndsWith("replay t c -dead-letters errors", trouble.Cure);
+    }
+
+    [Theory]
     [InlineData(false)]
     [InlineData(true)]
     public void Arbitrary_commands_leave_a_state_that_its_snapshot_restores(bool hasVersion6)

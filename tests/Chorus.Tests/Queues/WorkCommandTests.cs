@@ -202,6 +202,7 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         File.WriteAllText(script, """
             #!/bin/sh
             echo "$CHORUS_JOB_ATTEMPT $(cat "$CHORUS_JOB_HEADERS")" >> seen
+            echo "set replaced/$CHORUS_JOB_OFFSET done" >> "$CHORUS_EFFECTS"
             rm -r "$(dirname "$CHORUS_EFFECTS")"
             [ "$CHORUS_JOB_OFFSET" = 1 ] || { mv job.sh away; (sleep 0.5; mv away job.sh) & }
             """);
@@ -212,6 +213,7 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal(ExitCodes.Ok, Work("replaced", "-tries", "1", "--", "./job.sh"));
 
         Assert.Equal("1 {\"to\":\"ann\"}\n1 {}", Read("seen"));
+        Assert.Equal("done", Store.Run("get", "replaced/1").Trim());
     }
 
     private string Read(string name)

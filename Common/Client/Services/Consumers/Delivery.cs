@@ -48,13 +48,13 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
         TracedRequests.Fail(span, error.GetType().FullName);
         // Only the end of its own messages makes room, so waiting would never end.
         if (error is not RejectMessageException && TopicResponses.IsFull(error, context.Topic.Name)
-            && await context.PersistAsync(() => FindFloorsAsync(released), released).ConfigureAwait(false)
-                is { Length: > 0 } floors)
+            && await context.PersistAsync(() => FindTopicAsync(released), released).ConfigureAwait(false) is { } topic
+            && FloorsIn(topic) is { Length: > 0 } floors)
         {
             string cause = DeadLetters.CauseOf(error);
-            // RetryFor is cut short only for the message whose end makes room.
-            bool holdsTopic = floors.Any(floor => floor.Partition == stored.Partition
-                && floor.Offset == (ulong)stored.Offset && !JobRules.BlamesOtherThan(floor, cause));
+            // RetryFor is cut short only for the messages whose end makes room: those of the oldest file.
+            bool holdsTopic = floors.Any(floor => IsInFileOf(floor, topic, stored)
+                && !JobRules.BlamesOtherThan(floor, cause));
             return new FailedAttempt(error, IsFinal: holdsTopic && attempt >= context.Options.Tries)
             {
                 Counts = true,
@@ -80,13 +80,19 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             || step.Options?.ExpectedOffset is not null)
         .Select(step => (step.Key, step.Version, step.Options?.ExpectedOffset)));
 
-    // The positions at which it is the last of the consumers for which its topic keeps messages.
-    private async ValueTask<ConsumerPosition[]> FindFloorsAsync(CancellationToken cancellation)
+    private static bool IsInFileOf(ConsumerPosition floor, TopicInfo topic, StoredMessage stored)
     {
-        TopicInfo? topic =
-            await context.Requests.FindAsync(context.Topic.Name, true, cancellation).ConfigureAwait(false);
-        if (topic is null)
-            return [];
+        ulong count = ExtentSizes.EstimateMessages(topic.Settings, topic.Partitions[(int)floor.Partition]);
+        ulong offset = (ulong)stored.Offset;
+        return floor.Partition == stored.Partition && offset >= floor.Offset && offset < floor.Offset + count;
+    }
+
+    private ValueTask<TopicInfo?> FindTopicAsync(CancellationToken cancellation) =>
+        context.Requests.FindAsync(context.Topic.Name, true, cancellation);
+
+    // The positions at which it is the last of the consumers for which its topic keeps messages.
+    private ConsumerPosition[] FloorsIn(TopicInfo topic)
+    {
         ConsumerInfo[] keepers =
             [.. topic.Consumers.Where(one => topic.Settings.UntilConsumed || one.Shared is not null)];
         return [.. keepers.Where(one => one.Name == context.Name).SelectMany(own => own.Positions).Where(IsLast)];

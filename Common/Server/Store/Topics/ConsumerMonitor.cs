@@ -83,13 +83,21 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     {
         if (!_observed.TryGetValue(consumer, out Observation? seen))
             _observed[consumer] = seen = new Observation();
-        bool hasWork = consumer.Queue is { } queue ? queue.WaitingCount > 0 : consumer.LagOf(state.IsArchived) > 0;
-        ulong finished = consumer.FinishedCount;
-        if (!hasWork || consumer.Info.Paused || finished != seen.Finished)
-            seen.StalledSinceMicros = null;
+        bool isPaused = consumer.Info.Paused;
+        if (consumer.Queue is { } queue)
+        {
+            seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
+        }
         else
-            seen.StalledSinceMicros ??= now;
-        seen.Finished = finished;
+        {
+            // One message can hold up its partition while the others go on.
+            Stall[] stalls = seen.UseStalls(consumer.Topic.Partitions.Length);
+            foreach (Partition partition in consumer.Topic.Partitions)
+            {
+                bool hasWork = !isPaused && consumer.LagOf(partition, state.IsArchived) > 0;
+                stalls[partition.Number].Note(consumer.Info.Positions[partition.Number].Offset, hasWork, now);
+            }
+        }
         seen.AtMicros = now;
     }
 
@@ -105,19 +113,26 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits,
         ILookup<Topic, ConsumerTrouble> fullTopics)
     {
-        long stalledMicros = clock.MonotonicMicros - _observed.GetValueOrDefault(consumer)?.StalledSinceMicros ?? 0;
         var progress = new ConsumerProgress
         {
             Paused = consumer.Info.Paused,
             Finished = consumer.FinishedCount,
             Failed = consumer.Queue?.FailedCount ?? 0,
-            StalledSeconds = (uint)(stalledMicros / SecondMicros),
             Limits = { limits[consumer] },
         };
+        Stall[] stalls = _observed.GetValueOrDefault(consumer)?.Stalls ?? [];
+        if (stalls.Min(stall => stall.SinceMicros) is { } sinceMicros)
+        {
+            progress.StalledSeconds = (uint)((clock.MonotonicMicros - sinceMicros) / SecondMicros);
+            if (stalls.Length > 1)
+                progress.StalledPartition = (uint)Array.FindIndex(stalls, stall => stall.SinceMicros == sinceMicros);
+        }
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
             progress.Dead += replayer.LagOf(isArchived: false);
             progress.DeadMicros = Math.Max(progress.DeadMicros, NewestMicrosOf(replayer.Topic));
+            if (replayer.Topic.Name != consumer.DeadLetters)
+                progress.DeadLetters = replayer.Topic.Name;
         }
         // A full dead-letter topic stops all that write to it, whichever consumer holds it.
         progress.Limits.Add(replayers.SelectMany(replayer => fullTopics[replayer.Topic]));
@@ -134,10 +149,31 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     {
         public long AtMicros { get; set; }
 
-        public ulong Finished { get; set; }
-
-        public long? StalledSinceMicros { get; set; }
+        /// <summary>One for a shared consumer, and one for each partition of an ordered one.</summary>
+        public Stall[] Stalls { get; private set; } = [];
 
         public long QuietUntilMicros { get; set; } = long.MinValue;
+
+        /// <summary>Begins anew if their number has changed.</summary>
+        public Stall[] UseStalls(int count)
+        {
+            if (Stalls.Length != count)
+                Stalls = new Stall[count];
+            return Stalls;
+        }
+    }
+
+    private struct Stall
+    {
+        private ulong _finished;
+
+        /// <summary>Null while there is progress, or nothing to do.</summary>
+        public long? SinceMicros { get; private set; }
+
+        public void Note(ulong finished, bool hasWork, long nowMicros)
+        {
+            SinceMicros = hasWork && finished == _finished ? SinceMicros ?? nowMicros : null;
+            _finished = finished;
+        }
     }
 }

@@ -63,12 +63,13 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     {
         ulong lag = 0;
         foreach (Partition partition in topic.Partitions)
-        {
-            lag += KafkaGroupRules.LagOf(
-                topic.Settings, info.Positions[partition.Number], isArchived ? 0 : partition.First, partition.End);
-        }
+            lag += LagOf(partition, isArchived);
         return lag;
     }
+
+    /// <summary>The same for one partition.</summary>
+    public ulong LagOf(Partition partition, bool isArchived) => KafkaGroupRules.LagOf(
+        topic.Settings, info.Positions[partition.Number], isArchived ? 0 : partition.First, partition.End);
 
     /// <summary>Whether the lease of a member has ended.</summary>
     public bool HasEndedLease(long timeMicros) => info.Members.Any(member => member.ExpiresMicros <= timeMicros);

@@ -11,11 +11,17 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 {
-    // Deadlines are rounded up to this, so that many jobs share one WAKE.
+    // Deadlines are rounded up to a tick, so that many jobs share one WAKE. For the others see DelayMsAfter.
 #if CHORUS_SIMULATION
     private const long TickMicros = 20_000;
+    private const uint PromptLapses = 1;
+    private const uint LapseDelayMsMin = 20;
+    private const uint LapseDelayMsMax = 200;
 #else
     private const long TickMicros = 100_000;
+    private const uint PromptLapses = 5;
+    private const uint LapseDelayMsMin = 32_000;
+    private const uint LapseDelayMsMax = 3_600_000;
 #endif
 
     private readonly SortedDictionary<uint, SortedDictionary<ulong, Job>> _byPartition = [];
@@ -201,7 +207,10 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             }
             if (TopicMutants.CrashesUseNoAttempt)
                 job.Info.Attempts--;
-            Move(job, JobState.Ready, job.Info.DueMicros);
+            if (state.HasVersion6 && !job.Info.Excused && job.Info.Lapses > PromptLapses)
+                Move(job, JobState.Delayed, Deadline(timeMicros, DelayMsAfter(job.Info.Lapses)));
+            else
+                Move(job, JobState.Ready, job.Info.DueMicros);
         }
     }
 
@@ -266,6 +275,14 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     private static long Deadline(long timeMicros, uint afterMs) =>
         (timeMicros + (afterMs * 1_000L) + TickMicros - 1) / TickMicros * TickMicros;
+
+    // No worker chooses a delay when a lease lapses. Beyond the default tries this one follows the usual doubling, or a
+    // worker that hangs or crashes during an outage would use up the tries of a whole day within minutes.
+    private static uint DelayMsAfter(uint lapses)
+    {
+        int doublings = (int)Math.Min(lapses - PromptLapses - 1, 16);
+        return Math.Min(LapseDelayMsMin << doublings, LapseDelayMsMax);
+    }
 
     // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
     private bool IsTurnOfRetry()

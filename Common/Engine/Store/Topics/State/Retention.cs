@@ -98,7 +98,7 @@ internal static class Retention
             return RulesNeed.None;
         if (step.Kind == Kind.Create)
             return IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
-        long largest = Math.Min(comingBytes, before.Partitions * Topic.ExtentBytesMax(before))
+        long largest = Math.Min(comingBytes, before.Partitions * ExtentSizes.BytesMax(before))
             + (topic?.Partitions.Sum(one => one.Extents.Max(extent => (long?)extent.Bytes)) ?? 0);
         bool isLowered = before.UntilConsumed || before.Bytes == 0 || after.Bytes < before.Bytes;
         if (largest > (long)after.Bytes / Tolerance)
@@ -117,7 +117,7 @@ internal static class Retention
         && partition.Bytes - oldest.Bytes >= (long)partition.Topic.Settings.PartitionBytes;
 
     private static bool IsCoarse(TopicSettings settings) =>
-        (settings.Partitions * Topic.ExtentBytesMax(settings)) + TopicLimits.BatchBytesMax
+        (settings.Partitions * ExtentSizes.BytesMax(settings)) + TopicLimits.BatchBytesMax
             > (long)settings.Bytes / Tolerance;
 
     private static long OldestBytes(Topic topic) =>

@@ -6,12 +6,6 @@ namespace Chorus.Common.KeyValue;
 /// <summary>A topic: its settings, partitions and consumers.</summary>
 internal sealed class Topic : TopicEntry
 {
-    private const long ExtentBytesMost = 4 << 20;
-    private const long ExtentBytesLeast = 64 << 10;
-
-    // Retention removes whole extents, so a topic has at least this many when it is full.
-    private const int Extents = 16;
-
     private long? _restoredMicros;
 
     /// <summary>Makes a topic without messages.</summary>
@@ -81,21 +75,15 @@ internal sealed class Topic : TopicEntry
     /// <summary>The last finding of <see cref="TrimPlanner"/> that nothing is due. Not replicated.</summary>
     public (TrimPlanner.Inputs Inputs, long UntilMicros) NothingDue { get; set; }
 
-    /// <summary>The length from which an extent takes no more batches, by the rules of version 3.</summary>
-    public static long ExtentBytesMax(TopicSettings settings)
-    {
-        long share = settings.Bytes == 0 ? long.MaxValue : (long)settings.Bytes / Extents;
-        return Math.Min(Math.Max(share / settings.Partitions, Math.Min(share, ExtentBytesLeast)), ExtentBytesMost);
-    }
-
     /// <summary>Whether an extent takes no more batches at a time.</summary>
     public bool Closes(Extent extent, long timeMicros)
     {
-        long bytesMax = ExtentBytesMax(Settings);
+        long bytesMax = ExtentSizes.BytesMax(Settings);
         // The extents that do not count against the limit must not exceed it.
         if (KeepsOldestExtents && Settings.Bytes > 0)
             bytesMax = Math.Min(bytesMax, (long)Settings.Bytes / Partitions.Length);
-        return extent.Bytes >= bytesMax || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / Extents);
+        return extent.Bytes >= bytesMax
+            || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / ExtentSizes.CountMin);
     }
 
     /// <summary>Takes the id of a restore.</summary>
