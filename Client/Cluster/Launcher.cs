@@ -161,6 +161,8 @@ internal sealed class Launcher : IAsyncDisposable
     public async Task<IReadOnlyList<RestartedProcess>> UpgradeAsync(UpgradeRequest request)
     {
         ClusterPlan plan = request.Apply(Plan);
+        if (ServerFlags.Dropped(Plan.Flags, plan.Flags) is { Length: > 0 } dropped)
+            _context.Warn($"the flags after -- replace the present ones, so these end: {string.Join(' ', dropped)}");
         var upgrade = new RollingUpgrade(_context, this);
         await upgrade.CheckAsync().ConfigureAwait(false);
         await Target.PrepareAsync(plan, null).ConfigureAwait(false);

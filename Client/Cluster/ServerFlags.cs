@@ -126,6 +126,31 @@ internal static class ServerFlags
         return flags;
     }
 
+    /// <summary>
+    /// The flags after an upgrade. They replace the present ones, but a backup ends only on request: without a new
+    /// <c>-bucket</c>, the flags of the bucket stay.
+    /// </summary>
+    public static IReadOnlyList<string> Replace(IReadOnlyList<string> present, IReadOnlyList<string> wanted)
+    {
+        if (Has(wanted, "bucket") || !Has(present, "bucket"))
+            return [.. wanted.Where(flag => flag != "-bucket=")];
+        return
+        [
+            .. wanted,
+            .. from name in BucketValues
+               where Has(present, name) && !Has(wanted, name)
+               select $"-{name}={ValueOf(present, name)}",
+            .. IsOn(present, BucketInsecure) && !Has(wanted, BucketInsecure) ? [$"-{BucketInsecure}"] : (string[])[],
+        ];
+    }
+
+    /// <summary>The names of the flags that one list has and another lacks.</summary>
+    public static string[] Dropped(IReadOnlyList<string> before, IReadOnlyList<string> after) =>
+    [
+        .. before.Where(word => word.StartsWith('-')).Select(word => word.Split(['=', ':'], 2)[0])
+            .Where(flag => !Has(after, flag.TrimStart('-'))),
+    ];
+
     /// <summary>Refuses flags that no server of a plan would get.</summary>
     public static void RefuseUnused(ClusterPlan plan) => FlagChecks.Require(
         plan.Loggers > 0 || ForNodes(plan).Count == plan.Flags.Count, "-bucket and -logger-keep are flags of Loggers",

@@ -23,7 +23,7 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
             Image = Image ?? plan.Image,
             Manifests = Manifests ?? plan.Manifests,
             Kafka = Kafka ?? plan.Kafka,
-            Flags = Flags ?? plan.Flags,
+            Flags = Flags is null ? plan.Flags : ServerFlags.Replace(plan.Flags, Flags),
         };
         ServerFlags.RefuseReserved(Flags ?? []);
         if (changed.MakesKeys != plan.MakesKeys

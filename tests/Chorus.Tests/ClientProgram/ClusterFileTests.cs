@@ -135,6 +135,25 @@ public sealed class ClusterFileTests : IDisposable
         Assert.Empty(PortsOf(new UpgradeRequest(null, null, null, null) { Kafka = 0 }.Apply(folder.Read()!)).Trim());
     }
 
+    [Theory]
+    [InlineData("-snapshot 4G", "-snapshot 4G -bucket=s3://a/b -bucket-keep=1d", "-history")]
+    [InlineData("-history -bucket-keep 9d", "-history -bucket-keep 9d -bucket=s3://a/b", "")]
+    [InlineData("-history -bucket s3://c", "-history -bucket s3://c", "-bucket-keep")]
+    [InlineData("-history -bucket=", "-history", "-bucket -bucket-keep")]
+    public void An_upgrade_ends_the_backup_only_on_request(string wanted, string flags, string dropped)
+    {
+        ClusterPlan plan = new BootRequest(3).NewPlan() with
+        {
+            Loggers = 1,
+            Flags = ["-history", "-bucket", "s3://a/b", "-bucket-keep=1d"],
+        };
+
+        ClusterPlan changed = new UpgradeRequest(null, null, null, wanted.Split(' ')).Apply(plan);
+
+        Assert.Equal(flags, string.Join(' ', changed.Flags));
+        Assert.Equal(dropped, string.Join(' ', ServerFlags.Dropped(plan.Flags, changed.Flags)));
+    }
+
     [Fact]
     public void An_upgrade_adds_tokens_only_to_a_cluster_with_a_keyring()
     {
