@@ -93,6 +93,26 @@ internal sealed class ExtentCache(
             TryStart(extent, isAhead: true);
     }
 
+    /// <summary>Whether it has or is downloading a file of an erased topic.</summary>
+    public bool HasErased(PartitionStarts starts)
+    {
+        lock (_lock)
+            return _entries.Keys.Any(key => starts.IsErased(key.Files));
+    }
+
+    /// <summary>Deletes the files of erased topics, except those that are being downloaded.</summary>
+    public void EvictErased(PartitionStarts starts)
+    {
+        lock (_lock)
+        {
+            foreach (Entry entry in _entries.Values.Except(_running).ToArray())
+            {
+                if (starts.IsErased(entry.Extent.Extent.Files))
+                    Evict(entry);
+            }
+        }
+    }
+
     /// <summary>Waits for the downloads, which the caller has cancelled.</summary>
     public void Dispose()
     {

@@ -50,6 +50,15 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     /// <summary>What the cluster inherits; null if nothing.</summary>
     public Inheritance? Parent => _ancestors.FirstOrDefault()?.Line[0];
 
+    /// <summary>The gaps that an operator has given up.</summary>
+    public AcceptedLosses Accepted { get; } = new();
+
+    /// <summary>The clusters whose messages it inherits.</summary>
+    public IEnumerable<Guid> AncestorIds => _ancestors.Select(ancestor => ancestor.Line[^1].ClusterId);
+
+    /// <summary>See <see cref="PartitionStarts.Read"/>.</summary>
+    public HashSet<string> ObsoleteStarts { get; } = [];
+
     /// <summary>The folders of ancestors that have messages of erased topics.</summary>
     public string[] ErasedInAncestors { get; private set; } = [];
 
@@ -82,27 +91,27 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     /// <summary>Replaces what it knows by a listing, and by what the cluster inherits.</summary>
     public void Take(FolderListing listing)
     {
-        Ancestor[] ancestors = [.. ReadAncestors()];
-        // The bucket has lost the link.
-        if (ancestors.Length == 0 && Parent is { } parent)
-            parent.GiveTo(root, clusterId);
-        else
-            _ancestors = ancestors;
+        _ancestors = [.. ReadAncestors()];
         lock (_lock)
             _starts = listing.Starts.With(_starts.All);
         _storedStarts = listing.Starts;
-        StoredExtent[] inherited = [.. Inherited()];
-        ErasedInAncestors =
-        [
-            .. inherited.Where(one => Starts.IsErased(one.Object.Extent.Files)).Select(one => one.Folder.Location)
-                .Distinct(),
-        ];
+        List<StoredExtent> inherited = [];
+        List<string> withErased = [];
+        foreach (Ancestor ancestor in _ancestors)
+        {
+            ExtentObject[] all = [.. FolderListing.ListExtents(ancestor.Folder, ExtentObject.Folder)];
+            inherited.AddRange(all.Where(ancestor.Includes).Select(one => new StoredExtent(one, ancestor.Folder)));
+            if (all.Any(one => Starts.IsErased(one.Extent.Files)))
+                withErased.Add(ancestor.Folder.Location);
+        }
+        ErasedInAncestors = [.. withErased];
         IEnumerable<StoredExtent> own = listing.Extents.Select(extent => new StoredExtent(extent, Folder));
         Dictionary<(ulong Files, int Number), List<StoredExtent>> partitions = own.Concat(inherited)
             .Where(one => !Starts.Hides(one.Object))
             .GroupBy(one => one.Object.Extent, (_, same) => same.MaxBy(one => one.Object.Bytes)!)
             .GroupBy(one => PartitionOf(one.Object.Extent))
             .ToDictionary(same => same.Key, same => same.OrderBy(one => one.Object.Extent.First).ToList());
+        Accepted.List(Folder);
         _catalog = [.. Folder.List(CatalogFolder).Select(listed => listed.Key)];
         ReadTopics([.. partitions.Keys.Select(partition => partition.Files)]);
         lock (_lock)
@@ -110,13 +119,18 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         _isListed = true;
     }
 
-    /// <summary>Stores the lost links without which ancestors would delete inherited messages. Blocks.</summary>
-    public void RepairHeirLinks()
+    /// <summary>The topics that the folder of another cluster names. Blocks.</summary>
+    public IEnumerable<TopicInfo> ReadCatalog(IBucket folder) => new ParallelCalls(CallsMax)
+        .Run([.. folder.List(CatalogFolder)], _ => 0, listed => folder.GetMessage(listed.Key, TopicInfo.Parser))
+        .Select(read => read.Result).OfType<TopicInfo>();
+
+    /// <summary>Stores the lost and damaged links, without which inherited messages would be lost. Blocks.</summary>
+    public void RepairLinks()
     {
         Guid heir = clusterId;
         foreach (Inheritance parent in _ancestors.Select(ancestor => ancestor.Line[^1]))
         {
-            if (!parent.IsKeptFor(root, heir))
+            if (!parent.IsLinkedWith(root, heir))
                 parent.GiveTo(root, heir);
             heir = parent.ClusterId;
         }
@@ -168,7 +182,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     {
         PartitionStarts starts = _starts;
         if (starts != _storedStarts && !BucketMutants.StartsNotStored)
-            starts.Write(Folder);
+            starts.Write(Folder, ObsoleteStarts);
         _storedStarts = starts;
     }
 
@@ -197,6 +211,10 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
             return gaps;
         }
     }
+
+    public bool IsAccepted(OffsetGap gap) => Accepted.Covers(gap);
+
+    public void Accept(IEnumerable<OffsetGap> gaps) => Accepted.Add(gaps);
 
     /// <summary>Makes readers wait until the next <see cref="Take"/>.</summary>
     public void Withhold() => _isListed = false;
@@ -339,20 +357,19 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     private IEnumerable<Ancestor> ReadAncestors()
     {
         List<Inheritance> line = [];
-        IBucket folder = Folder;
-        while (Inheritance.ParentOf(folder) is { } parent && !line.Exists(one => one.ClusterId == parent.ClusterId))
+        Guid heir = clusterId;
+        while (FindParent(heir, line.Count) is { } parent && !line.Exists(one => one.ClusterId == parent.ClusterId))
         {
             line.Add(parent);
-            folder = BucketFolder.Of(root, parent.ClusterId);
-            yield return new Ancestor(folder, [.. line]);
+            heir = parent.ClusterId;
+            yield return new Ancestor(BucketFolder.Of(root, heir), [.. line]);
         }
     }
 
-    private IEnumerable<StoredExtent> Inherited() =>
-        from ancestor in _ancestors
-        from extent in FolderListing.ListExtents(ancestor.Folder, ExtentObject.Folder)
-        where ancestor.Includes(extent)
-        select new StoredExtent(extent, ancestor.Folder);
+    // If the bucket has lost the link, an earlier listing knows it, or else the parent's folder.
+    private Inheritance? FindParent(Guid heir, int generation) => Inheritance.ParentOf(root, heir)
+        ?? _ancestors.ElementAtOrDefault(generation)?.Line[^1]
+        ?? (_isListed ? null : Inheritance.SearchParentOf(root, heir));
 
     // The Logger's archive forgets a deleted topic with its last file, and a new archive never knew it.
     private void ReadTopics(HashSet<ulong> withMessages)

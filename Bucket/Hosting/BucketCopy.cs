@@ -37,6 +37,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private readonly UploadThread _keeperThread;
     private readonly CountingBucket _counted;
     private readonly RestoreLag _lag;
+    private readonly EarlierTopics _earlier;
     private volatile bool _recorderLacksRoom;
     private volatile bool _baseLacksRoom;
     private ulong _commit;
@@ -64,6 +65,7 @@ internal sealed class BucketCopy : IRemoteCopy
         _isProbed = isProbed;
         _logger = logger;
         _lag = new RestoreLag(_clock.MonotonicMicros);
+        _earlier = new EarlierTopics(_clock);
         _root = new S3Bucket(settings.Address, settings.Credentials, _abort.Token);
         _counted = new CountingBucket(_root);
         _history =
@@ -118,9 +120,12 @@ internal sealed class BucketCopy : IRemoteCopy
         MeasureLag();
     }
 
+    public TopicInfo[]? FindEarlierTopics() => _earlier.Find();
+
     public void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result)
     {
-        if (_keeper?.Pruner.Erasure is not { } done || !files.All(done.Starts.IsErased))
+        if (_keeper?.Pruner.Erasure is not { } done || !files.All(done.Starts.IsErased)
+            || _history.Cache.HasErased(done.Starts))
         {
             result.Pending = $"it is deleting objects from its bucket ({_keeper?.Pruner.Waiting ?? 0} are queued)";
             return;
@@ -245,6 +250,8 @@ internal sealed class BucketCopy : IRemoteCopy
         if (_log is not { } log)
             return false;
         _history.RecheckDamage();
+        _history.Cache.EvictErased(_history.Stored!.Starts);
+        _earlier.Work(_history.Stored);
         FolderKeeper keeper = _keeper ?? BeginKeeping(archive, log);
         BaseObject? before = keeper.Bases.Status.Newest;
         try

@@ -15,7 +15,9 @@ internal sealed class FolderListing
     private ILookup<ExtentKey, ExtentObject>? _byExtent;
 
     /// <summary>Lists bases, snapshots and messages.</summary>
-    public FolderListing(IBucket folder)
+    /// <param name="folder">The folder of a cluster.</param>
+    /// <param name="obsoleteStarts">See <see cref="PartitionStarts.Read"/>.</param>
+    public FolderListing(IBucket folder, HashSet<string>? obsoleteStarts = null)
     {
         _folder = folder;
         // A base is written last, so it is listed first.
@@ -23,7 +25,7 @@ internal sealed class FolderListing
         Parts = [.. folder.List(BaseObject.PartsFolder)];
         Extents = [.. ListExtents(folder, ExtentObject.Folder, WrongLengths)];
         // A start is stored before the messages are deleted, so it is read after them.
-        Starts = PartitionStarts.Read(folder);
+        Starts = PartitionStarts.Read(folder, obsoleteStarts);
     }
 
     /// <summary>Oldest first; some may be incomplete.</summary>

@@ -41,19 +41,35 @@ internal sealed class Inheritance
         return new Inheritance(parent, new ExtentList { Extents = { ends.Select(end => end.Describe()) } });
     }
 
-    /// <summary>The parent of the cluster of a folder; null if it has none.</summary>
-    public static Inheritance? ParentOf(IBucket folder) => Read(folder, ParentFolder).FirstOrDefault();
+    /// <summary>The parent that the folder of a cluster names; null if it names none.</summary>
+    public static Inheritance? ParentOf(IBucket root, Guid heir) =>
+        Read(root, heir, ParentFolder, HeirsFolder).FirstOrDefault();
 
-    /// <summary>The clusters that read messages of a folder.</summary>
-    public static List<Inheritance> HeirsOf(IBucket folder) => [.. Read(folder, HeirsFolder)];
+    /// <summary>The cluster whose folder names an heir; null if there is none. It asks every folder.</summary>
+    public static Inheritance? SearchParentOf(IBucket root, Guid heir)
+    {
+        List<ClusterEntry> clusters = ClusterEntry.List(root);
+        string? group = clusters.Find(one => one.Id == heir)?.Group;
+        foreach (ClusterEntry other in clusters.Where(one => one.Id != heir && one.Group == (group ?? one.Group)))
+        {
+            if (ReadLink(root, other.Id, HeirsFolder, heir) is { } ends)
+                return new Inheritance(other.Id, ends);
+        }
+        return null;
+    }
+
+    /// <summary>The clusters that read messages of the folder of a cluster.</summary>
+    public static List<Inheritance> HeirsOf(IBucket root, Guid parent) =>
+        [.. Read(root, parent, HeirsFolder, ParentFolder)];
 
     /// <summary>Whether an object of the parent is inherited.</summary>
     public bool Includes(ExtentObject extent) =>
         extent.End <= _ends.GetValueOrDefault((extent.Extent.Files, extent.Extent.Partition));
 
-    /// <summary>Whether the parent's folder names an heir.</summary>
-    public bool IsKeptFor(IBucket root, Guid heir) =>
-        BucketFolder.Of(root, ClusterId).LengthOf($"{HeirsFolder}{heir}") is not null;
+    /// <summary>Whether the folders of the parent and of an heir both have a sound link to the other.</summary>
+    public bool IsLinkedWith(IBucket root, Guid heir) =>
+        ReadLink(root, ClusterId, HeirsFolder, heir) is not null
+        && ReadLink(root, heir, ParentFolder, ClusterId) is not null;
 
     /// <summary>Makes a new cluster the heir.</summary>
     public void GiveTo(IBucket root, Guid heir)
@@ -63,15 +79,20 @@ internal sealed class Inheritance
         BucketFolder.Of(root, heir).PutMessage($"{ParentFolder}{ClusterId}", ends);
     }
 
-    private static IEnumerable<Inheritance> Read(IBucket folder, string prefix)
+    // The link from the other end stands in for a damaged one.
+    private static IEnumerable<Inheritance> Read(IBucket root, Guid owner, string prefix, string otherPrefix)
     {
+        var folder = BucketFolder.Of(root, owner);
         foreach ((string key, _) in folder.List(prefix))
         {
-            if (!Guid.TryParseExact(key[prefix.Length..], "D", out Guid clusterId))
+            if (!Guid.TryParseExact(key[prefix.Length..], "D", out Guid other))
                 continue;
-            ExtentList ends = folder.GetMessage(key, ExtentList.Parser)
+            ExtentList ends = ReadLink(root, owner, prefix, other) ?? ReadLink(root, other, otherPrefix, owner)
                 ?? throw BucketErrors.Damaged(folder.Location, key, "is damaged");
-            yield return new Inheritance(clusterId, ends);
+            yield return new Inheritance(other, ends);
         }
     }
+
+    private static ExtentList? ReadLink(IBucket root, Guid owner, string prefix, Guid other) =>
+        BucketFolder.Of(root, owner).GetMessage($"{prefix}{other}", ExtentList.Parser);
 }

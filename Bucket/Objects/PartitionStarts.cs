@@ -32,7 +32,19 @@ internal sealed class PartitionStarts
     public static ExtentKey Erasure(ulong files) => new(files, 0, ErasedStart);
 
     /// <summary>Reads those of a folder. A damaged list counts as lost.</summary>
-    public static PartitionStarts Read(IBucket folder) => Read(folder, []);
+    /// <param name="folder">The folder of a cluster.</param>
+    /// <param name="obsolete">
+    /// Lists that a later one includes; they are not read again, and it adds those that it finds. They pile up if the
+    /// key may not delete. Only for a caller that keeps the starts, and stores them again if that list is lost.
+    /// </param>
+    public static PartitionStarts Read(IBucket folder, HashSet<string>? obsolete = null)
+    {
+        HashSet<string> keys = [];
+        PartitionStarts starts = ReadLists(folder, obsolete, keys);
+        if (keys.Count > 1 && keys.Remove(KeyOf(starts.ToList())))
+            obsolete?.UnionWith(keys);
+        return starts;
+    }
 
     public bool IsErased(ulong files) => _starts.GetValueOrDefault((files, 0)) == ErasedStart;
 
@@ -61,11 +73,11 @@ internal sealed class PartitionStarts
     }
 
     /// <summary>Stores them together with those of the folder, and deletes the lists that this replaces.</summary>
-    public void Write(IBucket folder)
+    public void Write(IBucket folder, HashSet<string>? obsolete = null)
     {
         HashSet<string> replaced = [];
-        var list = new ExtentList { Extents = { Read(folder, replaced).With(All).All.Select(one => one.Describe()) } };
-        string key = Folder + Convert.ToHexStringLower(SHA256.HashData(list.ToByteArray()), 0, 16);
+        ExtentList list = ReadLists(folder, obsolete, replaced).With(All).ToList();
+        string key = KeyOf(list);
         if (!replaced.Remove(key))
             folder.PutMessage(key, list);
         try
@@ -76,10 +88,14 @@ internal sealed class PartitionStarts
         catch (ChorusException)
         {
             // Without retention the key need not be allowed to delete, and an old list does no harm.
+            obsolete?.UnionWith(replaced);
         }
     }
 
-    private static PartitionStarts Read(IBucket folder, HashSet<string> keys)
+    private static string KeyOf(ExtentList list) =>
+        Folder + Convert.ToHexStringLower(SHA256.HashData(list.ToByteArray()), 0, 16);
+
+    private static PartitionStarts ReadLists(IBucket folder, HashSet<string>? obsolete, HashSet<string> keys)
     {
         PartitionStarts starts = None;
         for (int attempt = 0; attempt < AttemptsMax; attempt++)
@@ -87,6 +103,8 @@ internal sealed class PartitionStarts
             bool wasReplaced = false;
             foreach ((string key, _) in folder.List(Folder))
             {
+                if (obsolete?.Contains(key) == true)
+                    continue;
                 if (folder.GetMessage(key, ExtentList.Parser) is not { } list)
                 {
                     wasReplaced |= folder.LengthOf(key) is null;
@@ -100,4 +118,6 @@ internal sealed class PartitionStarts
         }
         throw BucketErrors.Unreachable(folder.Location, $"it lists objects in {Folder} that it does not have");
     }
+
+    private ExtentList ToList() => new() { Extents = { All.Select(one => one.Describe()) } };
 }

@@ -37,6 +37,9 @@ internal sealed class FolderCheck
     /// <summary>Whether an operator has given the cluster up, so that nothing counts as missing.</summary>
     public bool IsRetired { get; init; }
 
+    /// <summary>Whether holes and incomplete bases are left out that a later base has made good.</summary>
+    public bool SkipsEarlierTimes { get; init; }
+
     /// <summary>What is wrong, a sentence each.</summary>
     public List<string> Problems { get; }
 
@@ -83,11 +86,12 @@ internal sealed class FolderCheck
             return ranges;
         if (ranges.Count == 0)
             Problems.Add("nothing can be restored: there is no complete base");
-        foreach ((RestorePlan before, RestorePlan after) in ranges.Zip(ranges.Skip(1)))
+        foreach ((RestorePlan before, RestorePlan after) in SkipsEarlierTimes ? [] : ranges.Zip(ranges.Skip(1)))
             Problems.Add($"the log has a hole after index {before.Last}, until the base of index {after.Base.Index}");
         if (ranges is [.., var newest] && newest.Last < _planner.End)
             Problems.Add($"the log has a hole after index {newest.Last}, and no complete base follows");
-        foreach (BaseObject one in _listing.Bases)
+        ulong from = SkipsEarlierTimes ? _listing.CompleteBases(_ => true).FirstOrDefault().Index : 0;
+        foreach (BaseObject one in _listing.Bases.Where(one => one.Index >= from))
         {
             // Retention deletes a base before its objects.
             if (_listing.FindLack(one) is { } lack && _folder.LengthOf(one.Key) is not null)
@@ -131,8 +135,11 @@ internal sealed class FolderCheck
         {
             var range = new OffsetGap(partition.MinBy(one => one.First), partition.Max(one => one.First));
             string prefix = ObjectKey.Of(ExtentObject.Folder, partition.Key.Files, (ulong)partition.Key.Partition);
-            foreach (OffsetGap gap in _stored.GapsIn(range))
-                yield return $"the messages {gap.Place.First} to {gap.Until - 1} of {prefix} are missing";
+            string topic = _stored.Topics.FirstOrDefault(one => one.Files == partition.Key.Files) is { } known
+                ? $" (topic {known.Name})"
+                : "";
+            foreach (OffsetGap gap in _stored.GapsIn(range).Where(gap => !_stored.IsAccepted(gap)))
+                yield return $"the messages {gap.Place.First} to {gap.Until - 1} of {prefix} are missing{topic}";
         }
         // An heir of 0.5.0 has no starts that would show it.
         if (_stored.Parent is { } parent && !_stored.Starts.All.Any() && parent.Ends.Any(end => end.First > 0)

@@ -91,6 +91,7 @@ internal sealed class FolderKeeper
             return false;
         bool hasMore = Messages.Work(Pruner.IsExpired);
         _stored.StoreStarts();
+        _stored.Accepted.Store(_stored.Folder);
         Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
         // After an audit that has found a hole, only the log's uploader can tell whether a base is needed.
         if (_log.Run is not null && Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
@@ -136,8 +137,10 @@ internal sealed class FolderKeeper
         }
         catch (ChorusException error)
         {
-            // Uploads get their turn between the attempts.
-            _retryAtMicros = _clock.MonotonicMicros + Math.Min(_options.EveryMicros, AuditRetryMicrosMax);
+            // Uploads get their turn between the attempts. Damage does not pass as an outage does.
+            _retryAtMicros = _clock.MonotonicMicros + (error.Code == BucketErrors.DamagedCode
+                ? AuditPauseMicros
+                : Math.Min(_options.EveryMicros, AuditRetryMicrosMax));
             AuditFailure = new UploadFailure(error, AuditFailure?.SinceMicros ?? now);
             throw;
         }
@@ -148,7 +151,10 @@ internal sealed class FolderKeeper
         long startMicros = _clock.MonotonicMicros;
         long requests = _root.Requests;
         Register();
-        var listing = new FolderListing(_stored.Folder);
+        var listing = new FolderListing(_stored.Folder, _stored.ObsoleteStarts);
+        // The comparison after a gap needs a snapshot, for which a full disk must make room first.
+        if (!_stored.IsListed)
+            Messages.NoteListed(listing.Extents);
         BaseObject? newest = listing.CompleteBases(_ => true).Cast<BaseObject?>().FirstOrDefault();
         ulong after = Math.Max(listing.Bases.FirstOrDefault().Index, _view.Extent!.First.Value - 1);
         // Until the first listing is taken, it is not known which messages await their upload.
@@ -195,7 +201,7 @@ internal sealed class FolderKeeper
         _stored.Take(audit.Listing);
         Messages.Recheck();
         Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
-        _stored.RepairHeirLinks();
+        _stored.RepairLinks();
         AuditedMicros = audit.StartMicros;
         // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
         long agreedMicros = Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros);

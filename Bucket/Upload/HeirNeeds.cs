@@ -20,7 +20,7 @@ internal sealed class HeirNeeds(IBucket root, IReadOnlySet<Guid> retired, Guid o
     public bool Has(Guid clusterId, ExtentObject extent, int generation = 0)
     {
         if (!_heirs.TryGetValue(clusterId, out List<Inheritance>? heirs))
-            _heirs[clusterId] = heirs = Inheritance.HeirsOf(BucketFolder.Of(root, clusterId));
+            _heirs[clusterId] = heirs = Inheritance.HeirsOf(root, clusterId);
         return generation == GenerationsMax || heirs.Exists(heir => heir.Includes(extent)
             && (Reads(heir.ClusterId, extent) || Has(heir.ClusterId, extent, generation + 1)));
     }

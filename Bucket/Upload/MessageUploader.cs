@@ -35,6 +35,20 @@ internal sealed class MessageUploader(
         }
     }
 
+    /// <summary>Lets the archive remove the files of which a listing shows an exact copy.</summary>
+    public void NoteListed(IEnumerable<ExtentObject> listed)
+    {
+        HashSet<ExtentPrefix> contents = [.. listed.Select(one => one.Content)];
+        lock (archive.Lock)
+        {
+            foreach (ArchivedExtent extent in archive.Partitions.SelectMany(partition => partition.Extents))
+            {
+                if (contents.Contains(extent.Content))
+                    extent.UploadedBytes = extent.Bytes;
+            }
+        }
+    }
+
     /// <summary>Whether all messages before some offsets are uploaded, or else reported as lost or damaged.</summary>
     public bool HasUploadedBefore(IEnumerable<ExtentKey> places)
     {

@@ -168,6 +168,7 @@ internal sealed class BucketRestore : IDisposable
         state.Messages!.Replay(rebuilt);
         rebuilt.Finish();
         List<ExtentKey> starts = [];
+        var accepted = new AcceptedLosses();
         foreach (Partition partition in state.Store.Topics.Topics.SelectMany(topic => topic.Partitions))
         {
             ulong kept = partition.Extents.FirstOrDefault()?.Key.First ?? partition.End;
@@ -176,6 +177,11 @@ internal sealed class BucketRestore : IDisposable
             ulong owed = stored.StartOf(partition.Topic.Files, partition.Number) ?? first;
             foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(starts[^1] with { First = owed }, kept)))
             {
+                if (stored.IsAccepted(gap))
+                {
+                    accepted.Add([gap]);
+                    continue;
+                }
                 _terminal.Error.WriteLine(
                     $"warning: the bucket lacks the messages {gap.Place.First} to {gap.Until - 1} of partition "
                         + $"{partition.Number} of topic {partition.Topic.Name}");
@@ -183,6 +189,7 @@ internal sealed class BucketRestore : IDisposable
             }
         }
         PartitionStarts.None.With(starts).Write(BucketFolder.Of(_root, heir));
+        accepted.Store(BucketFolder.Of(_root, heir));
     }
 
     // Without the damaged object the log may end earlier, which must not pass for its end.
@@ -278,9 +285,11 @@ internal sealed class BucketRestore : IDisposable
         if (found is [var only])
             return only;
         string what = found.Count == 0 ? "has no such cluster, only" : $"has {Plural.Of(found.Count, "cluster")}:";
+        string cure = "Choose one with -cluster ID. Logger verify shows the times and the origin of each, and "
+            + "Logger retire takes a lost one out of the choice";
+        if (all.Exists(one => one.Group.Length > 0))
+            cure += ". For a sharded store, restore each -group NAME, start them, and run Client shards rebind";
         throw ChorusException.Failed(
-            "which_cluster", $"{_root.Location} {what} {string.Join(", ", found.Count == 0 ? all : found)}",
-            "Choose one with -cluster ID; Logger verify shows the times of each. Restore each group of a sharded store "
-                + "with -group NAME, start them, and run Client shards rebind");
+            "which_cluster", $"{_root.Location} {what} {string.Join(", ", found.Count == 0 ? all : found)}", cure);
     }
 }

@@ -43,6 +43,13 @@ internal static class ArchiveCommands
                 string name = topics.Topic(parsed.GetRequiredValue(topic)).Name;
                 var request = new TopicFetch { Action = ArchiveAction.AcceptLoss };
                 Outcome[] outcomes = await AskAllAsync(topics, name, request).ConfigureAwait(false);
+                if (outcomes.All(outcome => outcome.Result.Count == 0)
+                    && await topics.Cluster.Topics.FindAsync(name, false, topics.Stop).ConfigureAwait(false) is null)
+                {
+                    throw ChorusException.Failed(
+                        "refused", $"there is no topic {name}, and no Logger has lost messages of it",
+                        "Client doctor names the topics with lost messages");
+                }
                 return Tell(topics, outcomes, "gave up", "message");
             });
     }
@@ -57,6 +64,11 @@ internal static class ArchiveCommands
             throw ChorusException.Failed(
                 "refused", $"topic {name} exists, and no Logger has a deleted topic of that name",
                 $"Run Client topic delete {name} first");
+        }
+        if (outcomes.Length > 0 && outcomes.All(outcome => outcome.Result.Count == 0))
+        {
+            throw ChorusException.Failed(
+                "refused", $"no Logger has a deleted topic {name}", "Check the name; it may also be erased already");
         }
         topics.Warn("note: the replicas' logs have the messages until their -keep cuts them, and backups keep theirs");
         return Tell(topics, outcomes, "erased", "deleted topic");

@@ -24,11 +24,12 @@ internal sealed record BucketVerdict(
     /// <summary>Checks every cluster of a bucket.</summary>
     /// <param name="address">The bucket.</param>
     /// <param name="isDeep">Whether all objects are read, and not only listed.</param>
+    /// <param name="skipsEarlierTimes">See <see cref="FolderCheck.SkipsEarlierTimes"/>.</param>
     /// <param name="context">Has the environment, and gets the progress.</param>
     /// <param name="stop">Ends it early.</param>
     /// <exception cref="ChorusException">The bucket cannot be read, or has no cluster.</exception>
     public static List<BucketVerdict> Of(
-        BucketAddress address, bool isDeep, ToolContext context, CancellationToken stop)
+        BucketAddress address, bool isDeep, bool skipsEarlierTimes, ToolContext context, CancellationToken stop)
     {
         using var server = new S3Bucket(address, new BucketCredentials(context.Variable), stop);
         var root = new PatientBucket(server, stop);
@@ -38,7 +39,11 @@ internal sealed record BucketVerdict(
         {
             cluster.ReadStateBase(root);
             var folder = BucketFolder.Of(root, cluster.Id);
-            var check = new FolderCheck(root, cluster.Id) { IsRetired = retired.Contains(cluster.Id) };
+            var check = new FolderCheck(root, cluster.Id)
+            {
+                IsRetired = retired.Contains(cluster.Id),
+                SkipsEarlierTimes = skipsEarlierTimes,
+            };
             if (isDeep)
             {
                 using var progress = new DownloadProgress(context.Error, context.IsTerminal, check.Bytes);
@@ -46,7 +51,7 @@ internal sealed record BucketVerdict(
             }
             verdicts.Add(new BucketVerdict(folder.Location, cluster, check, check.Finish(), isDeep)
             {
-                Heirs = [.. Inheritance.HeirsOf(folder).Select(heir => heir.ClusterId).Except(retired)],
+                Heirs = [.. Inheritance.HeirsOf(root, cluster.Id).Select(heir => heir.ClusterId).Except(retired)],
             });
         }
         return verdicts.Count > 0 ? verdicts : throw ChorusException.Failed(

@@ -64,7 +64,7 @@ internal sealed class RetireCommand(ToolContext context)
     {
         List<ClusterEntry> clusters = ClusterEntry.List(root);
         bool IsHeir(Guid heir, Guid parent) =>
-            Inheritance.HeirsOf(BucketFolder.Of(root, parent)).Exists(one => one.ClusterId == heir);
+            Inheritance.HeirsOf(root, parent).Exists(one => one.ClusterId == heir);
         // A drill without a Logger has no entry, and belongs to the group of its parent.
         ClusterEntry entry = clusters.Find(one => one.Id == id) ?? clusters.Find(one => IsHeir(id, one.Id))
             ?? throw ChorusException.Failed(
@@ -76,6 +76,13 @@ internal sealed class RetireCommand(ToolContext context)
                 "refused", $"-under names no other cluster that is in use and can be restored from {root.Location}",
                 "Restore this one first, and wait until the new cluster's Logger has uploaded a base");
         }
+        // With the ids swapped, a restore would choose the lost cluster.
+        if (NewestMicrosOf(root, id) > NewestMicrosOf(root, successorId))
+        {
+            throw ChorusException.Failed(
+                "refused", $"{entry} has newer writes than {successor}, which should live on",
+                "Check the order of the ids. If it is right, stop the first cluster, write to the second, and repeat");
+        }
         // An heir may have become a group of a sharded store since.
         if (successor.Group != entry.Group && !IsHeir(successorId, id))
         {
@@ -83,6 +90,9 @@ internal sealed class RetireCommand(ToolContext context)
                 "refused", $"{successor} is of another group than {entry}", "Name a cluster of the same group");
         }
     }
+
+    private static long NewestMicrosOf(IBucket root, Guid clusterId) =>
+        PlannerOf(root, clusterId).Ranges().LastOrDefault()?.LastMicros ?? 0;
 
     private static RestorePlanner PlannerOf(IBucket root, Guid clusterId)
     {

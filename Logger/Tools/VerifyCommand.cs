@@ -21,7 +21,7 @@ internal sealed class VerifyCommand(ToolContext context)
         "deep", "read every object of a bucket, not only its listing");
     private readonly FlagOption<TimeSpan?> _maxAge = Flag.Value<TimeSpan?>(
         "max-age", "TIME", "exit code 4 if the newest restorable write of a cluster in a bucket is older than this, "
-            + "unless the cluster is retired",
+            + "unless the cluster is retired. Holes before the newest base then do not count as damage",
         text => TimeText.Duration(text) ?? throw ChorusException.Usage(
             $"-max-age: '{text}' is not a duration", "Write it with a unit, as in 90s or 1h"),
         null, null);
@@ -123,7 +123,8 @@ internal sealed class VerifyCommand(ToolContext context)
         ParseResult parsed, string path, Utf8JsonWriter? json, CancellationToken stop)
     {
         BucketAddress address = _endpoint.Complete(parsed, BucketAddress.Parse(path), context.Variable);
-        List<BucketVerdict> verdicts = BucketVerdict.Of(address, parsed.GetValue(_deep), context, stop);
+        List<BucketVerdict> verdicts = BucketVerdict.Of(
+            address, parsed.GetValue(_deep), skipsEarlierTimes: parsed.GetValue(_maxAge) is not null, context, stop);
         foreach (BucketVerdict verdict in verdicts)
         {
             if (json is null)

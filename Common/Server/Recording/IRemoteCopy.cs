@@ -37,6 +37,9 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>Says how far the cluster has committed, and whether a new record lacks space.</summary>
     void Observe(LogIndex commit, bool lacksRoom);
 
+    /// <summary>The topics of the clusters from which this one descends; null until it has read them.</summary>
+    TopicInfo[]? FindEarlierTopics();
+
     /// <summary>Adds how far the copy has erased some topics.</summary>
     void DescribeErasure(IReadOnlyCollection<ulong> files, ArchiveActionResult result);
 

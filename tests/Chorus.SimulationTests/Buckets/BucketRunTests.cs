@@ -82,6 +82,25 @@ public sealed class BucketRunTests
         Assert.Contains(new FolderCheck(run.Bucket, ModelCluster.Id).Finish(), range => range.Base == only);
     }
 
+    [Fact]
+    public void A_check_of_the_newest_state_passes_a_hole_that_a_later_base_has_made_good()
+    {
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, BaseMicros = 5_000_000, CallsMax = 1 },
+        };
+        run.RunCalmly(seconds: 20);
+        run.Bucket.Lose(run.Bucket.List($"{ModelCluster.Id}/log/").ElementAt(3).Key);
+        var whole = new FolderCheck(run.Bucket, ModelCluster.Id);
+        var newest = new FolderCheck(run.Bucket, ModelCluster.Id) { SkipsEarlierTimes = true };
+
+        whole.Finish();
+        newest.Finish();
+
+        Assert.Contains("has a hole", Assert.Single(whole.Problems));
+        Assert.Empty(newest.Problems);
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

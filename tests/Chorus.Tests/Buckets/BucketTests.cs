@@ -234,6 +234,8 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         int Topic(string verb) => client.Run("topic", verb, "orders", "-servers", replica.ClientAddress);
         Assert.Equal(ExitCodes.Failed, Topic("erase"));
         Assert.Contains("topic orders exists", client.Error);
+        foreach (string verb in (string[])["erase", "accept-loss"])
+            Assert.Equal(ExitCodes.Failed, client.Run("topic", verb, "ordres", "-servers", replica.ClientAddress));
 
         Assert.True(Topic("delete") == 0 && Topic("erase") == 0, client.Error);
 
@@ -278,12 +280,42 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.Contains("another group", Retire(otherGroup.Id, under: lost).Error);
         root.Delete($"clusters/{otherGroup.Id}.g1");
 
-        Assert.Equal(ExitCodes.Ok, Retire(lost, new Guid((await restored.StatusAsync())!.ClusterId.Span)).Code);
+        var living = new Guid((await restored.StatusAsync())!.ClusterId.Span);
+        Assert.Contains("has newer writes", Retire(living, under: lost).Error);
+
+        Assert.Equal(ExitCodes.Ok, Retire(lost, living).Code);
 
         Waiting.Poll(() => !root.List($"{lost}/log/").Any(), "the old log is deleted");
         Assert.Equal(Enumerable.Range(0, 120), await ReadAsync(restored));
         Assert.Contains($"heir of cluster {lost}", Verify(ExitCodes.Ok).Output);
         Restore(ExitCodes.Ok, ["-dry-run"], "c");
+    }
+
+    [Fact]
+    [Trait("Run", "long")]
+    public async Task A_topic_that_was_deleted_before_a_restore_is_erased_in_the_retired_folder()
+    {
+        using var client = new ProgramRun { Connect = ClusterAccess.Connect };
+        Guid lost;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using RunningLogger logger = StartLogger("log0", replica);
+            await PublishTrimmedAsync(replica, logger, 0, 40);
+            Waiting.Poll(() => Listing()?.Extents.Count > 0, "messages are uploaded");
+            Assert.Equal(ExitCodes.Ok, client.Run("topic", "delete", "orders", "-servers", replica.ClientAddress));
+            lost = new Guid((await ClaimedAsync(replica, logger)).ClusterId.Span);
+        }
+        HostEndpoint[] ports = FreePorts.Endpoints(5);
+        Restore(ExitCodes.Ok, ["-inherit", "-port", $"{ports[0]}", "-raft", $"{ports[1]}"]);
+        using var restored = new RunningReplica("b", Folder("b"), endpoints: ports);
+        using RunningLogger heir = StartLogger("log1", restored);
+        Assert.Equal(ExitCodes.Ok, Retire(lost, new Guid((await ClaimedAsync(restored, heir)).ClusterId.Span)).Code);
+
+        Assert.Equal(ExitCodes.Ok, client.Run("topic", "erase", "orders", "-servers", restored.ClientAddress));
+
+        Assert.Contains("erased 1 deleted topic", client.Out);
+        using var root = new S3Bucket(_address, Key, default);
+        Waiting.Poll(() => !root.List($"{lost}/topics/").Any(), "its objects are deleted");
     }
 
     [Fact]
@@ -415,7 +447,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     private void AssertInherited(ulong until, Status heir)
     {
         using var root = new S3Bucket(_address, Key, default);
-        Inheritance parent = Inheritance.ParentOf(BucketFolder.Of(root, new Guid(heir.ClusterId.Span)))!;
+        Inheritance parent = Inheritance.ParentOf(root, new Guid(heir.ClusterId.Span))!;
         Assert.All(
             new FolderListing(BucketFolder.Of(root, parent.ClusterId)).Extents,
             extent => Assert.Equal(extent.End <= until, parent.Includes(extent)));

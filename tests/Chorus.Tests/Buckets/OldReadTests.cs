@@ -63,6 +63,95 @@ public sealed class OldReadTests : IDisposable
         Assert.Equal(["to 5", "gap to 100"], [Read(0, files: topic.Files), Read(5, files: topic.Files)]);
     }
 
+    [Theory]
+    [InlineData(0, "parent/", false)]
+    [InlineData(0, "parent/", true)]
+    [InlineData(1, "parent/", false)]
+    [InlineData(1, "heirs/", true)]
+    [InlineData(2, "heirs/", false)]
+    public void A_lost_or_damaged_link_between_generations_is_stored_again(int generation, string kind, bool isDamaged)
+    {
+        Guid[] line = [_clusterId, Guid.NewGuid(), Guid.NewGuid()];
+        var restored = new TopicState();
+        Topic topic = restored.Create("orders", null, 1);
+        topic.Partitions[0].End = 5;
+        Array.ForEach(line, id => new ClusterEntry(id).Register(_bucket, ""));
+        Inheritance.Of(line[2], restored).GiveTo(_bucket, line[1]);
+        Inheritance.Of(line[1], restored).GiveTo(_bucket, line[0]);
+        Upload(0, 5, folder: BucketFolder.Of(_bucket, line[2]), files: topic.Files);
+        string key = _bucket.List($"{line[generation]}/{kind}").Single().Key;
+        byte[] sound = _bucket.Get(key)!;
+
+        // First before the Logger has started, and then while it runs.
+        for (int round = 0; round < 2; round++)
+        {
+            _bucket.Delete(key);
+            if (isDamaged)
+                _bucket.Put(key, new byte[sound.Length]);
+            List();
+            Assert.Equal("to 5", Read(0, files: topic.Files));
+            _history.Stored!.RepairLinks();
+            Assert.Equal(sound, _bucket.Get(key));
+        }
+    }
+
+    [Fact]
+    public void Lists_of_starts_that_cannot_be_deleted_are_not_read_at_every_audit()
+    {
+        _bucket.RefusesDeletes = true;
+        for (ulong files = 1; files <= 20; files++)
+            PartitionStarts.None.With([new ExtentKey(files, 0, 0)]).Write(Folder);
+        HashSet<string> obsolete = [];
+        PartitionStarts.Read(Folder, obsolete);
+        int before = _bucket.Gets;
+
+        PartitionStarts.None.With([new ExtentKey(21, 0, 0)]).Write(Folder, obsolete);
+
+        Assert.Equal(21, PartitionStarts.Read(Folder, obsolete).All.Count());
+        Assert.Equal(before + 2, _bucket.Gets);
+    }
+
+    [Fact]
+    public void Verify_reports_lost_messages_until_they_are_given_up()
+    {
+        PartitionStarts.None.With([new ExtentKey(Files, 0, 0)]).Write(Folder);
+        var restored = new TopicState();
+        Topic topic = restored.Create("orders", null, (long)Files);
+        topic.Partitions[0].End = 5;
+        Inheritance.Of(Guid.NewGuid(), restored).GiveTo(_bucket, _clusterId);
+        bool IsReported()
+        {
+            var check = new FolderCheck(_bucket, _clusterId);
+            check.Finish();
+            return check.Problems.Exists(problem => problem.Contains("the messages 0 to 4"));
+        }
+        List();
+        Assert.True(IsReported());
+
+        _history.Stored!.Accept([new OffsetGap(new ExtentKey(Files, 0, 0), 3)]);
+        _history.Stored.Accepted.Store(Folder);
+        Assert.True(IsReported());
+        _history.Stored.Accept([new OffsetGap(new ExtentKey(Files, 0, 0), 5)]);
+        _history.Stored.Accepted.Store(Folder);
+
+        Assert.False(IsReported());
+    }
+
+    [Fact]
+    public void The_downloads_of_an_erased_topic_leave_the_cache()
+    {
+        Upload(0, 3);
+        List();
+        Assert.Equal("to 3", Read(0));
+        PartitionStarts erased = PartitionStarts.None.With([PartitionStarts.Erasure(Files)]);
+        Assert.True(_history.Cache.HasErased(erased));
+
+        _history.Cache.EvictErased(erased);
+
+        Assert.False(_history.Cache.HasErased(erased));
+        Assert.Equal(CacheBytes, _history.Cache.UnusedBytes);
+    }
+
     [Fact]
     public void A_start_hides_what_stays_for_an_heir_and_is_told_without_a_listing()
     {
@@ -240,6 +329,8 @@ public sealed class OldReadTests : IDisposable
 
         public bool IsDown { get; set; }
 
+        public bool RefusesDeletes { get; set; }
+
         public void Put(string key, ReadOnlyMemory<byte> bytes) => _objects[key] = bytes.ToArray();
 
         public byte[]? Get(string key)
@@ -261,6 +352,11 @@ public sealed class OldReadTests : IDisposable
                    select new ListedObject(one.Key, one.Value.Length);
         }
 
-        public void Delete(string key) => _objects.TryRemove(key, out _);
+        public void Delete(string key)
+        {
+            if (RefusesDeletes)
+                throw BucketErrors.Unreachable(Location, "the key may not delete");
+            _objects.TryRemove(key, out _);
+        }
     }
 }

@@ -62,6 +62,26 @@ public sealed class LoggerHostTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
+    public async Task A_logger_finds_its_only_replica_again_when_that_has_other_ports()
+    {
+        using var folder = new TemporaryDirectory();
+        string data = Path.Combine(folder.Path, "a");
+        using var before = new RunningReplica("a", data);
+        using var logger = new RunningLogger(
+            RunningLogger.Cluster("log0", Path.Combine(folder.Path, "log0"), before.Join));
+        await before.SetAsync(0, 1);
+        logger.WaitFor("log0", (await before.StatusAsync())!.CommitIndex);
+        before.Stop();
+
+        using var after = new RunningReplica(
+            "a", data, endpoints: [before.Client, before.Peer, .. FreePorts.Endpoints(2), before.Join]);
+        await after.SetAsync(1, 2);
+
+        logger.WaitFor("log0", (await after.StatusAsync())!.CommitIndex);
+    }
+
+    [Fact]
     public async Task A_cluster_that_cannot_be_recorded_does_not_stop_the_others()
     {
         using var cluster = new RunningReplica("a", Folder("a"));

@@ -54,11 +54,32 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
                 result.Pending = "it has not seen the deletion yet";
             }
         }
+        if (remote is not null)
+            EraseEarlier(name, remote.FindEarlierTopics(), result);
         if (archive.ErasedCount < archive.Erased.Count)
             result.Pending = "it is deleting its files";
         result.Remains.Add(archive.HasLimit
-            ? "its own log has the messages until -keep has removed all that it holds now"
+            ? "its own log has the messages until -keep has removed all that it holds now, and so have its folders "
+                + "record-before-*, if it has any"
             : "its own log has the messages for good, because it runs without -keep");
         remote?.DescribeErasure(archive.Erased, result);
+    }
+
+    // Those that were deleted before a restore. The first catalog has named all that the cluster was restored with.
+    private void EraseEarlier(string name, TopicInfo[]? earlier, ArchiveActionResult result)
+    {
+        if (earlier is null)
+        {
+            result.Pending = "it is reading the topics of earlier clusters";
+            return;
+        }
+        if (archive.SourceLastId == 0)
+            return;
+        IEnumerable<ulong> known = archive.Topics.Concat(remote!.OldMessages.Topics).Select(topic => topic.Files);
+        foreach (ulong files in earlier.Where(topic => topic.Name == name).Select(topic => topic.Files).Except(known))
+        {
+            if (archive.Erased.Add(files))
+                result.Count++;
+        }
     }
 }

@@ -24,6 +24,12 @@ internal interface IStoredOffsets
 
     /// <summary>The parts of a range that it lacks.</summary>
     List<OffsetGap> GapsIn(OffsetGap range);
+
+    /// <summary>Whether an operator has given a gap up, also at another Logger or before a restore.</summary>
+    bool IsAccepted(OffsetGap gap);
+
+    /// <summary>Has it record that an operator has given some gaps up.</summary>
+    void Accept(IEnumerable<OffsetGap> gaps);
 }
 
 /// <summary>
@@ -58,6 +64,8 @@ internal sealed class ArchiveLosses(TopicArchive archive)
                 count += partition.Missing - partition.AcceptedLoss;
                 if (partition.Missing > partition.AcceptedLoss)
                     gaps.AddRange(found);
+                else
+                    archive.Stored?.Accept(found);
             }
         }
         Gaps = gaps;
@@ -88,7 +96,8 @@ internal sealed class ArchiveLosses(TopicArchive archive)
                 archive.NoteChange();
             partition.KeptFrom = from;
         }
-        return [.. LocalGaps(partition, from).SelectMany(gap => stored?.GapsIn(gap) ?? [gap])];
+        IEnumerable<OffsetGap> local = LocalGaps(partition, from);
+        return [.. stored is null ? local : local.SelectMany(stored.GapsIn).Where(gap => !stored.IsAccepted(gap))];
     }
 
     private string Describe(ulong count, OffsetGap gap)
