@@ -67,6 +67,16 @@ internal sealed class Campaign(NodeState state)
             state.BecomeFollower(state.Term, NodeId.None);
     }
 
+    /// <summary>
+    /// Whether this node goes before a pre-candidate whose request has crossed its own. If each granted the other's,
+    /// both would vote for themselves, and on a long link most requests cross.
+    /// </summary>
+    /// <remarks>It ends with the rival's response, so a node that cannot win holds up no other.</remarks>
+    public bool Precedes(PreVoteRequest m) => state.Role == Role.PreCandidate
+        && (m.Term, m.LastTerm, m.LastIndex) == (state.Term.Next, state.Log.LastTerm, state.Log.Last)
+        && state.Self.CompareTo(m.From) < 0
+        && state.Configuration.IsVoter(m.From) && !_preVotes.HasAnswered(m.From);
+
     /// <summary>Counts what a voter would do.</summary>
     public void OnPreVoteResponse(PreVoteResponse m)
     {

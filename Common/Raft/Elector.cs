@@ -7,9 +7,11 @@ internal sealed class Elector(NodeState state)
 {
     /// <summary>Says whether it would vote; changes nothing here.</summary>
     /// <remarks>Raft dissertation §9.6.</remarks>
-    public void OnPreVoteRequest(PreVoteRequest m)
+    /// <param name="m">The request.</param>
+    /// <param name="precedes">See <see cref="Campaign.Precedes"/>.</param>
+    public void OnPreVoteRequest(PreVoteRequest m, bool precedes)
     {
-        bool granted = m.Term > state.Term && !IsLoyalAgainst(m.From) && IsWhole
+        bool granted = m.Term > state.Term && !IsLoyalAgainst(m.From) && IsWhole && !precedes
             && state.Log.IsMatchedBy(m.LastTerm, m.LastIndex);
         // The election in which this node is voting comes first. The pre-candidate asks again.
         if (granted && state.IsSavingVote)

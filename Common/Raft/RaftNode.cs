@@ -191,7 +191,7 @@ public sealed class RaftNode
         switch (message)
         {
             case PreVoteRequest m:
-                _elector.OnPreVoteRequest(m);
+                _elector.OnPreVoteRequest(m, _campaign.Precedes(m));
                 break;
             case VoteRequest m:
                 _elector.OnVoteRequest(m);

@@ -49,6 +49,27 @@ public sealed class ElectionTests
     }
 
     [Fact]
+    public void Of_two_pre_candidates_whose_requests_cross_only_one_is_granted()
+    {
+        var cluster = new TestCluster(5);
+        (TestNode a, TestNode b) = (cluster["a"], cluster["b"]);
+        while (a.Node.Role != Role.PreCandidate)
+            a.Tick();
+        while (b.Node.Role != Role.PreCandidate)
+            b.Tick();
+        ulong next = a.Node.Term.Value + 1;
+
+        Assert.False(a.Ask<PreVoteResponse>(Say.PreVote("b", "a", next, 1, 1)).Granted);
+        PreVoteResponse answer = b.Ask<PreVoteResponse>(Say.PreVote("a", "b", next, 1, 1));
+        Assert.True(answer.Granted);
+        Assert.True(a.Ask<PreVoteResponse>(Say.PreVote("c", "a", next, 2, 1)).Granted);
+
+        // It has not won with that response, so it no longer stands in the way.
+        a.Receive(answer);
+        Assert.True(a.Ask<PreVoteResponse>(Say.PreVote("b", "a", next, 1, 1)).Granted);
+    }
+
+    [Fact]
     public void A_node_cut_off_for_long_returns_without_raising_the_term()
     {
         var cluster = new TestCluster(3);
