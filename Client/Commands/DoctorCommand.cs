@@ -68,10 +68,15 @@ internal static class DoctorCommand
                 "shards", KeyText.Printable(problem), "See Client shards status, and Client doctor -group NAME"));
     }
 
-    private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings) => findings.Count == 0
-        ? $"nothing found: {Plural.Of(status.Answered.Count(), "member")} checked"
-            + (status.Shards is null ? "" : "; -group NAME checks those of another group")
-        : string.Join('\n', findings.Select(finding => $"{finding.About}: {finding.Message}\n    {finding.Cure}"));
+    private static string Text(ClusterStatus status, IReadOnlyList<Finding> findings)
+    {
+        string scope = $"{Plural.Of(status.Answered.Count(), "member")} checked"
+            + (status.Shards is null ? "" : "; -group NAME checks those of another group");
+        if (findings.Count == 0)
+            return $"nothing found: {scope}";
+        IEnumerable<string> lines = findings.Select(one => $"{one.About}: {one.Message}\n    {one.Cure}");
+        return string.Join('\n', status.Shards is null ? lines : lines.Append(scope));
+    }
 }
 
 /// <summary>Something that somebody should look at.</summary>

@@ -45,5 +45,9 @@ public static class CommandErrors
 
     /// <summary>Replaces control characters: messages quote keys, values and files, and terminals obey them.</summary>
     internal static string Printable(string text) =>
-        string.Concat(ByteText.Show(text).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
+        string.Concat(ByteText.Show(text).Select(letter => IsControl(letter) ? '\ufffd' : letter));
+
+    // An override of the writing direction would reorder the rest of the line.
+    private static bool IsControl(char letter) =>
+        char.IsControl(letter) || letter is (>= '\u202a' and <= '\u202e') or (>= '\u2066' and <= '\u2069');
 }

@@ -91,7 +91,7 @@ internal sealed class EventLines(NodeId node, IClock clock, ILogger logger)
                 + "down, and the others elect a leader if they are a majority"),
         RaftEventKind.DiskStalled => (
             LogLevel.Warning,
-            "It leaves the leadership to voters whose disks are faster. Check the disk"),
+            "It neither leads nor campaigns until its flush ends. Check the disk; the others may be as slow"),
         RaftEventKind.WrongIncarnation => (
             LogLevel.Warning,
             "Its data directory is not the one that this member had. If that one is lost: Client members replace "
