@@ -6,9 +6,6 @@ namespace Chorus.Common.Client;
 /// <summary>Reads a topic from a position.</summary>
 internal sealed class TopicReading(TopicRequests requests, string name, DeliveryOptions options)
 {
-    // What all partitions together ask of a distant server at once.
-    private const int DistantBytes = PagesAhead.RangesMax * TopicLimits.PageBytesMax;
-
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
     private readonly TopicSources _sources = new(requests.Client, name);
@@ -55,7 +52,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         options, from?.IsBeginning ?? (offset == 0 && options is ConsumeOptions { IncludesHistory: true }))
     {
         IsConsumer = from is null,
-        DistantPageBytes = (uint)Math.Min(DistantBytes / topic.Partitions.Count, TopicLimits.PageBytesMax),
+        DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
         ReadsAhead = topic.Partitions.Count == 1,
     };
 
