@@ -163,6 +163,8 @@ internal sealed class Launcher : IAsyncDisposable
         ClusterPlan plan = request.Apply(Plan);
         if (ServerFlags.Dropped(Plan.Flags, plan.Flags) is { Length: > 0 } dropped)
             _context.Warn($"the flags after -- replace the present ones, so these end: {string.Join(' ', dropped)}");
+        if (ServerFlags.ValueOf(Plan.Flags, "bucket") is { } bucket && !ServerFlags.Has(plan.Flags, "bucket"))
+            _context.Warn($"this ends the backup. To keep it, upgrade again with -bucket {bucket} among the flags");
         var upgrade = new RollingUpgrade(_context, this);
         await upgrade.CheckAsync().ConfigureAwait(false);
         await Target.PrepareAsync(plan, null).ConfigureAwait(false);

@@ -127,13 +127,14 @@ internal static class ServerFlags
     }
 
     /// <summary>
-    /// The flags after an upgrade. They replace the present ones, but a backup ends only on request: without a new
-    /// <c>-bucket</c>, the flags of the bucket stay.
+    /// The flags after an upgrade. They replace the present ones, but a setting of the bucket without <c>-bucket</c>,
+    /// which a Logger would refuse, changes only that setting.
     /// </summary>
     public static IReadOnlyList<string> Replace(IReadOnlyList<string> present, IReadOnlyList<string> wanted)
     {
-        if (Has(wanted, "bucket") || !Has(present, "bucket"))
-            return [.. wanted.Where(flag => flag != "-bucket=")];
+        bool hasSetting = BucketValues.Any(name => name != LoggerKeep && Has(wanted, name));
+        if (!hasSetting || Has(wanted, "bucket") || !Has(present, "bucket"))
+            return wanted;
         return
         [
             .. wanted,

@@ -136,11 +136,10 @@ public sealed class ClusterFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData("-snapshot 4G", "-snapshot 4G -bucket=s3://a/b -bucket-keep=1d", "-history")]
+    [InlineData("-snapshot 4G", "-snapshot 4G", "-history -bucket -bucket-keep")]
     [InlineData("-history -bucket-keep 9d", "-history -bucket-keep 9d -bucket=s3://a/b", "")]
     [InlineData("-history -bucket s3://c", "-history -bucket s3://c", "-bucket-keep")]
-    [InlineData("-history -bucket=", "-history", "-bucket -bucket-keep")]
-    public void An_upgrade_ends_the_backup_only_on_request(string wanted, string flags, string dropped)
+    public void An_upgrade_replaces_the_flags_and_names_those_that_end(string wanted, string flags, string dropped)
     {
         ClusterPlan plan = new BootRequest(3).NewPlan() with
         {
