@@ -9,8 +9,8 @@ namespace Chorus.Bucket;
 /// </summary>
 internal sealed class EarlierTopics(IClock clock)
 {
-    // Long enough for one command, which asks again and again.
-    private const long ValidMicros = 10_000_000;
+    // Longer than a command waits for a Logger whose answer stays the same.
+    private const long ValidMicros = 90_000_000;
 
     private volatile Listed? _listed;
     private volatile bool _isWanted;
@@ -29,6 +29,8 @@ internal sealed class EarlierTopics(IClock clock)
     {
         if (!_isWanted)
             return;
+        // First, so that a failure does not hold up the uploads after the command has given up.
+        _isWanted = false;
         IEnumerable<Guid> retired = Retirement.List(stored.Root)
             .Where(one => one.Successor == stored.ClusterId).Select(one => one.ClusterId);
         TopicInfo[] topics =
@@ -36,7 +38,6 @@ internal sealed class EarlierTopics(IClock clock)
             .. stored.AncestorIds.Union(retired).SelectMany(id => stored.ReadCatalog(BucketFolder.Of(stored.Root, id))),
         ];
         _listed = new Listed(topics, clock.MonotonicMicros);
-        _isWanted = false;
     }
 
     private sealed record Listed(TopicInfo[] Topics, long AtMicros);

@@ -53,7 +53,8 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
 
     public TimeSpan TimeoutOf(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(Timeout));
 
-    public bool HasDefaultTimeout(ParseResult parsed) => parsed.GetValue(Timeout) == TimeoutSecDefault;
+    public bool HasDefaultTimeout(ParseResult parsed) =>
+        parsed.GetResult(Timeout) is not { Implicit: false } && parsed.GetValue(Timeout) == TimeoutSecDefault;
 
     /// <summary>Opens a connection to the servers that flags, environment or file name.</summary>
     public ClusterAccess Open(ParseResult parsed, CancellationToken stop) =>

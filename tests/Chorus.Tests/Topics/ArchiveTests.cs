@@ -608,6 +608,26 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void A_loss_that_the_bucket_has_taken_as_accepted_excuses_no_other()
+    {
+        Archive logger = Open("a");
+        var bucket = new EmptyBucket();
+        logger.State.Stored = bucket;
+        Publish(9);
+        Trim(6);
+        logger.CatchUp();
+        logger.Worker.Losses.Update();
+        new ArchiveActions(logger.State, null).Run("orders", new TopicFetch { Action = ArchiveAction.AcceptLoss });
+
+        logger.Worker.Losses.Update();
+
+        Assert.Equal(6ul, Assert.Single(bucket.Accepted).Count);
+        Assert.Equal(0ul, logger.State.Partitions.Single().AcceptedLoss);
+        logger.Worker.Losses.Update();
+        Assert.Equal(0ul, logger.Worker.Losses.Count);
+    }
+
+    [Fact]
     public void What_the_limit_removes_is_no_loss()
     {
         Archive logger = Open("a", keepBytes: 300);
@@ -768,5 +788,22 @@ public sealed class ArchiveTests : IMessageSink, IClock
             for (int round = 0; round < 13; round++, Test.MonotonicMicros += 5_000_000)
                 Worker.Work(["replica"], loggers, default);
         }
+    }
+
+    private sealed class EmptyBucket : IStoredOffsets
+    {
+        public List<OffsetGap> Accepted { get; } = [];
+
+        public bool IsListed => true;
+
+        public ulong? StartOf(ulong files, int partition) => 0;
+
+        public ulong? FirstOf(ulong files, int partition) => null;
+
+        public List<OffsetGap> GapsIn(OffsetGap range) => [range];
+
+        public bool IsAccepted(OffsetGap gap) => Accepted.Contains(gap);
+
+        public void Accept(IEnumerable<OffsetGap> gaps) => Accepted.AddRange(gaps);
     }
 }

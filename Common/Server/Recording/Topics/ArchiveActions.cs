@@ -68,17 +68,19 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
     // Those that were deleted before a restore. The first catalog has named all that the cluster was restored with.
     private void EraseEarlier(string name, TopicInfo[]? earlier, ArchiveActionResult result)
     {
+        if (result.Pending.Length > 0)
+            return;
         if (earlier is null)
         {
             result.Pending = "it is reading the topics of earlier clusters";
             return;
         }
-        if (archive.SourceLastId == 0)
-            return;
         IEnumerable<ulong> known = archive.Topics.Concat(remote!.OldMessages.Topics).Select(topic => topic.Files);
         foreach (ulong files in earlier.Where(topic => topic.Name == name).Select(topic => topic.Files).Except(known))
         {
-            if (archive.Erased.Add(files))
+            if (archive.SourceLastId == 0)
+                result.Pending = "it has not heard of any topic of this cluster yet";
+            else if (archive.Erased.Add(files))
                 result.Count++;
         }
     }

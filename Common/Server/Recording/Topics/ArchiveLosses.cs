@@ -64,8 +64,8 @@ internal sealed class ArchiveLosses(TopicArchive archive)
                 count += partition.Missing - partition.AcceptedLoss;
                 if (partition.Missing > partition.AcceptedLoss)
                     gaps.AddRange(found);
-                else
-                    archive.Stored?.Accept(found);
+                else if (found.Count > 0)
+                    HandOver(partition, found);
             }
         }
         Gaps = gaps;
@@ -83,6 +83,17 @@ internal sealed class ArchiveLosses(TopicArchive archive)
         }
         if (next < partition.Next)
             yield return new OffsetGap(new ExtentKey(partition.Files, partition.Number, next), partition.Next);
+    }
+
+    // The bucket remembers these gaps from now on. A count that stayed here would excuse the next loss.
+    private void HandOver(ArchivedPartition partition, List<OffsetGap> accepted)
+    {
+        if (archive.Stored is not { } stored)
+            return;
+        stored.Accept(accepted);
+        partition.Missing = 0;
+        partition.AcceptedLoss = 0;
+        archive.NoteChange();
     }
 
     private List<OffsetGap> GapsOf(ArchivedPartition partition)

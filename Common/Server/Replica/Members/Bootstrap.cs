@@ -221,7 +221,7 @@ internal sealed class Bootstrap
 
     private void Report(long now)
     {
-        if (now < _reportAt || _options.Founders.Count + _asked.Count <= 1)
+        if (now < _reportAt || (_options.Founders.Count + _asked.Count <= 1 && !AwaitsSilentMembers))
             return;
         string obstacle = Obstacle;
         _reportAt = now + (obstacle == _reported ? ReportMicros : PresenceMicros);
