@@ -27,6 +27,10 @@ internal sealed class AppendLanes
     private static readonly Appended Unconfirmed = new(new(
         KafkaError.NotEnoughReplicas, "the producer's earlier batches are not here; it goes on when it retries"));
 
+    // Java's producer has numbered the batch anew meanwhile. A former leader of Kafka would also let it retry.
+    private static readonly Appended Overtaken = new(new(
+        KafkaError.NotEnoughReplicas, "the producer has begun a newer epoch on another connection"));
+
     private readonly Dictionary<Lane, Queue<WaitingBatch>> _lanes = [];
     private readonly ProducerOrder _order = new();
 
@@ -135,8 +139,10 @@ internal sealed class AppendLanes
         foreach (WaitingBatch waiting in batches)
         {
             KafkaOutcome refusal = rules?.Enforce(waiting.Batch) ?? failure;
-            if (refusal.Error != KafkaError.None)
-                End(lane, waiting, new Appended(refusal));
+            if (rules is null)
+                End(lane, waiting, new Appended(failure));
+            else if (refusal.Error != KafkaError.None)
+                End(lane, waiting, await RefuseAsync(store, lane, waiting.Batch, refusal).ConfigureAwait(false));
             else if (_order.IsBehindFailure(lane, waiting.Header) && waiting != batches[0])
                 End(lane, waiting, Behind);
             else
@@ -175,7 +181,30 @@ internal sealed class AppendLanes
         // Tried second, because it needs command version 5.
         if (isLost && IsOutOfOrder(results[0]) && !KafkaClientMutants.ProducersNeverResume)
             results = await store.AppendAsync(Kind.Resume, lane, [batch], keepsMessages: false).ConfigureAwait(false);
-        return results[0];
+        if (!IsOutOfOrder(results[0]))
+            return results[0];
+        // A late copy of its successor may have been stored since the check, which makes this batch a repeat.
+        (check, failure) = await store.CheckAsync(lane, batch).ConfigureAwait(false);
+        return check?.Verdict switch
+        {
+            null => new Appended(failure),
+            Verdict.Repeated or Verdict.StaleEpoch => AppendStore.ResultOf(check),
+            Verdict.HistoryLost or Verdict.Forgotten => Unconfirmed,
+            _ => results[0],
+        };
+    }
+
+    // The batch may have passed the rules at an earlier attempt. librdkafka stops for good if it fails then, and its
+    // successor is acknowledged.
+    private static async Task<Appended> RefuseAsync(
+        AppendStore store, Lane lane, ProducedBatch batch, KafkaOutcome refusal)
+    {
+        if (batch.Header.Producer == 0)
+            return new Appended(refusal);
+        (KafkaBatchResult? check, KafkaOutcome failure) = await store.CheckAsync(lane, batch).ConfigureAwait(false);
+        if (check is null)
+            return new Appended(failure);
+        return check.Verdict == Verdict.Repeated ? AppendStore.ResultOf(check) : new Appended(refusal);
     }
 
     private static bool IsOutOfOrder(Appended result) => result.Outcome.Error == KafkaError.OutOfOrderSequenceNumber;
@@ -189,6 +218,8 @@ internal sealed class AppendLanes
 
     private void EndAlone(Lane lane, WaitingBatch waiting, Appended result)
     {
+        if (result.Outcome == AppendStore.StaleEpoch.Outcome && !_order.HasSeenLaterEpoch(lane, waiting.Header))
+            result = Overtaken;
         bool isInDoubt = IsOutOfOrder(result) || result == Unconfirmed;
         if (isInDoubt && _order.IsBehindFailure(lane, waiting.Header))
             result = Behind;

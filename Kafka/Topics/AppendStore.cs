@@ -15,6 +15,10 @@ namespace Chorus.Kafka.Topics;
 /// <param name="time">The clock.</param>
 internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, TimeProvider time)
 {
+    /// <summary>The result of a batch whose producer has stored one of a later epoch.</summary>
+    public static readonly Appended StaleEpoch =
+        new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch"));
+
     // A change of settings at another replica takes effect here within this time.
     private static readonly TimeSpan RulesLifetime = TimeSpan.FromSeconds(1);
     private const int RulesMax = 16_384;
@@ -33,7 +37,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
     {
         Verdict.Appended or Verdict.Repeated => new(default, (long)result.Offset),
-        Verdict.StaleEpoch => new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch")),
+        Verdict.StaleEpoch => StaleEpoch,
         Verdict.OutOfOrder => new(new(KafkaError.OutOfOrderSequenceNumber, "an earlier batch is not stored")),
         Verdict.Forgotten => CrowdedOut(
             CannotGoOn,

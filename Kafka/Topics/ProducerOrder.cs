@@ -48,6 +48,9 @@ internal sealed class ProducerOrder
     public bool IsRetry(Lane lane, KafkaBatch batch) =>
         Find(lane, batch).Failed is { } failed && ShareEpoch(failed, batch) && !Precedes(failed, batch);
 
+    /// <summary>Whether this connection has had a batch of a later epoch.</summary>
+    public bool HasSeenLaterEpoch(Lane lane, KafkaBatch batch) => Find(lane, batch).HighestEpoch > batch.Epoch;
+
     /// <summary>Notes what has become of a batch.</summary>
     public void Note(Lane lane, KafkaBatch batch, bool isStored)
     {
@@ -59,7 +62,9 @@ internal sealed class ProducerOrder
         {
             if (_progress.Count >= ProducersMax)
                 _progress.Clear();
-            _progress[(lane, batch.Producer)] = isStored ? new(batch, Failed: null) : new(Stored: null, batch);
+            uint epoch = Math.Max(batch.Epoch, Find(lane, batch).HighestEpoch);
+            _progress[(lane, batch.Producer)] =
+                isStored ? new(batch, Failed: null, epoch) : new(Stored: null, batch, epoch);
         }
     }
 
@@ -70,5 +75,5 @@ internal sealed class ProducerOrder
     }
 
     // The last batch, which was either stored or not. An older failure may have been mended over another connection.
-    private readonly record struct Progress(KafkaBatch? Stored, KafkaBatch? Failed);
+    private readonly record struct Progress(KafkaBatch? Stored, KafkaBatch? Failed, uint HighestEpoch);
 }

@@ -24,7 +24,9 @@ public sealed class ProducerHistoryTests : ICommandClient
     private ulong _index;
     private long _timeMicros = 1_750_000_000_000_000;
     private long _messageMs;
+    private uint _epoch;
     private int _writesToLose;
+    private Action? _beforeNextWrite;
     private bool _refusesVersion5;
 
     public ProducerHistoryTests()
@@ -121,6 +123,46 @@ public sealed class ProducerHistoryTests : ICommandClient
     }
 
     [Fact]
+    public async Task A_retry_succeeds_if_a_late_copy_of_its_successor_is_stored_between_its_check_and_its_command()
+    {
+        Assert.Equal([Ok, Ok], await SendAsync(0, 1));
+        CreateAgain();
+        _connection = new AppendLanes();
+        _beforeNextWrite = () => Write(Append("t", 0, _producer, sequence: 2));
+
+        Assert.Equal([Retriable, Ok], await SendAsync(1, 1));
+        Assert.Equal(1ul, End);
+    }
+
+    [Fact]
+    public async Task The_repeat_of_a_stored_batch_succeeds_although_it_breaks_a_rule_now()
+    {
+        Assert.Equal([Ok], await SendAsync(0));
+        var settings = new TopicSettings();
+        settings.Declared.Add(new DeclaredSetting { Name = ProduceRules.TimeBefore, Value = "1000" });
+        Write(new TopicStep { Kind = Kind.Configure, Topic = "t", Settings = settings });
+        _messageMs = 1;
+
+        Assert.Equal([Ok, KafkaError.InvalidTimestamp], await SendAsync(0, 1));
+    }
+
+    [Fact]
+    public async Task A_batch_may_be_retried_if_a_newer_epoch_has_overtaken_it_on_another_connection()
+    {
+        AppendLanes first = _connection;
+        Assert.Equal([Ok], await SendAsync(0));
+        _connection = new AppendLanes();
+        _epoch = 1;
+        Assert.Equal([Ok], await SendAsync(0));
+
+        _epoch = 0;
+        Assert.Equal([KafkaError.InvalidProducerEpoch], await SendAsync(1));
+        _connection = first;
+        Assert.Equal([Retriable], await SendAsync(1));
+        Assert.Equal(2ul, End);
+    }
+
+    [Fact]
     public async Task A_gap_is_out_of_order_also_after_some_topic_was_deleted()
     {
         Write(new TopicStep { Kind = Kind.Create, Topic = "scratch" });
@@ -180,6 +222,8 @@ public sealed class ProducerHistoryTests : ICommandClient
 
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
     {
+        _beforeNextWrite?.Invoke();
+        _beforeNextWrite = null;
         var response = new ArrayBufferWriter<byte>();
         Code code = Code.OutcomeUnknown;
         if (_refusesVersion5 && _store.VersionOf(command.Span) > 4)
@@ -235,6 +279,7 @@ public sealed class ProducerHistoryTests : ICommandClient
         foreach (uint sequence in sequences)
         {
             TopicStep step = Append("t", 0, _producer, sequence);
+            step.Batches[0].Epoch = _epoch;
             var messages = new PooledBuffer(_budget);
             new TopicMessages { Messages = { new TopicMessage { TimeMs = _messageMs } } }.WriteTo(messages);
             var store = new AppendStore(this, _budget, TimeProvider.System);
