@@ -55,6 +55,7 @@ internal sealed class GroupConnection(
             KafkaSession session = SessionOf(group, caller);
             session.Topics = JoinedTopics.Of(step.Member);
             session.HasWritten = true;
+            session.JoinFence = reply.Groups.FirstOrDefault()?.Fence;
         }
         return reply;
     }

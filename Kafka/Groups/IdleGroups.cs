@@ -76,10 +76,15 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
             return false;
         commit.Offsets.Add(
             topic.Partitions.Select((_, partition) => new KafkaOffset { Partition = (uint)partition, Offset = -1 }));
+        // Members may have joined since the choice. FORGET does not check that, but a commit without a member does.
+        var removal = new KafkaCommit(commit) { Kind = Kind.Store, Caller = new KafkaCaller { Generation = -1 } };
         KafkaGroupReply reply =
-            await store.ChangeAsync(KafkaGroupCommand.Commit(topicName, commit), cancellation).ConfigureAwait(false);
-        if (reply.Error == Error.None)
-            store.NoteFullTopic($"the offsets of the idle group {commit.Group} in topic {topicName} were deleted");
+            await store.ChangeAsync(KafkaGroupCommand.Commit(topicName, removal), cancellation).ConfigureAwait(false);
+        if (reply.Error != Error.None)
+            return reply.Error != Error.CoordinatorNotAvailable;
+        store.NoteFullTopic($"the offsets of the idle group {commit.Group} in topic {topicName} were deleted");
+        reply = await store.ChangeAsync(KafkaGroupCommand.Commit(topicName, commit), cancellation)
+            .ConfigureAwait(false);
         return reply.Error != Error.CoordinatorNotAvailable;
     }
 

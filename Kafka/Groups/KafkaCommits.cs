@@ -64,7 +64,11 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         (KafkaGroupReply reply, ulong version) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
         {
-            ulong fence = session.FenceAt(version, lowest: reply.Groups[0].Fence);
+            if (session.FenceAt(version) is not { } fence)
+            {
+                Fail(partitions, Error.CoordinatorNotAvailable);
+                return;
+            }
             var commit = new KafkaCommit
             {
                 Kind = Kind.Store,

@@ -22,6 +22,9 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     /// <summary>Whether this connection has written to the log for the caller, as a join does.</summary>
     public bool HasWritten { get; set; }
 
+    /// <summary>The fence of the caller's generation, if it has joined that on this connection.</summary>
+    public ulong? JoinFence { get; set; }
+
     /// <summary>Whether a topic has appeared that the member's join has not found.</summary>
     public bool MustJoinAgain { get; set; }
 
@@ -33,13 +36,13 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     /// next connection have a higher one, however late those of this one are checked.
     /// </summary>
     /// <param name="version">The version of the state that has just accepted the caller.</param>
-    /// <param name="lowest">The fence of the caller's generation.</param>
-    public ulong FenceAt(ulong version, ulong lowest)
+    /// <returns>Null if the client has gone before its first check, so that the commit's order is unknown.</returns>
+    public ulong? FenceAt(ulong version)
     {
         if (!IsMember || KafkaClientMutants.FencesFollowChecks)
             return version;
         NoteCheck(version);
-        return _fence ?? lowest;
+        return _fence ?? JoinFence;
     }
 
     /// <summary>The state at a version has accepted the caller.</summary>

@@ -19,6 +19,7 @@ internal sealed class OffsetLedger
     private readonly Dictionary<uint, Stored> _stored = [];
     private TopicContents? _topic;
     private bool _isReplacement;
+    private bool _isEvicted;
     private long _commits;
 
     public OffsetLedger(KafkaWorld world)
@@ -69,11 +70,12 @@ internal sealed class OffsetLedger
             _isReplacement = _world.HasRecreated;
             _stored.Clear();
         }
-        if (commit.Kind == Kind.Forget)
+        if (commit.Kind == Kind.Forget || commit.Caller.Id.Length == 0)
         {
             Forgotten(cluster, commit);
             return;
         }
+        _isEvicted = false;
         foreach (KafkaOffset offset in commit.Offsets)
             Store(commit, offset);
     }
@@ -81,6 +83,10 @@ internal sealed class OffsetLedger
     private void Forgotten(SimulatedGroup cluster, KafkaCommit commit)
     {
         bool isEviction = commit.Offsets[0].Offset < 0;
+        // The second step of an eviction removes only the consumer, which has no offsets any more.
+        if (isEviction && _isEvicted)
+            return;
+        _isEvicted = isEviction;
         if (isEviction ? cluster.State.Topics.KafkaGroups!.MembersOf(Group) > 0 : !_isReplacement)
             throw new Violation("no offset goes back unasked", $"a door stores {commit}");
         _world.Seen.Note(isEviction ? Situation.IdleGroupEvicted : Situation.GroupRewound);

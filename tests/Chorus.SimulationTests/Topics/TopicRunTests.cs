@@ -53,6 +53,12 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
 
     [Theory]
+    // A delayed eviction removed the offsets of a group that had got members since.
+    [InlineData(72_100_277)]
+    public void A_seed_of_Kafka_clients_that_has_failed_stays_clean(int number) =>
+        Assert.Null(Run(RunKind.KafkaClients, number).Failure);
+
+    [Theory]
     [InlineData(RunKind.Topics)]
     [InlineData(RunKind.KafkaClients)]
     internal void A_seed_means_the_same_run(RunKind kind) =>

@@ -82,6 +82,50 @@ public sealed class GroupConnectionTests : IDisposable
     }
 
     [Fact]
+    public async Task The_commits_of_two_connections_that_their_client_has_left_do_not_swap()
+    {
+        Form();
+        GroupConnection earlier = new(_world, 0, _closed.Token, default);
+        GroupConnection later = new(_world, 0, _closed.Token, default);
+        await _closed.CancelAsync();
+        var gate = new TaskCompletionSource<bool>();
+        _world.AfterNextWrite = () => _world.NextWriteSucceeds = gate.Task;
+        Task pending = earlier.CommitAsync("g", _world.Caller("a"), [PartitionAt(2)]);
+        _world.NextWriteSucceeds = Task.FromResult(true);
+        Commit(later, 4);
+        long before = OffsetOf("g");
+
+        gate.SetResult(true);
+        await pending;
+
+        Assert.Equal(before, OffsetOf("g"));
+    }
+
+    [Fact]
+    public void The_last_commit_of_a_member_is_stored_if_it_has_left_before_its_first_heartbeat()
+    {
+        Form();
+        _closed.Cancel();
+
+        Assert.Equal((Error.None, 7), (Commit(_connection, 7), OffsetOf("g")));
+    }
+
+    [Fact]
+    public async Task A_group_is_not_evicted_if_it_has_got_a_member_since_it_was_chosen()
+    {
+        Commit(_connection, 7, member: "");
+        var gate = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = gate.Task;
+        Task pending = new IdleGroups(_world).TryMakeRoomAsync("t", new KafkaCommit(), default);
+        Form();
+
+        gate.SetResult(true);
+        await pending;
+
+        Assert.Equal(7, OffsetOf("g"));
+    }
+
+    [Fact]
     public void A_member_may_go_back_on_its_connection_and_on_a_new_one()
     {
         Form();
