@@ -29,7 +29,7 @@ internal static class KafkaDoor
         var produce = new KafkaProduce(appends, new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
         port.AddPipelined(KafkaApi.Produce, ProduceRequest.Read, produce.BeginAsync);
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, produce.InitProducerAsync);
-        var settings = new SettingsWriter(requests.Client, appends);
+        var settings = new SettingsWriter(requests.Client, appends, () => replica.View.Newest?.Status);
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
         port.Add(KafkaApi.CreateTopics, CreateTopicsRequest.Read, creation.CreateAsync);
         var admin = new KafkaTopicAdmin(requests, topics);

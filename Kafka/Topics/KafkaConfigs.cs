@@ -8,7 +8,11 @@ namespace Chorus.Kafka.Topics;
 /// <summary>New settings of a topic, in two forms.</summary>
 /// <param name="Full">For a step of command version 5; null if the other form loses nothing.</param>
 /// <param name="Plain">What version 4 can store of them; null if release 0.4.0 refused them.</param>
-internal sealed record SettingsChange(TopicSettings? Full, TopicSettings? Plain);
+internal sealed record SettingsChange(TopicSettings? Full, TopicSettings? Plain)
+{
+    /// <summary>Whether the full form only reads back better, which is no reason to switch version 5 on.</summary>
+    public bool IsFullOptional { get; init; }
+}
 
 /// <summary>Translates between Kafka's settings of a topic and <see cref="TopicSettings"/>.</summary>
 internal static class KafkaConfigs
@@ -18,6 +22,7 @@ internal static class KafkaConfigs
     private const string Cleanup = "cleanup.policy";
     private const string CompressionType = "compression.type";
     private const string MinInSync = "min.insync.replicas";
+    private const string RemoteStorage = "remote.storage.enable";
     private const string NoLimit = "-1";
 
     // Kafka's default, which counts some bytes of the batch.
@@ -28,6 +33,13 @@ internal static class KafkaConfigs
     private static readonly string[] TimeLimits =
         [ProduceRules.TimeDifference, ProduceRules.TimeBefore, ProduceRules.TimeAfter];
 
+    // Tools that copy all settings of a topic name these, so they are accepted where they cannot be enforced.
+    private static readonly (string Name, string? Value)[] DefaultTimeLimits =
+    [
+        (ProduceRules.TimeBefore, $"{long.MaxValue}"), (ProduceRules.TimeAfter, $"{long.MaxValue}"),
+        (ProduceRules.TimeDifference, $"{long.MaxValue}"), (ProduceRules.TimeAfter, "3600000"),
+    ];
+
     // They tune Kafka's files and replication, and no client can tell the difference.
     private static readonly HashSet<string> OnlyStored =
     [
@@ -36,8 +48,8 @@ internal static class KafkaConfigs
         "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
         "local.retention.bytes", "local.retention.ms", "max.compaction.lag.ms", "message.downconversion.enable",
         "message.format.version", "min.cleanable.dirty.ratio", "min.compaction.lag.ms",
-        MinInSync, "preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms",
-        "segment.ms", "unclean.leader.election.enable",
+        MinInSync, "preallocate", "remote.log.copy.disable", "remote.log.delete.on.disable", RemoteStorage,
+        "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     ];
 
     /// <summary>The settings of a topic, by name. Kafka's size limit is that of one partition.</summary>
@@ -53,7 +65,7 @@ internal static class KafkaConfigs
         Put(ProduceRules.TimeType, "CreateTime");
         Put(MinInSync, MajorityOf(replicas));
         Put(Age, TextOf(settings.AgeMs), isDefault: settings.AgeMs == TopicLimits.DefaultAgeMs);
-        bool isLiftedWithAge = settings.Bytes == 0 && ProduceRules.ValueOf(settings, Age) == NoLimit;
+        bool isLiftedWithAge = settings.Bytes == 0 && ProduceRules.ValueOf(settings, Age) is not null;
         bool hasDefaultSize = settings is { Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false };
         Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize || isLiftedWithAge);
         foreach (DeclaredSetting declared in settings.Declared.Where(one => IsInForce(one, settings)))
@@ -104,13 +116,21 @@ internal static class KafkaConfigs
             || !DeclaredSettings.Fit(full.Declared))
             return new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
 
-        bool isPlainEnough = !full.HasPartitionBytes && present.Declared.Count == 0
-            && Of(TopicState.Merge(present, plain), 1).SequenceEqual(Of(TopicState.MergeAll(present, full), 1));
-        bool isNew = TimeLimits.Any(name => values.GetValueOrDefault(name) is not null)
+        bool mayBePlain = !full.HasPartitionBytes && present.Declared.Count == 0;
+        KafkaConfig[] lost =
+            [.. Of(TopicState.MergeAll(present, full), 1).Except(Of(TopicState.Merge(present, plain), 1))];
+        bool isNew = TimeLimits.Any(name => IsTimeLimit(name, values.GetValueOrDefault(name)))
             || values.GetValueOrDefault(ProduceRules.TimeType) == ProduceRules.LogAppendTime;
-        change = new SettingsChange(isPlainEnough ? null : full, isNew ? null : plain);
+        change = new SettingsChange(mayBePlain && lost is [] ? null : full, isNew ? null : plain)
+        {
+            // The plain form cannot say that the size limit was lifted with the age, and not by itself.
+            IsFullOptional = mayBePlain && lost is [{ Name: Size, IsDefault: true }] && plain.AgeMs > 0,
+        };
         return default;
     }
+
+    private static bool IsTimeLimit(string name, string? value) =>
+        value is not null && !DefaultTimeLimits.Contains((name, value));
 
     private static string MajorityOf(int replicas) => $"{(replicas / 2) + 1}";
 
@@ -163,8 +183,10 @@ internal static class KafkaConfigs
         var plain = new TopicSettings();
         if (values.TryGetValue(Age, out string? age))
             plain.AgeMs = AgeOf(age);
-        // Kafka has no default size limit, so a topic without an age limit is meant to keep everything.
-        bool keepsAll = (plain.HasAgeMs ? plain.AgeMs : present.AgeMs) == 0;
+        // Kafka has no default size limit, so a client that states an age means to keep everything until then.
+        bool keepsAll = plain.HasAgeMs
+            ? age is not null
+            : present.AgeMs != TopicLimits.DefaultAgeMs || ProduceRules.ValueOf(present, Age) is not null;
         if (values.TryGetValue(Size, out string? size) && size is not null)
             plain.Bytes = PartitionBytesOf(size) is { } bytes ? Math.Max(bytes * present.Partitions, BytesMin) : 0;
         else if (values.ContainsKey(Size))
@@ -208,6 +230,8 @@ internal static class KafkaConfigs
             _ when value is null => null,
             _ when isNumber && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
             Cleanup when value != "delete" => $"Chorus does not compact topics, so {name} must be delete",
+            RemoteStorage when !value.Equals("false", StringComparison.OrdinalIgnoreCase) =>
+                $"{name} must be false; a Logger keeps old messages, and replicas with -history serve them",
             CompressionType when CompressionOf(value) is null =>
                 $"{name} must be uncompressed, producer, gzip, snappy, lz4 or zstd",
             ProduceRules.TimeType when value is not ("CreateTime" or ProduceRules.LogAppendTime) =>

@@ -23,7 +23,10 @@ internal readonly record struct WrittenSettings(KafkaOutcome Outcome, ulong Topi
 /// Stores Kafka's settings of a topic. Where command version 5 is not switched on, it stores what version 4 can hold,
 /// so that programs that worked before the upgrade go on working. Thread-safe.
 /// </summary>
-internal sealed class SettingsWriter(ICommandClient client, AppendStore producers)
+/// <param name="client">The way to the store.</param>
+/// <param name="producers">Hears of the changes.</param>
+/// <param name="ownStatus">The last status of this replica; null before the first.</param>
+internal sealed class SettingsWriter(ICommandClient client, AppendStore producers, Func<Status?> ownStatus)
 {
     /// <summary>The replication factor that clients are told.</summary>
     public static async Task<int> CountReplicasAsync(KafkaCall call) =>
@@ -34,7 +37,8 @@ internal sealed class SettingsWriter(ICommandClient client, AppendStore producer
     {
         // A client that has given up may have sent other settings since.
         call.Closed.ThrowIfCancellationRequested();
-        if (change.Full is not null)
+        bool hasVersion5 = ownStatus()?.EnabledCommandVersion >= CommandVersions.Settings;
+        if (change.Full is not null && (hasVersion5 || !change.IsFullOptional))
         {
             Kind kind = step.Kind == Kind.Set ? Kind.Configure : Kind.CreateConfigured;
             ClientResult full = await SendAsync(step, kind, change.Full).ConfigureAwait(false);

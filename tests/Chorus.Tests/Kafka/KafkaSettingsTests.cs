@@ -1,3 +1,5 @@
+using Chorus.Common.KeyValue;
+using Chorus.Kafka.Topics;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using Message = Confluent.Kafka.Message<string?, string?>;
@@ -34,11 +36,51 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
         Assert.Equal("1", configs["min.insync.replicas"].Value);
     }
 
-    [Fact]
-    public async Task A_topic_without_an_age_limit_has_no_size_limit_either()
+    [Theory]
+    [InlineData("-1")]
+    [InlineData("604800000")]
+    [InlineData("2592000000")]
+    public async Task A_topic_whose_age_is_stated_has_no_default_size_limit(string age)
     {
-        await CreateAsync("retention.ms", "-1");
+        await CreateAsync("retention.ms", age);
         Assert.Equal("-1", (await DescribeAsync())["retention.bytes"].Value);
+
+        await AlterAsync([new() { Name = "retention.bytes", IncrementalOperation = AlterConfigOpType.Delete }]);
+        Assert.Equal("-1", (await DescribeAsync())["retention.bytes"].Value);
+    }
+
+    [Fact]
+    public void A_stated_age_alone_does_not_need_command_version_5()
+    {
+        KafkaConfigs.Read([("retention.ms", "2592000000")], TopicState.Defaults, out SettingsChange change);
+
+        Assert.Equal((true, true, 0ul), (change.IsFullOptional, change.Plain!.HasBytes, change.Plain.Bytes));
+    }
+
+    [Fact]
+    public async Task Every_setting_of_Kafka_4_2_is_accepted_at_its_default_and_can_be_reset()
+    {
+        const string Defaults = """
+            cleanup.policy=delete compression.gzip.level=-1 compression.lz4.level=9 compression.type=producer
+            compression.zstd.level=3 delete.retention.ms=86400000 file.delete.delay.ms=60000 flush.messages=MAX
+            flush.ms=MAX follower.replication.throttled.replicas= index.interval.bytes=4096
+            leader.replication.throttled.replicas= local.retention.bytes=-2 local.retention.ms=-2
+            max.compaction.lag.ms=MAX max.message.bytes=1048588 message.timestamp.after.max.ms=3600000
+            message.timestamp.before.max.ms=MAX message.timestamp.type=CreateTime min.cleanable.dirty.ratio=0.5
+            min.compaction.lag.ms=0 min.insync.replicas=1 preallocate=false remote.log.copy.disable=false
+            remote.log.delete.on.disable=false remote.storage.enable=false retention.bytes=-1 retention.ms=604800000
+            segment.bytes=1073741824 segment.index.bytes=10485760 segment.jitter.ms=0 segment.ms=604800000
+            unclean.leader.election.enable=false
+            """;
+        Dictionary<string, string> all = Defaults.Replace("MAX", $"{long.MaxValue}", StringComparison.Ordinal)
+            .Split().Select(pair => pair.Split('=')).ToDictionary(pair => pair[0], pair => pair[1]);
+        await _admin.CreateTopicsAsync([new() { Name = _topic, NumPartitions = 1, Configs = all }]);
+        Assert.Equal(all, (await DescribeAsync()).ToDictionary(one => one.Key, one => one.Value.Value));
+
+        await AlterAsync([.. all.Keys.Select(
+            name => new ConfigEntry { Name = name, IncrementalOperation = AlterConfigOpType.Delete })]);
+
+        Assert.DoesNotContain((await DescribeAsync()).Values, one => one.Source == ConfigSource.DynamicTopicConfig);
     }
 
     [Fact]
@@ -81,6 +123,9 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
 
     private Task CreateAsync(string name, string value) => _admin.CreateTopicsAsync(
         [new() { Name = _topic, NumPartitions = 2, ReplicationFactor = 1, Configs = new() { [name] = value } }]);
+
+    private Task AlterAsync(List<ConfigEntry> changes) =>
+        _admin.IncrementalAlterConfigsAsync(new() { [new() { Type = ResourceType.Topic, Name = _topic }] = changes });
 
     private async Task<Dictionary<string, ConfigEntryResult>> DescribeAsync() =>
         (await _admin.DescribeConfigsAsync([new() { Type = ResourceType.Topic, Name = _topic }]))[0].Entries;
