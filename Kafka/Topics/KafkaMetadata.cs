@@ -7,6 +7,10 @@ namespace Chorus.Kafka.Topics;
 /// <summary>Answers Metadata and DescribeCluster.</summary>
 internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
 {
+    // Kafka writes to these itself. An ordinary topic of such a name would stay empty, and its readers wait for ever.
+    private static readonly string[] InternalTopics =
+        ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+
     public async Task<MetadataResponse> AnswerAsync(MetadataRequest request, KafkaCall call)
     {
         Entry[] entries = request.IsForAllTopics
@@ -113,6 +117,12 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
             return found;
         if (TopicRules.CheckName("topic", name) is not null)
             return new FoundTopic(KafkaError.InvalidTopic);
+        if (InternalTopics.Contains(name))
+        {
+            call.Connection.LogRefusal(
+                "Kafka Metadata", $"Chorus has no topic {name}; read offsets with ListGroups and OffsetFetch");
+            return found;
+        }
         try
         {
             return mayCreate && call.Has(Rights.Write) && await store.TryCreateAsync(name).ConfigureAwait(false)

@@ -164,5 +164,15 @@ public sealed class KafkaMessageTests(KafkaServer server)
         Assert.Equal(ErrorCode.TopicException, admin.GetMetadata("a b", Waiting.Patience).Topics[0].Error.Code);
     }
 
+    [Fact]
+    public void An_internal_topic_of_Kafka_is_not_created_at_its_first_use()
+    {
+        using IAdminClient admin = _clients.Admin();
+
+        Metadata metadata = admin.GetMetadata("__consumer_offsets", Waiting.Patience);
+
+        Assert.Equal(ErrorCode.UnknownTopicOrPart, metadata.Topics[0].Error.Code);
+    }
+
     private static Timestamp At(long timeMs) => new(timeMs, TimestampType.CreateTime);
 }
