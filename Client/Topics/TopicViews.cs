@@ -157,7 +157,9 @@ internal static class TopicViews
 
     // Kafka's settings that have an effect, and no column of their own.
     private static IEnumerable<DeclaredSetting> KafkaRulesOf(TopicDescription topic) => topic.Declared.Where(
-        one => one.Name == "max.message.bytes" || one.Name.StartsWith("message.timestamp.", StringComparison.Ordinal));
+        one => one.Name == "max.message.bytes" || one.Name.StartsWith("message.timestamp.", StringComparison.Ordinal)
+            || (one is { Name: DeclaredSettings.CompressionType, Value: "gzip" or "snappy" or "lz4" }
+                && topic.Compression == TopicCompression.Producer));
 
     private static string Size(long bytes) => ShardText.Size((ulong)bytes);
 

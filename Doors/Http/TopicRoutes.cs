@@ -197,8 +197,10 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
                 $"topic {step.Topic} has {partitions}", "Leave partitions out; Client topic set can add some"));
         }
         step.Settings.ClearPartitions();
-        (step.Kind, step.TopicId) = (TopicCommand.KindToSet(step.Settings), topicId);
-        return ApplyAsync(requests, step);
+        TopicStep set = TopicCommand.StepToSet(step.Settings);
+        set.Topic = step.Topic;
+        set.TopicId = topicId;
+        return ApplyAsync(requests, set);
     }
 
     private Task DeleteAsync(HttpContext context) =>

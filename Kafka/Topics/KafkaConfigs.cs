@@ -20,7 +20,7 @@ internal static class KafkaConfigs
     private const string Age = "retention.ms";
     private const string Size = "retention.bytes";
     private const string Cleanup = "cleanup.policy";
-    private const string CompressionType = "compression.type";
+    private const string CompressionType = DeclaredSettings.CompressionType;
     private const string MinInSync = "min.insync.replicas";
     private const string RemoteStorage = "remote.storage.enable";
     private const string NoLimit = "-1";
@@ -143,7 +143,7 @@ internal static class KafkaConfigs
         _ => "producer",
     };
 
-    // Chorus itself compresses only with zstd, which a consumer that expects another codec may lack.
+    // The declared value tells the other codecs apart; see StepCompression.CodecOf.
     // Null if the value is unknown. Kafka refuses "none" and capitals, but 0.4.0 did not.
     private static Compression? CompressionOf(string? value) => value?.ToLowerInvariant() switch
     {

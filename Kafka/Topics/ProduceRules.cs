@@ -20,6 +20,7 @@ internal sealed class ProduceRules
     private readonly long _afterMsMax;
     private readonly bool _usesLogTime;
     private readonly Compression _compression;
+    private readonly BatchCodec _codec;
 
     public ProduceRules(TopicSettings settings, TimeProvider time)
     {
@@ -30,6 +31,7 @@ internal sealed class ProduceRules
         _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
         _usesLogTime = UsesLogTime(settings);
         _compression = settings.Compression;
+        _codec = StepCompression.CodecOf(settings);
     }
 
     /// <summary>Whether the messages of a topic have the time of the log instead of their producer's.</summary>
@@ -42,14 +44,14 @@ internal sealed class ProduceRules
     /// <summary>Puts the compressed form of a batch in place of its messages, if the topic keeps that.</summary>
     /// <remarks>
     /// It empties that form, so a second call changes nothing. The leader compresses the plain batches of a topic that
-    /// wants zstd.
+    /// names a codec.
     /// </remarks>
     public void ChooseForm(ProducedBatch batch)
     {
         using PooledBuffer? compressed = batch.Compressed;
         if (compressed is not { Length: > 0 } || _compression == Compression.None)
             return;
-        if (_compression == Compression.Zstd && new CompressedBatch(compressed.Written.Span).Codec != BatchCodec.Zstd)
+        if (_codec != BatchCodec.None && new CompressedBatch(compressed.Written.Span).Codec != _codec)
             return;
         batch.Messages.Dispose();
         compressed.Written.Span.CopyTo(batch.Messages.Append(compressed.Length));

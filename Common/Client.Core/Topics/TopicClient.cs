@@ -115,8 +115,7 @@ public sealed class TopicClient
             var grow = new TopicStep { Kind = Kind.Grow, Settings = new() { Partitions = (uint)partitions } };
             await TryAsync(grow, null, cancellation).ConfigureAwait(false);
         }
-        TopicSettings settings = (options with { Partitions = null }).ToSettings();
-        var set = new TopicStep { Kind = TopicCommand.KindToSet(settings), Settings = settings };
+        TopicStep set = TopicCommand.StepToSet((options with { Partitions = null }).ToSettings());
         await TryAsync(set, null, cancellation).ConfigureAwait(false);
     }
 

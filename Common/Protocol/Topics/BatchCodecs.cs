@@ -25,6 +25,7 @@ internal static class BatchCodecs
 
     // One thread of the leader compresses for all topics, so speed counts most.
     private const int ZstdLevel = 1;
+    private const int GzipLevel = 2;
 
     [ThreadStatic]
     private static ZstdSharp.Decompressor? _zstd;
@@ -76,9 +77,28 @@ internal static class BatchCodecs
         _ => true,
     };
 
-    /// <summary>Compresses with zstd; false if the output is too short.</summary>
-    public static bool TryCompress(ReadOnlySpan<byte> input, Span<byte> output, out int length) =>
-        (_zstdCompressor ??= new(ZstdLevel)).TryWrap(input, output, out length);
+    /// <summary>Compresses in the form that Kafka's consumers read; false if the output is too short.</summary>
+    public static bool TryCompress(BatchCodec codec, ReadOnlySpan<byte> input, Span<byte> output, out int length)
+    {
+        if (codec == BatchCodec.Zstd)
+            return (_zstdCompressor ??= new(ZstdLevel)).TryWrap(input, output, out length);
+        ReadOnlySpan<byte> compressed =
+            codec == BatchCodec.Snappy ? Snappy.CompressToArray(input) : CompressFramed(codec, input);
+        length = compressed.Length;
+        return compressed.TryCopyTo(output);
+    }
+
+    private static ReadOnlySpan<byte> CompressFramed(BatchCodec codec, ReadOnlySpan<byte> input)
+    {
+        using var output = new MemoryStream();
+        using (Stream encoder = codec == BatchCodec.Gzip
+            ? new GZipStream(output, new ZLibCompressionOptions { CompressionLevel = GzipLevel }, leaveOpen: true)
+            : LZ4Stream.Encode(output, new LZ4EncoderSettings { ChainBlocks = false }, leaveOpen: true))
+        {
+            encoder.Write(input);
+        }
+        return output.GetBuffer().AsSpan(0, (int)output.Length);
+    }
 
     // Of blocks that do not depend on each other, and with nothing behind it.
     private static bool IsOneLz4Frame(ReadOnlySpan<byte> input)

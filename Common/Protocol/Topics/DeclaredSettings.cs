@@ -6,6 +6,9 @@ internal static class DeclaredSettings
     /// <summary>The most that those of one topic take, encoded.</summary>
     public const int BytesMax = 4096;
 
+    /// <summary>With <see cref="Compression.Producer"/>, it may name gzip, snappy or lz4 for all batches.</summary>
+    public const string CompressionType = "compression.type";
+
     /// <summary>The refusal of more.</summary>
     public const string TooLongText = "the names and values of a topic's settings can have up to 4 KiB in all";
 

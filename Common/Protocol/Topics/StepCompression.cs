@@ -10,16 +10,30 @@ internal static class StepCompression
     /// <summary>A shorter batch would hardly save the length of its header.</summary>
     public const int BatchBytesMin = 128;
 
+    /// <summary>The codec in which a topic wants all its batches; None if it names none.</summary>
+    public static BatchCodec CodecOf(TopicSettings settings)
+    {
+        if (settings.Compression != Compression.Producer)
+            return settings.Compression == Compression.Zstd ? BatchCodec.Zstd : BatchCodec.None;
+        // By index, because every publish comes here.
+        for (int i = 0; i < settings.Declared.Count; i++)
+        {
+            if (settings.Declared[i] is { Name: DeclaredSettings.CompressionType } declared)
+                return CodecNamed(declared.Value);
+        }
+        return BatchCodec.None;
+    }
+
     /// <summary>The same command with the batches for some topics compressed, where that makes them shorter.</summary>
-    public static byte[] Compress(byte[] command, ICollection<string> topics)
+    public static byte[] Compress(byte[] command, IReadOnlyDictionary<string, BatchCodec> codecs)
     {
         TopicSteps steps = new StoreCommand(command).ReadTopicSteps()!;
-        foreach (TopicStep step in steps.Steps.Where(step => topics.Contains(step.Topic)))
+        foreach (TopicStep step in steps.Steps.Where(step => codecs.ContainsKey(step.Topic)))
         {
             if (step.Kind == Kind.Publish)
-                CompressPublish(step);
+                CompressPublish(step, codecs[step.Topic]);
             else if (step.Kind == Kind.Append)
-                CompressAppend(step);
+                CompressAppend(step, codecs[step.Topic]);
         }
         // The other fields keep their bytes, so that no parser can differ on them.
         var output = new ArrayBufferWriter<byte>();
@@ -70,7 +84,7 @@ internal static class StepCompression
     }
 
     /// <summary>Writes a valid batch as a <see cref="CompressedBatch"/>, if that is shorter.</summary>
-    public static bool TryCompress(ReadOnlySpan<byte> messages, IBufferWriter<byte> output)
+    public static bool TryCompress(BatchCodec codec, ReadOnlySpan<byte> messages, IBufferWriter<byte> output)
     {
         if (messages.Length < BatchBytesMin)
             return false;
@@ -79,22 +93,31 @@ internal static class StepCompression
             return false;
         byte[] compressed = ArrayPool<byte>.Shared.Rent(messages.Length);
         Span<byte> room = compressed.AsSpan(0, messages.Length - CompressedBatch.HeaderBytes - 1);
-        bool isShorter = BatchCodecs.TryCompress(records.WrittenSpan, room, out int length);
+        bool isShorter = BatchCodecs.TryCompress(codec, records.WrittenSpan, room, out int length);
         if (isShorter)
-            CompressedBatch.Write(output, BatchCodec.Zstd, content, room[..length]);
+            CompressedBatch.Write(output, codec, content, room[..length]);
         ArrayPool<byte>.Shared.Return(compressed);
         return isShorter;
     }
+
+    // Those that Compression has no value for.
+    private static BatchCodec CodecNamed(string name) => name.ToLowerInvariant() switch
+    {
+        "gzip" => BatchCodec.Gzip,
+        "snappy" => BatchCodec.Snappy,
+        "lz4" => BatchCodec.Lz4,
+        _ => BatchCodec.None,
+    };
 
     // Of a compressed batch, or of all messages up to the next one.
     private static int LengthOfFirst(ReadOnlySpan<byte> batches) =>
         new CompressedBatch(batches) is { IsValid: true } first ? first.Length : MessageBatch.Measure(batches).Length;
 
-    private static void CompressPublish(TopicStep step)
+    private static void CompressPublish(TopicStep step, BatchCodec codec)
     {
         ReadOnlySpan<byte> messages = step.Messages.Span;
         var output = new ArrayBufferWriter<byte>();
-        if (!TryCompress(messages, output))
+        if (!TryCompress(codec, messages, output))
             return;
         step.Kind = Kind.PublishCompressed;
         step.HasKeys = MessageBatch.HasKeys(messages);
@@ -104,7 +127,7 @@ internal static class StepCompression
         step.Messages = UnsafeByteOperations.UnsafeWrap(output.WrittenMemory);
     }
 
-    private static void CompressAppend(TopicStep step)
+    private static void CompressAppend(TopicStep step, BatchCodec codec)
     {
         ReadOnlySpan<byte> rest = step.Messages.Span;
         var output = new ArrayBufferWriter<byte>();
@@ -113,7 +136,7 @@ internal static class StepCompression
             for (int left = (int)batch.Count; left > 0;)
             {
                 BatchSummary part = MessageBatch.Measure(rest, left, TopicLimits.AppendedPartBytes);
-                if (TryCompress(rest[..part.Length], output))
+                if (TryCompress(codec, rest[..part.Length], output))
                     step.Kind = Kind.AppendCompressed;
                 else
                     output.Write(rest[..part.Length]);

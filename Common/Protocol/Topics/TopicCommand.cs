@@ -34,8 +34,17 @@ internal static class TopicCommand
     public static Kind KindToCreate(TopicSettings? settings) =>
         settings is { HasCompression: true } ? Kind.CreateConfigured : Kind.Create;
 
-    /// <summary>The same for one that changes them.</summary>
-    public static Kind KindToSet(TopicSettings settings) => settings.HasCompression ? Kind.Configure : Kind.Set;
+    /// <summary>The oldest step that changes them. A compression replaces a codec that Kafka's clients have named.
+    /// </summary>
+    public static TopicStep StepToSet(TopicSettings settings)
+    {
+        var step = new TopicStep { Kind = Kind.Set, Settings = settings.Clone() };
+        if (!settings.HasCompression)
+            return step;
+        step.Kind = Kind.Configure;
+        step.Settings.Declared.Add(new DeclaredSetting { Name = DeclaredSettings.CompressionType });
+        return step;
+    }
 
     /// <summary>The kind of a serialized step. Allocates nothing.</summary>
     public static Kind KindOf(ReadOnlySpan<byte> step)

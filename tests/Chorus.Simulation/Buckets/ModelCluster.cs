@@ -120,7 +120,8 @@ internal sealed class ModelCluster
             step.Messages = new TopicMessages { Messages = { message } }.ToByteString();
         }
         byte[] command = TopicCommand.Write(step);
-        return Records.Count % 4 == 0 ? StepCompression.Compress(command, [step.Topic]) : command;
+        Dictionary<string, BatchCodec> codecs = new() { [step.Topic] = BatchCodec.Zstd };
+        return Records.Count % 4 == 0 ? StepCompression.Compress(command, codecs) : command;
     }
 
     private void Commit(byte[] record)

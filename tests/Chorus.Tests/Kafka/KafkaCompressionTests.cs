@@ -38,6 +38,9 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
     [InlineData("producer", "none", BatchCodec.None)]
     [InlineData("zstd", "none", BatchCodec.Zstd)]
     [InlineData("zstd", "lz4", BatchCodec.Zstd)]
+    [InlineData("gzip", "snappy", BatchCodec.Gzip)]
+    [InlineData("snappy", "none", BatchCodec.Snappy)]
+    [InlineData("lz4", "zstd", BatchCodec.Lz4)]
     [InlineData("uncompressed", "zstd", BatchCodec.None)]
     [InlineData("NONE", "zstd", BatchCodec.None)]
     internal async Task Every_reader_gets_the_same_messages_from_the_middle_of_a_batch(
@@ -128,6 +131,18 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
         Assert.Equal("uncompressed", await DescribeSettingAsync());
         Assert.Equal(BatchCodec.None, FetchCodec(10, offset: 2));
         Assert.Equal(Values[..3], server.Clients.Read(_topic, 3).Select(one => one.Message.Value));
+    }
+
+    [Fact]
+    public async Task A_named_codec_holds_for_other_protocols_until_they_set_a_compression()
+    {
+        await CreateAsync(new() { ["compression.type"] = "gzip" });
+        await _store.Topic(_topic).PublishAsync(Values[0]);
+        await server.Http.PutAsync($"topic/{_topic}", new StringContent("""{"compression": "producer"}"""));
+        await _store.Topic(_topic).PublishAsync(Values[1]);
+
+        Assert.Equal((BatchCodec.Gzip, BatchCodec.None), (FetchCodec(10, offset: 0), FetchCodec(10, offset: 1)));
+        Assert.Equal("producer", await DescribeSettingAsync());
     }
 
     private static long TimeMsOf(int number) => 5_000 + (10 * number);

@@ -47,7 +47,8 @@ public sealed class CompressionTests : IDisposable
         TopicMessage[] messages = [MessageOf(0, timeMs: -1), new() { Value = ByteString.CopyFrom(noise) }];
 
         Assert.All(messages, message => Assert.False(StepCompression.TryCompress(
-            new TopicMessages { Messages = { message } }.ToByteArray(), new ArrayBufferWriter<byte>())));
+            BatchCodec.Zstd, new TopicMessages { Messages = { message } }.ToByteArray(),
+            new ArrayBufferWriter<byte>())));
     }
 
     [Fact]
@@ -243,7 +244,7 @@ public sealed class CompressionTests : IDisposable
     private static byte[] Compress(byte[] plain)
     {
         var output = new ArrayBufferWriter<byte>();
-        Assert.True(StepCompression.TryCompress(plain, output));
+        Assert.True(StepCompression.TryCompress(BatchCodec.Zstd, plain, output));
         return output.WrittenSpan.ToArray();
     }
 

@@ -9,7 +9,7 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Has another thread run the codecs before the leader appends a publish: it compresses for the topics that want zstd,
+/// Has another thread run the codecs before the leader appends a publish: it compresses for topics that name a codec,
 /// and verifies the compressed batches of a sender that may not be a member. Later publishes of the same connection
 /// wait behind it, so that they keep their order. Used by the loop's thread.
 /// </summary>
@@ -96,15 +96,15 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
 
     private byte[]? Verify(byte[] command) => StepCompression.Verify(command, _scratch) ? command : null;
 
-    private static Func<byte[], byte[]?> CompressorOf(List<string> topics) =>
+    private static Func<byte[], byte[]?> CompressorOf(Dictionary<string, BatchCodec> topics) =>
         command => StepCompression.Compress(command, topics);
 
     // Null if there are none.
-    private List<string>? TopicsToCompress(in StoreCommand command)
+    private Dictionary<string, BatchCodec>? TopicsToCompress(in StoreCommand command)
     {
         if (state.EnabledVersion < CommandVersions.Settings || command.Bytes.Length < StepCompression.BatchBytesMin)
             return null;
-        List<string>? topics = null;
+        Dictionary<string, BatchCodec>? topics = null;
         for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
         {
             if (TopicCommand.KindOf(steps.Bytes) is not (Kind.Publish or Kind.Append))
@@ -112,8 +112,9 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
             string name = Encoding.UTF8.GetString(TopicCommand.FieldOf(steps.Bytes, TopicStep.TopicFieldNumber));
             lock (state.Lock)
             {
-                if (state.Find(name) is { Settings.Compression: Compression.Zstd })
-                    (topics ??= []).Add(name);
+                BatchCodec codec = state.Find(name) is { } topic ? StepCompression.CodecOf(topic.Settings) : default;
+                if (codec != BatchCodec.None)
+                    (topics ??= [])[name] = codec;
             }
         }
         return topics;
