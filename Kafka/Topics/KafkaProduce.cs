@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -7,6 +8,9 @@ namespace Chorus.Kafka.Topics;
 /// <summary>Answers Produce and InitProducerId. Whatever <c>acks</c> says, a response follows the commit.</summary>
 internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
 {
+    // How long a follower may take to apply a batch that the leader has acknowledged.
+    private const uint ApplyWaitMs = 1_000;
+
     /// <summary>Queues the batches of a Produce, and returns the task that answers it.</summary>
     public async ValueTask<Task<ProduceResponse>> BeginAsync(ProduceRequest request, KafkaCall call)
     {
@@ -91,7 +95,7 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
-        return new(index, error, result.Offset, LogStartOffset: -1, ErrorMessage: message);
+        return new(index, error, result.Offset, result.LogTimeMs, LogStartOffset: -1, ErrorMessage: message);
     }
 
     private async Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
@@ -109,7 +113,35 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         }
         // The lane would choose, too; but a compressed batch needs less memory meanwhile, and more share a command.
         store.KnownRulesOf(lane.Topic)?.ChooseForm(batch);
-        return await call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch).ConfigureAwait(false);
+        Appended result =
+            await call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch).ConfigureAwait(false);
+        if (!batch.HasLogTime || !call.HasResponse || result is not { IsStored: true, Offset: >= 0 })
+            return result;
+        return result with { LogTimeMs = await ReadLogTimeAsync(call, lane, result).ConfigureAwait(false) };
+    }
+
+    // The result of a command has no time, and cannot get one without a command version, since sessions store it.
+    private static async Task<long> ReadLogTimeAsync(KafkaCall call, Lane lane, Appended stored)
+    {
+        var fetch = new TopicFetch
+        {
+            TopicId = stored.TopicId,
+            Partition = (uint)lane.Partition,
+            Offset = (ulong)stored.Offset,
+            BytesMax = 1,
+            WaitMs = ApplyWaitMs,
+        };
+        try
+        {
+            ReadResult read = await call.Connection.Port.Store.Open(lane.Topic).ReadAsync(fetch, call.Closed)
+                .ConfigureAwait(false);
+            return read.Page.Batches is [{ } first, ..] ? first.TimeMicros / 1_000 : -1;
+        }
+        // The batch is stored all the same.
+        catch (Exception error) when (error is OperationCanceledException || KafkaCall.IsStoreFailure(error))
+        {
+            return -1;
+        }
     }
 
     private sealed record PendingTopic(string Name, List<(int Index, Task<Appended> Result)> Partitions);

@@ -67,6 +67,7 @@ internal sealed class ProduceRules
                 $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {_batchBytesMax}");
         }
         ChooseForm(batch);
+        batch.HasLogTime = _usesLogTime;
         if (_usesLogTime && CompressedBatch.Begins(batch.Messages.Written.Span))
             CompressedBatch.RemoveTimes(batch.Messages.Written.Span);
         else if (_usesLogTime)
@@ -87,8 +88,9 @@ internal sealed class ProduceRules
         int length = 0;
         for (var messages = new WireReader(batch); messages.Read();)
         {
-            ulong time = (ulong)MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0);
-            ReadOnlySpan<byte> rest = messages.Bytes[..^WireWriter.FieldLength(time)];
+            long? timeMs = MessageBatch.OwnTimeMsOf(messages.Bytes);
+            int timeBytes = timeMs is null ? 0 : 1 + WireWriter.VarintLength((ulong)timeMs);
+            ReadOnlySpan<byte> rest = messages.Bytes[..^timeBytes];
             length += WireWriter.WriteDelimiter(batch[length..], TopicMessages.MessagesFieldNumber, rest.Length);
             rest.CopyTo(batch[length..]);
             length += rest.Length;

@@ -16,6 +16,9 @@ internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
 
     /// <summary>The id of the topic that has it; 0 if that is not known.</summary>
     public ulong TopicId { get; init; }
+
+    /// <summary>The time of its messages if that is the time of the log; otherwise -1.</summary>
+    public long LogTimeMs { get; init; } = -1;
 }
 
 /// <summary>A checked batch of a Produce.</summary>
@@ -26,6 +29,9 @@ internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, i
 {
     /// <summary>The same as a <see cref="CompressedBatch"/>, until the rules of the topic have chosen a form.</summary>
     public PooledBuffer? Compressed { get; init; }
+
+    /// <summary>Whether the rules of the topic have given its messages the time of the log.</summary>
+    public bool HasLogTime { get; set; }
 }
 
 /// <summary>A batch whose producer waits for its result.</summary>

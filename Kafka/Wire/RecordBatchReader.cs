@@ -51,7 +51,7 @@ internal static class RecordBatchReader
                 return new(KafkaError.InvalidRecord, "a batch with a producer id needs an epoch and a sequence");
             (batch.Producer, batch.Epoch, batch.Sequence) = ((ulong)producer, (uint)epoch, (uint)sequence);
         }
-        var decoder = new RecordDecoder(ReadInt64BigEndian(header[RecordBatch.BaseTimeAt..]));
+        var decoder = new RecordDecoder(ReadInt64BigEndian(header[RecordBatch.BaseTimeAt..])) { IsProduced = true };
         var codec = (BatchCodec)(attributes & CodecBits);
         ReadOnlyMemory<byte> body = records[RecordBatch.HeaderBytes..];
         if (codec == BatchCodec.None)

@@ -101,8 +101,8 @@ internal struct RecordBatchWriter
 
     private void Add(PooledBuffer output, in RecordEncoder record, long offset, long logTimeMs)
     {
-        long timeMs = record.TimeMs == 0 ? logTimeMs : record.TimeMs;
-        _hasOwnTimes |= record.TimeMs != 0;
+        long timeMs = record.TimeMs ?? logTimeMs;
+        _hasOwnTimes |= record.TimeMs is not null;
         if (_count++ == 0)
         {
             _start = output.Length;

@@ -90,15 +90,19 @@ internal static class MessageBatch
     }
 
     /// <summary>The time of a message: its producer's, or else that of its record.</summary>
-    public static long TimeMsOf(ReadOnlySpan<byte> message, long recordMicros)
+    public static long TimeMsOf(ReadOnlySpan<byte> message, long recordMicros) =>
+        OwnTimeMsOf(message) ?? recordMicros / 1_000;
+
+    /// <summary>The time that its producer gave; null if none. Only Kafka's port writes the field for 0.</summary>
+    public static long? OwnTimeMsOf(ReadOnlySpan<byte> message)
     {
-        long timeMs = 0;
+        long? timeMs = null;
         for (var fields = new WireReader(message); fields.Read();)
         {
             if (fields.Field == TopicMessage.TimeMsFieldNumber)
                 timeMs = (long)fields.Number;
         }
-        return timeMs == 0 ? recordMicros / 1_000 : timeMs;
+        return timeMs;
     }
 
     // The name and the value of a header have the tags of a key and a value.

@@ -39,11 +39,19 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     /// <summary>The time of a record that has none.</summary>
     public const long NoTime = -1;
 
+    private const byte TimeTag = TopicMessage.TimeMsFieldNumber << 3;
+
     private int _messageBytes;
     private int _timedCount;
     private long _highestTimeMs = BatchSummary.NoTime;
     private bool _hasTimeDifferences;
     private bool _isIrregular;
+
+    /// <summary>
+    /// Whether the records come from a producer. They may then hold what a <see cref="CompressedBatch"/> cannot, which
+    /// makes them irregular: the time 0.
+    /// </summary>
+    public bool IsProduced { get; init; }
 
     /// <summary>Decodes all records.</summary>
     /// <param name="records">Unchecked, and not compressed.</param>
@@ -85,7 +93,7 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     private RecordsFault DecodeRecord(Fields record, int number, IBufferWriter<byte> messages)
     {
         record.SkipAttributes();
-        ulong time = NoteTime(record.Number());
+        ulong? time = NoteTime(record.Number());
         // Here its place in the batch gives it its offset, but Kafka's consumers go by this number.
         _isIrregular |= record.Number() != number;
         ReadOnlySpan<byte> key = record.Bytes(out bool hasKey);
@@ -93,7 +101,7 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
         long headerCount = record.Number();
         Fields headers = record;
         int length = (hasKey ? LengthOf(key.Length) : 0) + (hasValue ? LengthOf(value.Length) : 0)
-            + WireWriter.FieldLength(time);
+            + (time is null ? 0 : 1 + WireWriter.VarintLength(time.Value));
         for (long i = 0; i < headerCount && !record.IsMalformed; i++)
             length += LengthOf(record.Header(out _, out _, out _));
         if (!record.IsWhole || headerCount < 0)
@@ -117,17 +125,23 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
             if (isSet)
                 Put(into, ref at, TopicHeader.ValueFieldNumber, content);
         }
-        messages.Advance(at + WireWriter.WriteField(into[at..], TopicMessage.TimeMsFieldNumber, time));
+        if (time is not null)
+        {
+            into[at++] = TimeTag;
+            at += WireWriter.WriteVarint(into[at..], time.Value);
+        }
+        messages.Advance(at);
         return RecordsFault.None;
     }
 
-    // Returns the time of the message; 0: it has none.
-    private ulong NoteTime(long differenceMs)
+    // Returns the time of the message; null: it has none.
+    private ulong? NoteTime(long differenceMs)
     {
         long timeMs = baseTimeMs + differenceMs;
         _hasTimeDifferences |= differenceMs != 0;
-        if (ignoresTimes || timeMs is NoTime or 0)
-            return 0;
+        if (ignoresTimes || timeMs == NoTime || (timeMs == 0 && !IsProduced))
+            return null;
+        _isIrregular |= timeMs == 0;
         _timedCount++;
         _highestTimeMs = Math.Max(_highestTimeMs, timeMs);
         return (ulong)timeMs;

@@ -38,8 +38,8 @@ internal readonly ref struct RecordEncoder
         }
     }
 
-    /// <summary>The time of the message; 0: it has none.</summary>
-    public long TimeMs { get; }
+    /// <summary>The time of the message; null: it has none.</summary>
+    public long? TimeMs { get; }
 
     /// <summary>Writes the record, with its time and offset as differences from those of its batch.</summary>
     public void Write(IBufferWriter<byte> output, long timeDifferenceMs, long offsetDifference)

@@ -159,9 +159,9 @@ internal static class StepCompression
         for (var all = new WireReader(messages); all.Read(); count++)
         {
             var record = new RecordEncoder(all.Bytes);
-            if (record.TimeMs == RecordDecoder.NoTime)
+            if (record.TimeMs is RecordDecoder.NoTime or 0)
                 return false;
-            long timeMs = record.TimeMs == 0 ? RecordDecoder.NoTime : record.TimeMs;
+            long timeMs = record.TimeMs ?? RecordDecoder.NoTime;
             if (count == 0)
                 baseTimeMs = timeMs;
             record.Write(records, timeMs - baseTimeMs, count);

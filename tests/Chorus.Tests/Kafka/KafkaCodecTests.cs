@@ -61,6 +61,28 @@ public sealed class KafkaCodecTests
             Assert.Equal(input.Item1, TopicMessages.Parser.ParseFrom(read.Written.Span));
         });
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(4)]
+    public void The_time_0_is_kept_apart_from_no_time(int codec)
+    {
+        ByteString value = ByteString.CopyFrom(new byte[500]);
+        TopicMessage[] sent = [MessageOf(null, value, [], 7), MessageOf(null, value, [], 1_007)];
+        byte[] batch = Encode(new TopicMessages { Messages = { sent } }, codec);
+        BinaryPrimitives.WriteInt64BigEndian(batch.AsSpan(RecordBatch.BaseTimeAt), 0);
+        using var read = new PooledBuffer(_budget);
+        using var compressed = new PooledBuffer(_budget);
+
+        Assert.Equal(default, RecordBatchReader.Read(Seal(batch), read, new KafkaBatch(), compressed));
+
+        List<(long?, long)> times = [];
+        for (var messages = new WireReader(read.Written.Span); messages.Read();)
+            times.Add((new RecordEncoder(messages.Bytes).TimeMs, MessageBatch.TimeMsOf(messages.Bytes, 5_000_000)));
+        Assert.Equal([(0, 0), (1_000, 1_000)], times);
+        Assert.False(StepCompression.TryCompress(BatchCodec.Zstd, read.Written.Span, compressed));
+        Assert.Equal(0, compressed.Length);
+    }
+
     [Fact]
     public void A_damaged_batch_is_refused_or_gives_valid_messages()
     {

@@ -113,11 +113,12 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
     {
         await CreateAsync("message.timestamp.type", "LogAppendTime");
         var sent = new Message { Key = "k", Value = "v", Timestamp = new(1234, TimestampType.CreateTime) };
-        await _producer.ProduceAsync(new TopicPartition(_topic, 0), sent);
+        Timestamp told = (await _producer.ProduceAsync(new TopicPartition(_topic, 0), sent)).Timestamp;
 
         Message read = server.Clients.Read(_topic, 1)[0].Message;
         Assert.Equal(("k", "v"), (read.Key, read.Value));
         Assert.Equal(TimestampType.LogAppendTime, read.Timestamp.Type);
+        Assert.Equal(told, read.Timestamp);
         Assert.True(read.Timestamp.UtcDateTime > DateTime.UtcNow.AddHours(-1));
     }
 
