@@ -34,6 +34,9 @@ internal static class CommandVersions
     /// <summary>Fair shares for retries, counted crashes, pauses, and an operator's steps for one job.</summary>
     public const byte Jobs = 6;
 
+    /// <summary>Messages of more than <see cref="TopicLimits.BatchBytesMax"/>.</summary>
+    public const byte LargeMessages = 6;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = Jobs;
 
@@ -78,6 +81,7 @@ internal static class CommandVersions
         Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => Settings,
         Kind.Pause or Kind.Unpause or Kind.Retry or Kind.Claim or Kind.Skip or Kind.Unshare or Kind.Mark =>
             TopicMutants.OperatorStepsInOldVersion ? Settings : Jobs,
+        Kind.AppendLarge => LargeMessages,
         _ => null,
     };
 

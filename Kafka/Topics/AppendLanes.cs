@@ -291,7 +291,8 @@ internal sealed class AppendLanes
         return batches;
     }
 
-    private static int BytesOf(WaitingBatch waiting) => waiting.Batch.Messages.Length;
+    private static int BytesOf(WaitingBatch waiting) =>
+        waiting.Batch.Excess == BatchExcess.None ? waiting.Batch.Messages.Length : SharedBytesMax;
 
     private static bool Follows(KafkaBatch first, KafkaBatch second) =>
         (first.Producer == 0 && second.Producer == 0) || ProducerOrder.AreAdjacent(first, second);

@@ -97,10 +97,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public async Task<Appended[]> AppendAsync(
         Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages, ulong topicId = 0)
     {
-        bool hasCompressed = batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span));
         var step = new TopicStep
         {
-            Kind = kind == Kind.Append && hasCompressed ? Kind.AppendCompressed : kind,
+            Kind = kind == Kind.Append ? KindToAppend(batches) : kind,
             Topic = lane.Topic,
             TopicId = topicId,
             Partition = (uint)lane.Partition,
@@ -117,7 +116,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
         if (!result.IsOk)
         {
-            var failure = new Appended(FailureOf(kind, result));
+            var failure = new Appended(FailureOf(kind, batches[0].Excess, result));
             return Array.ConvertAll(batches, _ => failure);
         }
         TopicResult applied = TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0];
@@ -132,11 +131,22 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         return result.IsOk ? TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Producer : 0;
     }
 
+    // The oldest kind of step that can hold them.
+    private static Kind KindToAppend(ProducedBatch[] batches)
+    {
+        BatchExcess excess = batches[0].Excess;
+        if (excess.HasFlag(BatchExcess.LargeMessage))
+            return Kind.AppendLarge;
+        return excess == BatchExcess.Divided || batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span))
+            ? Kind.AppendCompressed
+            : Kind.Append;
+    }
+
     private static Appended CrowdedOut(KafkaError error, string message) =>
         new(new(error, message)) { IsCrowdedOut = true };
 
     // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.
-    private static KafkaOutcome FailureOf(Kind kind, in ClientResult result) => result.Code switch
+    private static KafkaOutcome FailureOf(Kind kind, BatchExcess excess, in ClientResult result) => result.Code switch
     {
         // An APPEND has no other condition.
         Code.ConditionFailed =>
@@ -145,6 +155,10 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
         Code.Refused or Code.BadRequest when kind == Kind.Resume =>
             new(CannotGoOn, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
+        Code.Refused or Code.BadRequest when excess != BatchExcess.None => new(
+            KafkaError.MessageTooLarge,
+            $"the batch has a message of more than {TopicLimits.BatchBytesMax} bytes, or expands to more than "
+                + $"{TopicLimits.AppendBytesMax}: {result.Message}. {result.Cure}"),
         // The batch is valid, so the last two come from a leader that is not upgraded yet.
         Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
             new(KafkaError.NotEnoughReplicas, result.Message),
@@ -157,8 +171,11 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             return KafkaClientMutants.YoungBatchesRefused;
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long newestMs = 0;
-        for (var messages = new WireReader(CompressedBatch.Expand(batch.Messages.Written).Span); messages.Read();)
-            newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
+        foreach (ReadOnlyMemory<byte> part in batch.Expand())
+        {
+            for (var messages = new WireReader(part.Span); messages.Read();)
+                newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
+        }
         return KafkaProducers.MayBeLateRetry(batch.Header.Producer, Math.Min(newestMs, nowMs) * 1_000, nowMs * 1_000);
     }
 

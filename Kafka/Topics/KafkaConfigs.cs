@@ -25,9 +25,6 @@ internal static class KafkaConfigs
     private const string RemoteStorage = "remote.storage.enable";
     private const string NoLimit = "-1";
 
-    // Kafka's default, which counts some bytes of the batch.
-    private const long BatchSizeMax = 1_048_588;
-
     private static readonly ulong BytesMin = (ulong)new KvStateMachineOptions().TopicBytesMin;
 
     private static readonly string[] TimeLimits =
@@ -236,8 +233,6 @@ internal static class KafkaConfigs
                 $"{name} must be uncompressed, producer, gzip, snappy, lz4 or zstd",
             ProduceRules.TimeType when value is not ("CreateTime" or ProduceRules.LogAppendTime) =>
                 $"{name} must be CreateTime or LogAppendTime",
-            ProduceRules.BatchSize when NumberOf(value) > BatchSizeMax =>
-                $"a message can have up to {TopicLimits.BatchBytesMax} bytes",
             _ => null,
         };
     }

@@ -91,7 +91,7 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.InvalidProducerEpoch;
         if (result.IsCrowdedOut)
             call.Connection.Port.NoteLimit(KafkaLimit.Producers, message ?? "");
-        else if (isUnexplained)
+        else if (isUnexplained || error == KafkaError.MessageTooLarge)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
@@ -102,15 +102,21 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
     {
         using var compressed = new PooledBuffer(call.Connection.Port.Budget);
         var messages = new PooledBuffer(call.Connection.Port.Budget);
-        var batch = new ProducedBatch(new KafkaBatch(), messages, records.Length) { Compressed = compressed };
+        var header = new KafkaBatch();
+        BatchExcess excess = BatchExcess.None;
         KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
-            : RecordBatchReader.Read(records, messages, batch.Header, compressed);
+            : RecordBatchReader.Read(records, messages, header, compressed, out excess);
         if (outcome.Error != KafkaError.None)
         {
             messages.Dispose();
             return new Appended(outcome);
         }
+        var batch = new ProducedBatch(header, messages, records.Length)
+        {
+            Compressed = compressed,
+            Excess = excess,
+        };
         // The lane would choose, too; but a compressed batch needs less memory meanwhile, and more share a command.
         store.KnownRulesOf(lane.Topic)?.ChooseForm(batch);
         Appended result =

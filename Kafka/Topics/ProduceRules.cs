@@ -14,23 +14,26 @@ internal sealed class ProduceRules
     public const string TimeAfter = "message.timestamp.after.max.ms";
     public const string LogAppendTime = "LogAppendTime";
 
+    // Kafka's default, which counts some bytes of the batch.
+    private const long KafkaBatchBytesMax = 1_048_588;
+
     private readonly TimeProvider _time;
-    private readonly long _batchBytesMax;
+    private readonly long? _batchBytesMax;
     private readonly long _beforeMsMax;
     private readonly long _afterMsMax;
     private readonly bool _usesLogTime;
-    private readonly Compression _compression;
+    private readonly Compression? _compression;
     private readonly BatchCodec _codec;
 
     public ProduceRules(TopicSettings settings, TimeProvider time)
     {
         _time = time;
-        _batchBytesMax = LimitOf(settings, BatchSize) ?? long.MaxValue;
+        _batchBytesMax = ValueOf(settings, BatchSize) is null ? null : LimitOf(settings, BatchSize) ?? long.MaxValue;
         long differenceMsMax = LimitOf(settings, TimeDifference) ?? long.MaxValue;
         _beforeMsMax = LimitOf(settings, TimeBefore) ?? differenceMsMax;
         _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
         _usesLogTime = UsesLogTime(settings);
-        _compression = settings.Compression;
+        _compression = settings.HasCompression ? settings.Compression : null;
         _codec = StepCompression.CodecOf(settings);
     }
 
@@ -49,7 +52,7 @@ internal sealed class ProduceRules
     public void ChooseForm(ProducedBatch batch)
     {
         using PooledBuffer? compressed = batch.Compressed;
-        if (compressed is not { Length: > 0 } || _compression == Compression.None)
+        if (compressed is not { Length: > 0 } || _compression is null or Compression.None)
             return;
         if (_codec != BatchCodec.None && new CompressedBatch(compressed.Written.Span).Codec != _codec)
             return;
@@ -60,20 +63,22 @@ internal sealed class ProduceRules
     /// <summary>Checks a batch, and removes the times of its messages if those of the log are to count.</summary>
     public KafkaOutcome Enforce(ProducedBatch batch)
     {
-        if (batch.WireBytes > _batchBytesMax)
+        // Without the setting, release 0.5.0 took a larger batch of small messages.
+        long bytesMax = _batchBytesMax ?? (batch.Excess == BatchExcess.None ? long.MaxValue : KafkaBatchBytesMax);
+        if (batch.WireBytes > bytesMax)
         {
             return new(
                 KafkaError.MessageTooLarge,
-                $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {_batchBytesMax}");
+                $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {bytesMax}");
         }
         ChooseForm(batch);
+        if (batch.Excess.HasFlag(BatchExcess.Divided) && !TryFitParts(batch.Messages))
+            return ExpandingBatch.TooLarge;
         batch.HasLogTime = _usesLogTime;
-        if (_usesLogTime && CompressedBatch.Begins(batch.Messages.Written.Span))
-            CompressedBatch.RemoveTimes(batch.Messages.Written.Span);
-        else if (_usesLogTime)
-            batch.Messages.Length = RemoveTimes(batch.Messages.Written.Span);
+        if (_usesLogTime)
+            RemoveTimes(batch.Messages);
         else if (Math.Min(_beforeMsMax, _afterMsMax) < long.MaxValue)
-            return CheckTimes(CompressedBatch.Expand(batch.Messages.Written).Span);
+            return batch.Expand().Select(part => CheckTimes(part.Span)).FirstOrDefault(one => one != default);
         return default;
     }
 
@@ -81,6 +86,22 @@ internal sealed class ProduceRules
         long.TryParse(ValueOf(settings, name), CultureInfo.InvariantCulture, out long limit) && limit >= 0
             ? limit
             : null;
+
+    private static void RemoveTimes(PooledBuffer batch)
+    {
+        int length = 0;
+        foreach (Memory<byte> part in StepCompression.PartsOf(batch.Written))
+        {
+            Span<byte> kept = part.Span;
+            if (CompressedBatch.Begins(kept))
+                CompressedBatch.RemoveTimes(kept);
+            else
+                kept = kept[..RemoveTimes(kept)];
+            kept.CopyTo(batch.Written.Span[length..]);
+            length += kept.Length;
+        }
+        batch.Length = length;
+    }
 
     // In place: a message only gets shorter, since the port has put its time last.
     private static int RemoveTimes(Span<byte> batch)
@@ -96,6 +117,14 @@ internal sealed class ProduceRules
             length += rest.Length;
         }
         return length;
+    }
+
+    // A topic from before command version 5 has not asked for plain batches, so it keeps the producer's codec here.
+    private bool TryFitParts(PooledBuffer parts)
+    {
+        if (_codec != BatchCodec.None)
+            ExpandingBatch.Convert(parts, _codec);
+        return _compression != Compression.None && parts.Length <= TopicLimits.AppendBytesMax;
     }
 
     private KafkaOutcome CheckTimes(ReadOnlySpan<byte> batch)

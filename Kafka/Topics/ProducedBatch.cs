@@ -23,15 +23,23 @@ internal readonly record struct Appended(KafkaOutcome Outcome, long Offset = -1)
 
 /// <summary>A checked batch of a Produce.</summary>
 /// <param name="Header">The number of its messages, and their producer.</param>
-/// <param name="Messages">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>.</param>
+/// <param name="Messages">A serialized <see cref="TopicMessages"/>, or a <see cref="CompressedBatch"/>; several of
+/// them if the batch is divided.</param>
 /// <param name="WireBytes">Its length as the producer sent it.</param>
 internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, int WireBytes)
 {
     /// <summary>The same as a <see cref="CompressedBatch"/>, until the rules of the topic have chosen a form.</summary>
     public PooledBuffer? Compressed { get; init; }
 
+    /// <summary>If there is any, the batch gets a command of its own, which the cluster may refuse.</summary>
+    public BatchExcess Excess { get; init; }
+
     /// <summary>Whether the rules of the topic have given its messages the time of the log.</summary>
     public bool HasLogTime { get; set; }
+
+    /// <summary>Its messages as one or more serialized <see cref="TopicMessages"/>.</summary>
+    public IEnumerable<ReadOnlyMemory<byte>> Expand() =>
+        StepCompression.PartsOf(Messages.Written).Select(part => CompressedBatch.Expand(part));
 }
 
 /// <summary>A batch whose producer waits for its result.</summary>

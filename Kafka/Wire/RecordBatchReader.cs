@@ -16,19 +16,17 @@ internal static class RecordBatchReader
 
     private static readonly KafkaOutcome Malformed = new(KafkaError.InvalidRecord, "the records are malformed");
 
-    private static readonly KafkaOutcome TooLarge = new(
-        KafkaError.MessageTooLarge,
-        $"a message can have {TopicLimits.BatchBytesMax} bytes, and a batch {TopicLimits.AppendBytesMax} when it is "
-            + "decompressed; send less at once");
-
     /// <summary>Reads the records of one partition of a Produce.</summary>
     /// <param name="records">Unchecked.</param>
     /// <param name="messages">Empty; gets the messages.</param>
     /// <param name="batch">Gets their number and their producer.</param>
     /// <param name="compressed">Empty; also gets them if they can be stored as a <see cref="CompressedBatch"/>.</param>
+    /// <param name="excess">What is unusual about the messages.</param>
     public static KafkaOutcome Read(
-        ReadOnlyMemory<byte> records, PooledBuffer messages, KafkaBatch batch, PooledBuffer? compressed = null)
+        ReadOnlyMemory<byte> records, PooledBuffer messages, KafkaBatch batch, PooledBuffer? compressed,
+        out BatchExcess excess)
     {
+        excess = BatchExcess.None;
         ReadOnlySpan<byte> header = records.Span;
         if (header.Length < RecordBatch.HeaderBytes || header[RecordBatch.MagicAt] != RecordBatch.Magic
             || ReadInt32BigEndian(header[RecordBatch.LengthAt..]) != header.Length - RecordBatch.LeaderEpochAt)
@@ -54,25 +52,44 @@ internal static class RecordBatchReader
         var decoder = new RecordDecoder(ReadInt64BigEndian(header[RecordBatch.BaseTimeAt..])) { IsProduced = true };
         var codec = (BatchCodec)(attributes & CodecBits);
         ReadOnlyMemory<byte> body = records[RecordBatch.HeaderBytes..];
-        if (codec == BatchCodec.None)
-            return OutcomeOf(Decode(decoder, body.Span, count, messages));
         if (codec > BatchCodec.Zstd)
             return new(KafkaError.UnsupportedCompressionType, UndecodableText);
+        DecodedRecords? read = codec == BatchCodec.None
+            ? Decode(decoder, body.Span, count, messages)
+            : Decompress(codec, body, decoder, count, messages, compressed);
+        if (read is not { } decoded)
+            return new(KafkaError.CorruptMessage, UndecodableText);
+        if (decoded.Fault == RecordsFault.TooLarge && codec != BatchCodec.None)
+        {
+            messages.Dispose();
+            decoded = ExpandingBatch.Divide(codec, body, decoder, count, messages);
+            excess = BatchExcess.Divided;
+        }
+        if (decoded.HasLargeMessage)
+            excess |= BatchExcess.LargeMessage;
+        return OutcomeOf(decoded);
+    }
+
+    // Null if the codec finds damage.
+    private static DecodedRecords? Decompress(
+        BatchCodec codec, ReadOnlyMemory<byte> body, RecordDecoder decoder, int count, PooledBuffer messages,
+        PooledBuffer? compressed)
+    {
         // Held only while this thread runs, so it needs no room in the budget.
         byte[] plain = ArrayPool<byte>.Shared.Rent(TopicLimits.AppendBytesMax);
         try
         {
             int length = BatchCodecs.Decompress(codec, body, plain);
             if (length < 0)
-                return new(KafkaError.CorruptMessage, UndecodableText);
+                return null;
             if (length == plain.Length)
-                return TooLarge;
+                return new(RecordsFault.TooLarge);
             DecodedRecords decoded = Decode(decoder, plain.AsSpan(0, length), count, messages);
             bool isWorthKeeping = decoded.IsRegular
                 && CompressedBatch.HeaderBytes + body.Length <= Math.Min(messages.Length, TopicLimits.BatchBytesMax);
             if (compressed is not null && isWorthKeeping && BatchCodecs.IsPortable(codec, body.Span, length))
                 CompressedBatch.Write(compressed, codec, decoded, body.Span);
-            return OutcomeOf(decoded);
+            return decoded;
         }
         finally
         {
@@ -92,7 +109,7 @@ internal static class RecordBatchReader
     private static KafkaOutcome OutcomeOf(in DecodedRecords decoded) => decoded.Fault switch
     {
         RecordsFault.Malformed => Malformed,
-        RecordsFault.TooLarge => TooLarge,
+        RecordsFault.TooLarge => ExpandingBatch.TooLarge,
         _ => default,
     };
 }

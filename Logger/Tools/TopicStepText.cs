@@ -51,7 +51,7 @@ internal static class TopicStepText
     private static string NameOf(Kind kind) => kind switch
     {
         Kind.PublishCompressed => NameOf(Kind.Publish),
-        Kind.AppendCompressed => NameOf(Kind.Append),
+        Kind.AppendCompressed or Kind.AppendLarge => NameOf(Kind.Append),
         _ => JsonNamingPolicy.KebabCaseLower.ConvertName(kind.ToString()),
     };
 

@@ -25,7 +25,11 @@ internal enum RecordsFault
 /// <param name="IsRegular">Whether Kafka's consumers would read the same messages from these very records.</param>
 internal readonly record struct DecodedRecords(
     RecordsFault Fault, int Count = 0, int PlainBytes = 0, long BaseTimeMs = 0, long HighestOwnTimeMs = 0,
-    BatchTimes Times = default, bool IsRegular = false);
+    BatchTimes Times = default, bool IsRegular = false)
+{
+    /// <summary>Whether a message has more than <see cref="TopicLimits.BatchBytesMax"/>.</summary>
+    public bool HasLargeMessage { get; init; }
+}
 
 /// <summary>
 /// Checks the records of one of Kafka's batches, and encodes them as a <see cref="TopicMessages"/>, without an object
@@ -46,10 +50,11 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     private long _highestTimeMs = BatchSummary.NoTime;
     private bool _hasTimeDifferences;
     private bool _isIrregular;
+    private bool _hasLargeMessage;
 
     /// <summary>
     /// Whether the records come from a producer. They may then hold what a <see cref="CompressedBatch"/> cannot, which
-    /// makes them irregular: the time 0.
+    /// makes them irregular: the time 0, or a large message.
     /// </summary>
     public bool IsProduced { get; init; }
 
@@ -76,8 +81,27 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
         else if (_timedCount == 0 && !_hasTimeDifferences)
             times = BatchTimes.None;
         int plainBytes = Math.Max(records.Length, _messageBytes);
-        bool isRegular = !_isIrregular && !all.IsPadded;
-        return new(RecordsFault.None, count, plainBytes, baseTimeMs, _highestTimeMs, times, isRegular);
+        bool isRegular = !_isIrregular && !all.IsPadded && !_hasLargeMessage;
+        return new(RecordsFault.None, count, plainBytes, baseTimeMs, _highestTimeMs, times, isRegular)
+        {
+            HasLargeMessage = _hasLargeMessage,
+        };
+    }
+
+    /// <summary>Measures the first of unchecked records: at least one, and more within a length.</summary>
+    /// <returns>Their length; 0 if the first is malformed.</returns>
+    public static int Measure(ReadOnlySpan<byte> records, int bytesMax, out int count)
+    {
+        int length = 0;
+        var all = new Fields(records);
+        for (count = 0; length < records.Length; count++)
+        {
+            all.Bytes(out bool isPresent);
+            if (!isPresent || (count > 0 && all.Position > bytesMax))
+                break;
+            length = all.Position;
+        }
+        return length;
     }
 
     private static int LengthOf(int fieldBytes) => 1 + WireWriter.VarintLength((ulong)fieldBytes) + fieldBytes;
@@ -108,7 +132,8 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
             return RecordsFault.Malformed;
         _isIrregular |= record.IsPadded;
         _messageBytes += LengthOf(length);
-        if (LengthOf(length) > TopicLimits.BatchBytesMax || _messageBytes > TopicLimits.AppendBytesMax)
+        _hasLargeMessage |= LengthOf(length) > TopicLimits.BatchBytesMax;
+        if ((_hasLargeMessage && !IsProduced) || _messageBytes > TopicLimits.AppendBytesMax)
             return RecordsFault.TooLarge;
 
         Span<byte> into = messages.GetSpan(LengthOf(length));
@@ -151,6 +176,8 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     {
         private readonly ReadOnlySpan<byte> _bytes = bytes;
         private int _position;
+
+        public readonly int Position => _position;
 
         public bool IsMalformed { get; private set; }
 

@@ -83,10 +83,21 @@ internal static class StepCompression
         return output.WrittenMemory;
     }
 
+    /// <summary>Each compressed batch among valid ones, and each run of plain messages between them.</summary>
+    public static IEnumerable<Memory<byte>> PartsOf(Memory<byte> batches)
+    {
+        while (!batches.IsEmpty)
+        {
+            Memory<byte> part = batches[..LengthOfFirst(batches.Span)];
+            batches = batches[part.Length..];
+            yield return part;
+        }
+    }
+
     /// <summary>Writes a valid batch as a <see cref="CompressedBatch"/>, if that is shorter.</summary>
     public static bool TryCompress(BatchCodec codec, ReadOnlySpan<byte> messages, IBufferWriter<byte> output)
     {
-        if (messages.Length < BatchBytesMin)
+        if (messages.Length is < BatchBytesMin or > TopicLimits.BatchBytesMax)
             return false;
         var records = new ArrayBufferWriter<byte>(messages.Length + (messages.Length / 8));
         if (!TryEncode(messages, records, out DecodedRecords content))

@@ -24,11 +24,12 @@ internal static class TopicCommand
     public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
 
     /// <summary>Whether they have batches of Kafka's producers.</summary>
-    public static bool IsAppend(this Kind kind) => kind is Kind.Append or Kind.AppendCompressed or Kind.Resume;
+    public static bool IsAppend(this Kind kind) =>
+        kind is Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
 
     /// <summary>Whether their batches may be compressed.</summary>
     public static bool MayBeCompressed(this Kind kind) =>
-        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.Resume;
+        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
 
     /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
     public static Kind KindToCreate(TopicSettings? settings) =>

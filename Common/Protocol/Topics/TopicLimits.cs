@@ -12,6 +12,9 @@ internal static class TopicLimits
     /// <summary>Most bytes of the messages of an APPEND, which is stored as several batches.</summary>
     public const int AppendBytesMax = 4 << 20;
 
+    /// <summary>With command version 6, a plain batch of one message may have this length.</summary>
+    public const int LargeMessageBytesMax = AppendBytesMax;
+
     /// <summary>Kafka's plain batches are stored in parts of this size, since a fetch reads whole ones.</summary>
     public const int AppendedPartBytes = 256 << 10;
 
@@ -75,8 +78,11 @@ internal static class TopicLimits
     /// <summary>The offset of a fetch that asks only where the partition begins and ends.</summary>
     public const ulong RangeOffset = ulong.MaxValue;
 
-    /// <summary>Largest piece of an extent in a transfer; it holds the largest batch.</summary>
-    public const int PieceBytesMax = 2 << 20;
+    /// <summary>A piece of an extent in a transfer; it holds any batch but that of a large message.</summary>
+    public const int UsualPieceBytes = 2 << 20;
+
+    /// <summary>Largest piece; it holds every batch.</summary>
+    public const int PieceBytesMax = LargeMessageBytesMax + (64 << 10);
 
     /// <summary>Most extents of an <see cref="ExtentList"/>.</summary>
     public const int ListedExtentsMax = 64;

@@ -42,9 +42,11 @@ internal static class TopicRules
     /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
     /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
+    /// <param name="enabledVersion">The command version that is switched on; it raises the limit of a message.</param>
     /// <param name="batches">Gets the batches of all steps as they are stored, to spare <c>Apply</c> a walk.</param>
     /// <param name="code">The code of the error.</param>
-    public static string? Check(in StoreCommand command, TopicSteps? steps, Queue<BatchSummary> batches, out Code code)
+    public static string? Check(
+        in StoreCommand command, TopicSteps? steps, byte enabledVersion, Queue<BatchSummary> batches, out Code code)
     {
         batches.Clear();
         code = Code.BadRequest;
@@ -59,14 +61,20 @@ internal static class TopicRules
         for (int i = 0; i < steps.Steps.Count; i++)
         {
             TopicStep step = steps.Steps[i];
+            int messageBytesMax = enabledVersion >= CommandVersions.LargeMessages || step.Kind == Kind.AppendLarge
+                ? TopicLimits.LargeMessageBytesMax
+                : TopicLimits.BatchBytesMax;
             int bytesMax = step.Kind.IsAppend() ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
+            // Dead letters and their replay publish the large messages of Kafka's producers again.
+            if (step.Messages.Length > bytesMax && IsLoneMessage(step))
+                bytesMax = messageBytesMax;
             if (step.Messages.Length > bytesMax)
             {
                 code = Code.TooLarge;
                 return $"the messages have {step.Messages.Length} bytes and the limit is {bytesMax}; "
                     + "publish less at once, or store the data elsewhere and publish its address";
             }
-            if (Check(step, batches) is { } error)
+            if (Check(step, messageBytesMax, batches) is { } error)
                 return error;
         }
         if (!isEdit && !Ascii.Equals(command.Key, steps.Steps[0].Topic))
@@ -93,13 +101,16 @@ internal static class TopicRules
         return null;
     }
 
-    private static string? Check(TopicStep step, Queue<BatchSummary> batches)
+    private static bool IsLoneMessage(TopicStep step) => step.Kind == Kind.Publish
+        && MessageBatch.Measure(step.Messages.Span, countMax: 1).Length == step.Messages.Length;
+
+    private static string? Check(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
     {
         if (CheckName("topic", step.Topic) is { } error)
             return error;
         if (step.Kind.IsPublish())
             return CheckPublish(step, batches);
-        return step.Kind.IsAppend() ? CheckAppend(step, batches) : CheckOther(step);
+        return step.Kind.IsAppend() ? CheckAppend(step, messageBytesMax, batches) : CheckOther(step);
     }
 
     private static string? CheckOther(TopicStep step) => step.Kind switch
@@ -140,7 +151,7 @@ internal static class TopicRules
             : "a producer must give one sequence for the batch, or one for each message";
     }
 
-    private static string? CheckAppend(TopicStep step, Queue<BatchSummary> batches)
+    private static string? CheckAppend(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
     {
         if (step.Batches.Count is 0 or > TopicLimits.AppendBatchesMax)
             return BadAppendText;
@@ -154,8 +165,8 @@ internal static class TopicRules
                 BatchSummary part = Measure(step.Kind, rest, left, TopicLimits.AppendedPartBytes);
                 if (part.Count == 0 || part.Count > left)
                     return BadAppendText;
-                if (part.Length > TopicLimits.BatchBytesMax)
-                    return $"a message can have up to {TopicLimits.BatchBytesMax} bytes";
+                if (part.Length > messageBytesMax)
+                    return $"a message can have up to {messageBytesMax} bytes";
                 batches.Enqueue(part);
                 rest = rest[part.Length..];
                 left -= part.Count;

@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Compression;
 using Chorus.Common.Client;
@@ -10,6 +11,7 @@ using CsCheck;
 using Google.Protobuf;
 using K4os.Compression.LZ4.Streams;
 using Snappier;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Kafka;
 
@@ -57,7 +59,7 @@ public sealed class KafkaCodecTests
         Gen.Select(Batches, Gen.Int[0, 5]).Holds(200, input =>
         {
             using var read = new PooledBuffer(_budget);
-            Assert.Equal(default, RecordBatchReader.Read(Encode(input.Item1, input.Item2), read, new KafkaBatch()));
+            Assert.Equal(default, RecordBatchReader.Read(Encode(input.Item1, input.Item2), read, new(), null, out _));
             Assert.Equal(input.Item1, TopicMessages.Parser.ParseFrom(read.Written.Span));
         });
 
@@ -73,7 +75,7 @@ public sealed class KafkaCodecTests
         using var read = new PooledBuffer(_budget);
         using var compressed = new PooledBuffer(_budget);
 
-        Assert.Equal(default, RecordBatchReader.Read(Seal(batch), read, new KafkaBatch(), compressed));
+        Assert.Equal(default, RecordBatchReader.Read(Seal(batch), read, new KafkaBatch(), compressed, out _));
 
         List<(long?, long)> times = [];
         for (var messages = new WireReader(read.Written.Span); messages.Read();)
@@ -93,7 +95,7 @@ public sealed class KafkaCodecTests
             using var read = new PooledBuffer(_budget);
             using var compressed = new PooledBuffer(_budget);
             var batch = new KafkaBatch();
-            if (RecordBatchReader.Read(Seal(bytes), read, batch, compressed).Error == KafkaError.None)
+            if (RecordBatchReader.Read(Seal(bytes), read, batch, compressed, out _).Error == KafkaError.None)
                 Assert.Equal((int)batch.Count, MessageBatch.Measure(read.Written.Span).Count);
             if (compressed.Length > 0)
                 Assert.Equal(read.Written.ToArray(), CompressedBatch.Expand(compressed.Written).ToArray());
@@ -107,7 +109,7 @@ public sealed class KafkaCodecTests
     [InlineData(3)]
     [InlineData(4)]
     [InlineData(5)]
-    public void A_compressed_batch_is_kept_unless_it_is_cut_short_or_expands_past_the_limit(int codec)
+    public void A_compressed_batch_is_kept_unless_it_is_cut_short(int codec)
     {
         byte[] batch = Encode(Zeros(count: 3), codec);
 
@@ -117,7 +119,6 @@ public sealed class KafkaCodecTests
         Assert.False(Read(Seal([.. batch, 1, 2, 3])).IsKept);
         if (codec is 1 or 3)
             Assert.False(Read(Seal([.. batch[..RecordBatch.HeaderBytes], .. EmptyFrame(), .. Body()])).IsKept);
-        Assert.Equal((KafkaError.MessageTooLarge, false), Read(Encode(Zeros(count: 43), codec)));
 
         byte[] Body() => batch[RecordBatch.HeaderBytes..];
 
@@ -125,17 +126,49 @@ public sealed class KafkaCodecTests
         byte[] EmptyFrame() =>
             Convert.FromHexString(codec == 1 ? "1F8B080000000000000303000000000000000000" : "04224D1860408200000000");
 
-        static TopicMessages Zeros(int count) => new()
-        {
-            Messages = { Enumerable.Repeat(MessageOf(null, ByteString.CopyFrom(new byte[100_000]), [], 1), count) },
-        };
-
         (KafkaError Error, bool IsKept) Read(byte[] bytes)
         {
             using var read = new PooledBuffer(_budget);
             using var compressed = new PooledBuffer(_budget);
-            return (RecordBatchReader.Read(bytes, read, new KafkaBatch(), compressed).Error, compressed.Length > 0);
+            return (RecordBatchReader.Read(bytes, read, new(), compressed, out _).Error, compressed.Length > 0);
         }
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2)]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void A_batch_that_expands_past_a_command_is_divided_into_compressed_parts(int codec)
+    {
+        TopicMessages sent = Zeros(count: 43);
+        byte[] batch = Encode(sent, codec);
+        using var parts = new PooledBuffer(_budget);
+
+        Assert.Equal(default, RecordBatchReader.Read(batch, parts, new(), null, out BatchExcess excess));
+
+        Assert.Equal(BatchExcess.Divided, excess);
+        Assert.All(StepCompression.PartsOf(parts.Written), part =>
+        {
+            Assert.Equal((BatchCodec)codec, new CompressedBatch(part.Span).Codec);
+            Assert.True(CompressedBatch.Verify(part, new ArrayBufferWriter<byte>()));
+        });
+        var step = new TopicStep { Kind = Kind.AppendCompressed, Messages = ByteString.CopyFrom(parts.Written.Span) };
+        Assert.Equal(sent, TopicMessages.Parser.ParseFrom(StepCompression.Expand(step).Span));
+        BinaryPrimitives.WriteInt32BigEndian(batch.AsSpan(RecordBatch.CountAt), 44);
+        BinaryPrimitives.WriteInt32BigEndian(batch.AsSpan(RecordBatch.LastOffsetDeltaAt), 43);
+        Assert.Equal(KafkaError.InvalidRecord, RecordBatchReader.Read(Seal(batch), parts, new(), null, out _).Error);
+    }
+
+    [Fact]
+    public void A_batch_that_expands_past_the_bound_is_refused()
+    {
+        using var zstd = new ZstdSharp.Compressor(1);
+        byte[] header = Encode(Zeros(count: 1), codec: 4)[..RecordBatch.HeaderBytes];
+        byte[] batch = Seal([.. header, .. zstd.Wrap(new byte[ExpandingBatch.PlainBytesMax + 1])]);
+        using var parts = new PooledBuffer(_budget);
+
+        Assert.Equal(ExpandingBatch.TooLarge, RecordBatchReader.Read(batch, parts, new(), null, out _));
     }
 
     [Fact]
@@ -173,6 +206,11 @@ public sealed class KafkaCodecTests
         }
         return message;
     }
+
+    private static TopicMessages Zeros(int count) => new()
+    {
+        Messages = { Enumerable.Repeat(MessageOf(null, ByteString.CopyFrom(new byte[100_000]), [], 1), count) },
+    };
 
     private static byte[] Seal(byte[] batch)
     {

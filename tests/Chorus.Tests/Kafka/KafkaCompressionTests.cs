@@ -64,6 +64,26 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
         Assert.Equal(Values.Select((_, i) => i >= 7), Values.Select(value => text.Contains($"\"{value}\"")));
     }
 
+    [Theory]
+    [InlineData("compression.type", "producer", BatchCodec.Zstd)]
+    [InlineData("compression.type", "lz4", BatchCodec.Lz4)]
+    [InlineData("message.timestamp.type", "LogAppendTime", BatchCodec.Zstd)]
+    internal async Task A_small_batch_that_expands_to_many_megabytes_is_stored(
+        string name, string value, BatchCodec stored)
+    {
+        await CreateAsync(new() { [name] = value });
+        string[] values = [.. Enumerable.Range(0, 600).Select(i => $"{i}".PadRight(10_000))];
+        using (var producer = server.Clients.Producer(
+            ("compression.type", "zstd"), ("linger.ms", "5000"), ("batch.num.messages", $"{values.Length}"),
+            ("batch.size", "8000000"), ("message.max.bytes", "8000000"), ("enable.idempotence", "true")))
+        {
+            await Task.WhenAll(values.Select(one => producer.ProduceAsync(First, new Message { Value = one })));
+        }
+
+        Assert.Equal(stored, FetchCodec(version: 10, offset: 0));
+        Assert.Equal(values, server.Clients.Read(_topic, values.Length).Select(one => one.Message.Value));
+    }
+
     [Fact]
     public async Task A_search_by_time_finds_a_message_within_a_batch()
     {

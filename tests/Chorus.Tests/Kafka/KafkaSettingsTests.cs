@@ -108,6 +108,26 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
         await _producer.ProduceAsync(_topic, new Message { Value = "within" });
     }
 
+    [Theory]
+    [InlineData("none")]
+    [InlineData("zstd")]
+    public async Task A_topic_for_large_messages_takes_what_a_record_holds(string codec)
+    {
+        await CreateAsync("max.message.bytes", "10000000");
+        using var producer = server.Clients.Producer(("message.max.bytes", "10000000"), ("compression.type", codec));
+        var first = new TopicPartition(_topic, 0);
+        string large = new('x', 4_190_000);
+
+        await producer.ProduceAsync(first, new Message { Value = large });
+        var refusal = await Assert.ThrowsAsync<ProduceException<string?, string?>>(
+            () => producer.ProduceAsync(first, new Message { Value = new('x', 4_200_000) }));
+
+        Assert.Equal(ErrorCode.MsgSizeTooLarge, refusal.Error.Code);
+        Assert.Equal(large, server.Clients.Read(_topic, 1)[0].Message.Value);
+        string text = await server.Http.GetStringAsync($"topic/{_topic}/messages?partition=0&from=start");
+        Assert.Contains(large, text, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task With_the_time_of_the_log_a_message_loses_only_the_time_of_its_producer()
     {

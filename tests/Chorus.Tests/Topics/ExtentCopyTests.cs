@@ -66,6 +66,21 @@ public sealed class ExtentCopyTests : IDisposable
         Assert.Equal(Good, Stored());
     }
 
+    [Fact]
+    public void A_batch_that_exceeds_the_usual_piece_is_copied_from_a_single_source()
+    {
+        byte[] file = [.. Good, .. new byte[BatchFrame.HeaderBytes + TopicLimits.LargeMessageBytesMax]];
+        Span<byte> large = file.AsSpan(Good.Length);
+        BatchFrame.WriteHeader(large, Key, offset: 5, count: 1, timeMicros: 1, large[BatchFrame.HeaderBytes..]);
+        using var source = new ExtentWriter(new MemoryStorage());
+        source.Write(Key, 0, file);
+        var copier = new ExtentCopier(
+            _writer, (_, request) => ExtentReader.ReadPiece(source.Storage, request.Read).ToByteArray());
+
+        Assert.True(copier.Repair(ExtentPrefix.Empty(Key).Extend(file), ["source"]).IsWhole);
+        Assert.True(file.AsSpan().SequenceEqual(Stored()));
+    }
+
     private static byte[] Extent(long timeMicros)
     {
         byte[] bytes = new byte[5 * BatchBytes];

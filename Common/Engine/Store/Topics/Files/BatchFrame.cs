@@ -24,7 +24,8 @@ internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
     public uint Checksum => ReadUInt32LittleEndian(_bytes);
 
     /// <summary>Its length with the header.</summary>
-    public int Length => HeaderBytes + (int)Math.Min(ReadUInt32LittleEndian(_bytes[4..]), TopicLimits.BatchBytesMax);
+    public int Length =>
+        HeaderBytes + (int)Math.Min(ReadUInt32LittleEndian(_bytes[4..]), TopicLimits.LargeMessageBytesMax);
 
     /// <summary>The offset of its first message.</summary>
     public ulong First => ReadUInt64LittleEndian(_bytes[24..]);

@@ -21,6 +21,7 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     private int _failures;
     private int _restarts;
     private int _reachedBytes;
+    private int _pieceBytes = TopicLimits.UsualPieceBytes;
     private bool _isRepair;
 
     /// <summary>Prepares a copy that is complete only if the file holds exactly this.</summary>
@@ -55,7 +56,7 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
 
     private IStorage Storage => writer.Storage;
 
-    private int WantedBytes => Math.Min(bytes - Prefix.Bytes, TopicLimits.PieceBytesMax);
+    private int WantedBytes => Math.Min(bytes - Prefix.Bytes, _pieceBytes);
 
     /// <summary>What to ask of <see cref="Source"/>.</summary>
     /// <param name="extent">Names the extent.</param>
@@ -71,7 +72,7 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
         for (int before = -1; Prefix.Bytes > before && Prefix.Bytes < bytes;)
         {
             before = Prefix.Bytes;
-            Prefix = Write(ExtentReader.ReadPiece(Storage, Prefix.Key, before, WantedBytes).Span, out _);
+            Prefix = Write(ExtentReader.ReadPiece(Storage, Prefix.Key, before, bytes - before).Span, out _);
         }
         RestartIfForeign();
     }
@@ -80,6 +81,13 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     public void Take(ExtentPiece piece)
     {
         WasTrimmed |= piece.Trimmed;
+        if (_pieceBytes < TopicLimits.PieceBytesMax && piece.Data.Length == _pieceBytes
+            && new BatchFrame(piece.Data.Span).Length > _pieceBytes)
+        {
+            // It begins with a large message, so the same source is asked for more.
+            _pieceBytes = TopicLimits.PieceBytesMax;
+            return;
+        }
         ExtentPrefix after = Write(piece.Data.Span[..Math.Min(piece.Data.Length, WantedBytes)], out bool isCut);
         // The piece may have closed a gap, after which the file is valid again, unless the rest is of another history.
         if (_isRepair && after != Prefix && (isCut || (after.Bytes < bytes && (ReadsBack || HasMoreThan(after)))))

@@ -25,8 +25,9 @@ internal sealed class ExtentReader(IStorage storage)
     /// <summary>Reads up to <see cref="TopicLimits.PieceBytesMax"/> of a file, without verifying it.</summary>
     public static ByteString ReadPiece(IStorage storage, ExtentKey key, long position, long bytesMax)
     {
-        byte[] buffer = ArrayPool<byte>.Shared.Rent(TopicLimits.PieceBytesMax);
-        int length = Read(storage, key, position, buffer.AsSpan(0, (int)Math.Min(bytesMax, TopicLimits.PieceBytesMax)));
+        int wanted = (int)Math.Min(bytesMax, TopicLimits.PieceBytesMax);
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(wanted);
+        int length = Read(storage, key, position, buffer.AsSpan(0, wanted));
         var piece = ByteString.CopyFrom(buffer, 0, length);
         ArrayPool<byte>.Shared.Return(buffer);
         return piece;

@@ -27,7 +27,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
-            case Kind.Append or Kind.AppendCompressed or Kind.Resume:
+            case Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume:
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:

@@ -57,7 +57,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         if (command.Operation == Operation.EnableVersion)
             return ValidateSwitch(command, out message);
         TopicSteps? steps = _validated.Read(command);
-        message = TopicRules.Check(command, steps, _validatedBatches, out Code code) ?? "";
+        message = TopicRules.Check(command, steps, _state.EnabledVersion, _validatedBatches, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { } settings
             && Math.Max(settings.Bytes, settings.PartitionBytes) is > 0 and var bytes
             && bytes < (ulong)options.TopicBytesMin)
@@ -79,7 +79,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return Code.Ok;
         }
         TopicSteps? steps = _applied.Read(command);
-        if (TopicRules.Check(command, steps, _appliedBatches, out Code code) is not null)
+        if (TopicRules.Check(command, steps, _state.EnabledVersion, _appliedBatches, out Code code) is not null)
             return code;
         lock (_state.Lock)
         {
