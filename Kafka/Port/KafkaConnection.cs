@@ -37,7 +37,7 @@ internal sealed class KafkaConnection : IDisposable
     private readonly DoorClient _client;
     private readonly CancellationTokenSource _closed;
     private readonly byte[] _size = new byte[sizeof(int)];
-    private readonly Queue<(Task Answered, int Bytes)> _pending = [];
+    private readonly Queue<(Task Answered, int Bytes, long ReadAtMs)> _pending = [];
     private readonly Dictionary<Type, object> _states = [];
     private readonly string? _address;
     private long _pendingBytes;
@@ -53,6 +53,7 @@ internal sealed class KafkaConnection : IDisposable
         (Port, _client, Login) = (port, client, new KafkaLogin(this));
         _closed = CancellationTokenSource.CreateLinkedTokenSource(client.Stop);
         Closed = _closed.Token;
+        Abandonment = new Abandonment(client.Socket, port.Pauses);
         Peer = client.Socket.RemoteEndPoint as IPEndPoint;
         _address = Peer is null ? null : PeerAddresses.TextOf(Peer.Address, Peer.Port);
         if (!IsAdmitted)
@@ -71,6 +72,8 @@ internal sealed class KafkaConnection : IDisposable
 
     /// <summary>Cancelled when no more requests will come.</summary>
     public CancellationToken Closed { get; }
+
+    public Abandonment Abandonment { get; }
 
     private bool IsAdmitted => Port.Tokens is null || Caller is not null;
 
@@ -106,6 +109,8 @@ internal sealed class KafkaConnection : IDisposable
         {
             Report(error);
         }
+        long? oldestMs = _pending.Where(one => !one.Answered.IsCompleted).Min(one => (long?)one.ReadAtMs);
+        Abandonment.NoteEnd(waitedMs: Environment.TickCount64 - oldestMs ?? 0);
         // Publishes that have begun go on: with acks=0 a client sends them and leaves.
         await _closed.CancelAsync().ConfigureAwait(false);
         await _answered.ConfigureAwait(false);
@@ -115,11 +120,12 @@ internal sealed class KafkaConnection : IDisposable
     {
         _revocation.Dispose();
         _closed.Dispose();
+        Abandonment.Dispose();
     }
 
     private async ValueTask<int?> ReadSizeAsync()
     {
-        while (_pending.TryPeek(out (Task Answered, int Bytes) oldest)
+        while (_pending.TryPeek(out (Task Answered, int Bytes, long) oldest)
             && (oldest.Answered.IsCompleted || _pending.Count >= PendingMax || _pendingBytes >= PendingBytesMax
                 || Port.Budget.UsedBytes >= Port.Budget.BytesMax))
         {
@@ -198,7 +204,7 @@ internal sealed class KafkaConnection : IDisposable
             request?.Dispose();
             throw;
         }
-        _pending.Enqueue((_answered, size));
+        _pending.Enqueue((_answered, size, Environment.TickCount64));
         _pendingBytes += size;
         // The response decides how the next frame is read.
         if (!IsAdmitted)

@@ -56,6 +56,8 @@ internal sealed class KafkaPort : IDisposable
     /// <summary>Gets the limits that are reached.</summary>
     public KafkaLimits Limits { private get; init; } = new();
 
+    public PauseWatch Pauses { get; } = new();
+
     /// <summary>Cancelled when the port is closed.</summary>
     public CancellationToken Stop { get; }
 
@@ -154,6 +156,7 @@ internal sealed class KafkaPort : IDisposable
     {
         _server?.Dispose();
         _stop.Cancel();
+        Pauses.Dispose();
     }
 
     private static async Task WriteAsync<TResponse>(KafkaRequest request, Task<TResponse> response)

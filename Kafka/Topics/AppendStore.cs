@@ -97,6 +97,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public async Task<Appended[]> AppendAsync(
         Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages, ulong topicId = 0)
     {
+        CancellationToken abandoned = batches.All(one => one.Abandoned.CanBeCanceled) ? batches[0].Abandoned : default;
+        if (abandoned.IsCancellationRequested)
+            return Array.ConvertAll(batches, _ => new Appended(new(KafkaError.RequestTimedOut, "the client has gone")));
         var step = new TopicStep
         {
             Kind = kind == Kind.Append ? KindToAppend(batches) : kind,
@@ -113,7 +116,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             if (!keepsMessages)
                 messages.Dispose();
         }
-        ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
+        ClientResult result = await client.WriteAsync(command.Written, abandoned).ConfigureAwait(false);
         if (!result.IsOk)
         {
             var failure = new Appended(FailureOf(kind, batches[0].Excess, result));

@@ -116,6 +116,8 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         {
             Compressed = compressed,
             Excess = excess,
+            // The store recognizes the late copy of an idempotent batch, and with acks=0 no client repeats one.
+            Abandoned = header.Producer == 0 && call.HasResponse ? call.Connection.Abandonment.Watch() : default,
         };
         // The lane would choose, too; but a compressed batch needs less memory meanwhile, and more share a command.
         store.KnownRulesOf(lane.Topic)?.ChooseForm(batch);

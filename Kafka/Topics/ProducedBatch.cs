@@ -34,6 +34,9 @@ internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, i
     /// <summary>If there is any, the batch gets a command of its own, which the cluster may refuse.</summary>
     public BatchExcess Excess { get; init; }
 
+    /// <summary>Cancelled when its client may have sent it elsewhere, so that it could follow later messages.</summary>
+    public CancellationToken Abandoned { get; init; }
+
     /// <summary>Whether the rules of the topic have given its messages the time of the log.</summary>
     public bool HasLogTime { get; set; }
 

@@ -191,6 +191,21 @@ public sealed class KafkaCodecTests
         Assert.Equal(["0", "1,2"], store.Steps.Select(step => string.Join(',', step.Batches.Select(b => b.Sequence))));
     }
 
+    [Fact]
+    public async Task A_batch_that_its_client_has_abandoned_is_not_sent()
+    {
+        var store = new HeldStore();
+        var messages = new PooledBuffer(_budget);
+        new TopicMessages { Messages = { new TopicMessage() } }.WriteTo(messages);
+        var batch = new ProducedBatch(new() { Count = 1 }, messages, WireBytes: 0) { Abandoned = new(canceled: true) };
+
+        Task<Appended> append = new AppendLanes()
+            .AppendAsync(new AppendStore(store, _budget, TimeProvider.System), new Lane("t", 0), batch);
+
+        Assert.Empty(store.Steps);
+        Assert.Equal((KafkaError.RequestTimedOut, 0), ((await append).Outcome.Error, _budget.UsedBytes));
+    }
+
     private static TopicMessage MessageOf(
         ByteString? key, ByteString? value, (ByteString? Name, ByteString? Value)[] headers, long timeMs)
     {
