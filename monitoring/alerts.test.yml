@@ -271,6 +271,18 @@ tests:
           {labels: '{alertname="ChorusNewDeadLetters",severity="warning"}', value: 1}]}
       - {expr: *firing, eval_time: 95m, exp_samples: []}
 
+  - name: retention overtakes a consumer once, and one replica has restarted since
+    interval: 1h
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x30'}
+      - {series: 'chorus_consumer_loss_time_seconds{job="chorus",instance="a",topic="orders",consumer="mail"}', values: '0x1 7000x28'}
+      - {series: 'chorus_consumer_loss_time_seconds{job="chorus",instance="b",topic="orders",consumer="mail"}', values: '0x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1h, exp_samples: []}
+      - {expr: *firing, eval_time: 3h, exp_samples: [
+          {labels: '{alertname="ChorusUnreadMessagesRemoved",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 27h, exp_samples: []}
+
   - name: a certificate nears its end, and its successor is not valid yet
     interval: 1m
     input_series:

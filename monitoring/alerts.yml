@@ -195,6 +195,12 @@ groups:
         annotations:
           summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} has new dead letters"
           description: Client consumer jobs with -state dead shows their errors, and Client consumer replay runs them again.
+      - alert: ChorusUnreadMessagesRemoved
+        expr: max by (job, topic, consumer) (chorus_consumer_loss_time_seconds > 0) > time() - 24 * 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "Retention has removed messages that consumer {{ $labels.consumer }} of topic {{ $labels.topic }} had not read"
+          description: Raise the topic's limits or run a Logger, or delete the consumer if it is not used. Client doctor counts the messages.
       - alert: ChorusOldJob
         expr: min by (job, topic, consumer) (chorus_consumer_oldest_job_seconds) >= 3600
         for: 1m

@@ -8,6 +8,7 @@ internal static class ConsumerTroubles
     private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(15);
     private static readonly TimeSpan JobAgeMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan NewLetterAge = TimeSpan.FromDays(1);
+    private static readonly TimeSpan NewLossAge = TimeSpan.FromDays(1);
 
     public static IEnumerable<ConsumerTrouble> Of(ConsumerLag consumer, DateTimeOffset now)
     {
@@ -18,6 +19,17 @@ internal static class ConsumerTroubles
             yield return limit;
         if (progress.Paused)
             yield return new() { Text = $"{name} is paused", Cure = $"Client consumer resume {words} lets it go on" };
+
+        TimeSpan lossAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.LostMicros / 1_000);
+        if (progress.Lost > 0 && lossAge < NewLossAge)
+        {
+            yield return new()
+            {
+                Text = $"retention has removed {Plural.Grouped(progress.Lost, "message")} that {name} had not read, "
+                    + $"the last {TextOf(lossAge)} ago",
+                Cure = TopicRules.LossCure(consumer.Topic),
+            };
+        }
 
         TimeSpan stall = TimeSpan.FromSeconds(progress.StalledSeconds);
         if (stall >= StallMax)

@@ -35,6 +35,11 @@ internal static class TopicRules
     /// <summary>How every refusal of a publish by a full topic begins.</summary>
     public static string FullText(string topic) => $"topic {topic} is full of messages that are not consumed yet";
 
+    /// <summary>The advice when retention has removed messages that a consumer had not read.</summary>
+    public static string LossCure(string topic) =>
+        $"Raise the limits with Client topic set {topic}, or run a Logger, with -history for Kafka's groups. Delete "
+        + "the consumer if it is not used";
+
     /// <summary>The refusal of a GROW that adds no partition.</summary>
     public static string HasPartitionsText(string topic, int partitions) =>
         $"topic {topic} already has {Plural.Grouped(partitions, "partition")}, and their number can only be raised";

@@ -97,6 +97,11 @@ public static class MetricCatalogue
             "Dead letters of a consumer of either kind that are not replayed."),
         new("chorus_consumer_dead_letter_time_seconds", MetricKind.Gauge, "topic,consumer",
             "Unix time of the consumer's last dead letter; 0 if all are replayed."),
+        new("chorus_consumer_lost_messages_total", MetricKind.Counter, "topic,consumer",
+            "Messages that retention removed before the consumer had committed them, and that it cannot get from a "
+                + "Logger, in the records that this process has applied."),
+        new("chorus_consumer_loss_time_seconds", MetricKind.Gauge, "topic,consumer",
+            "Unix time at which the consumer last lost messages to retention; 0 if it has lost none."),
         new("chorus_consumer_stalled_seconds", MetricKind.Gauge, "topic,consumer",
             "For how long this node has seen the consumer finish nothing while messages were waiting."),
         new("chorus_consumer_paused", MetricKind.Gauge, "topic,consumer", "1 while the consumer is paused."),

@@ -101,6 +101,8 @@ public static class ReplicaMetrics
             set.Add("chorus_consumer_failed_attempts_total", progress.Failed, topic, consumer);
         set.Add("chorus_consumer_dead_letters", progress.Dead, topic, consumer);
         set.Add("chorus_consumer_dead_letter_time_seconds", progress.DeadMicros / 1e6, topic, consumer);
+        set.Add("chorus_consumer_lost_messages_total", progress.Lost, topic, consumer);
+        set.Add("chorus_consumer_loss_time_seconds", progress.LostMicros / 1e6, topic, consumer);
         set.Add("chorus_consumer_stalled_seconds", progress.StalledSeconds, topic, consumer);
         set.Add("chorus_consumer_paused", progress.Paused ? 1 : 0, topic, consumer);
         set.Add("chorus_consumer_at_limit", progress.Limits.Count > 0 ? 1 : 0, topic, consumer);

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Notices the consumers that make no progress, logs the limits that they reach, and describes them for the status.
-/// Needs the lock of the state.
+/// Notices the consumers that make no progress, logs the limits that they reach and the messages that they lose, and
+/// describes them for the status. Needs the lock of the state.
 /// </summary>
 internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock clock, ILogger logger)
 {
@@ -30,7 +30,11 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         foreach (Topic topic in state.Topics)
         {
             foreach (Consumer consumer in topic.Consumers.Values)
+            {
                 Observe(consumer, now);
+                if (leads)
+                    LogLoss(consumer, _observed[consumer], now);
+            }
             foreach ((Consumer consumer, ConsumerTrouble trouble) in leads ? LimitsOf(topic) : [])
                 Log(_observed[consumer], trouble, now);
         }
@@ -101,6 +105,19 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         logger.ConsumerAtLimit(node, trouble.Text, trouble.Cure);
     }
 
+    // Dead letters expire only where the operator has asked for that.
+    private void LogLoss(Consumer consumer, Observation seen, long now)
+    {
+        if (consumer.LostCount == seen.LoggedLost || now < seen.LossQuietUntilMicros
+            || JobRules.IsReplayer(consumer.Info.Name))
+            return;
+        string topic = consumer.Topic.Name;
+        string messages = Plural.Grouped(consumer.LostCount - seen.LoggedLost, "message");
+        logger.UnreadRemoved(node, messages, consumer.Info.Name, topic, TopicRules.LossCure(topic));
+        seen.LoggedLost = consumer.LostCount;
+        seen.LossQuietUntilMicros = now + RemindMicros;
+    }
+
     private ConsumerProgress ProgressOf(
         Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits,
         ILookup<Topic, ConsumerTrouble> fullTopics)
@@ -113,6 +130,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Failed = consumer.Queue?.FailedCount ?? 0,
             StalledSeconds = (uint)(stalledMicros / SecondMicros),
             Limits = { limits[consumer] },
+            Lost = consumer.LostCount,
+            LostMicros = consumer.LostMicros,
         };
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
@@ -139,5 +158,9 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         public long? StalledSinceMicros { get; set; }
 
         public long QuietUntilMicros { get; set; } = long.MinValue;
+
+        public ulong LoggedLost { get; set; }
+
+        public long LossQuietUntilMicros { get; set; } = long.MinValue;
     }
 }

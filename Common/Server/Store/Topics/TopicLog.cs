@@ -48,4 +48,9 @@ internal static partial class TopicLog
 
     [LoggerMessage(4431, LogLevel.Warning, "{Trouble}. {Cure}")]
     public static partial void ConsumerAtLimit(this ILogger logger, NodeId node, string trouble, string cure);
+
+    [LoggerMessage(4432, LogLevel.Warning,
+        "retention has removed {Messages} that consumer {Consumer} of topic {Topic} had not read. {Cure}")]
+    public static partial void UnreadRemoved(
+        this ILogger logger, NodeId node, string messages, string consumer, string topic, string cure);
 }

@@ -25,6 +25,27 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     public ulong FinishedCount =>
         (ulong)info.Positions.Sum(one => (long)(one.HasUntaken ? one.Untaken - one.OpenJobs : one.Offset));
 
+    /// <summary>The uncommitted messages that this node has seen retention take from it. Not replicated.</summary>
+    public ulong LostCount { get; private set; }
+
+    /// <summary>The time of the last such removal.</summary>
+    public long LostMicros { get; private set; }
+
+    /// <summary>Retention has removed the messages of a partition from an offset up to its first.</summary>
+    public void NoteRemoval(Partition partition, ulong from, long timeMicros)
+    {
+        // Retention waits for the jobs of a shared consumer.
+        if (Queue is not null)
+            return;
+        ConsumerPosition position = info.Positions[partition.Number];
+        ulong lost = KafkaGroupRules.LagOf(topic.Settings, position, from, partition.End)
+            - KafkaGroupRules.LagOf(topic.Settings, position, partition.First, partition.End);
+        if (lost == 0)
+            return;
+        LostCount += lost;
+        LostMicros = timeMicros;
+    }
+
     /// <summary>Moves the offset of an ordered consumer forward.</summary>
     public void Commit(uint partition, ulong offset)
     {

@@ -23,11 +23,23 @@ internal static class Retention
     // The rules of version 3 do as long as they remove at most this fraction of the size limit too much.
     private const int Tolerance = 4;
 
+    /// <summary>Removes the messages before an offset, and notes the consumers that will never get them.</summary>
+    public static void Remove(TopicState state, Partition partition, ulong offset, LogIndex index, long timeMicros)
+    {
+        ulong from = partition.First;
+        state.Trim(partition, offset, index);
+        foreach (Consumer consumer in partition.Topic.Consumers.Values)
+        {
+            if (!state.IsArchived || (consumer.Info.Kafka is not null && state.KafkaSkipsArchive))
+                consumer.NoteRemoval(partition, from, timeMicros);
+        }
+    }
+
     /// <summary>Removes what is too old, or consumed.</summary>
     public static void TrimExpired(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
         while (IsDue(partition, timeMicros))
-            state.Trim(partition, partition.Extents[0].End, index);
+            Remove(state, partition, partition.Extents[0].End, index, timeMicros);
     }
 
     /// <summary>Whether <see cref="TrimExpired"/> would remove something.</summary>
@@ -52,7 +64,7 @@ internal static class Retention
         if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false } && !TopicMutants.PartitionsShareLimits)
         {
             foreach (Partition partition in topic.Partitions)
-                TrimToOwnSize(state, partition, index);
+                TrimToOwnSize(state, partition, index, timeMicros);
             return;
         }
         while (IsAtLimit(topic) && !IsInDoubt(topic))
@@ -66,7 +78,7 @@ internal static class Retention
             if (!topic.Settings.UntilConsumed
                 && (topic.KeepsOldestExtents || OldestBytes(topic) <= (long)topic.Settings.Bytes / Tolerance))
                 topic.DroppedMicros = oldest.Extents[0].LastMicros;
-            state.Trim(oldest, oldest.Extents[0].End, index);
+            Remove(state, oldest, oldest.Extents[0].End, index, timeMicros);
         }
     }
 
@@ -106,10 +118,10 @@ internal static class Retention
         return topic is not null && IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
     }
 
-    private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index)
+    private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
         while (IsOverOwnSize(partition) && !partition.IsHeldByJobs())
-            state.Trim(partition, partition.Extents[0].End, index);
+            Remove(state, partition, partition.Extents[0].End, index, timeMicros);
     }
 
     // As in Kafka, a file goes only if the rest of its partition still reaches the limit.

@@ -158,7 +158,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         foreach (Partition partition in Named(topic, step))
         {
-            state.Trim(partition, step.HasOffset ? step.Offset : partition.End, index);
+            ulong offset = step.HasOffset ? step.Offset : partition.End;
+            if (step.ForRetention)
+                Retention.Remove(state, partition, offset, index, timeMicros);
+            else
+                state.Trim(partition, offset, index);
             foreach (JobQueue queue in topic.Queues)
                 result.DroppedJobs += queue.DropTrimmed(partition);
         }

@@ -123,5 +123,6 @@ internal static class TrimPlanner
         TopicId = topic.Id,
         Partition = (uint)partition,
         Offset = offset,
+        ForRetention = true,
     };
 }
