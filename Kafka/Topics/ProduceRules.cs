@@ -14,22 +14,27 @@ internal sealed class ProduceRules
     public const string TimeAfter = "message.timestamp.after.max.ms";
     public const string LogAppendTime = "LogAppendTime";
 
+    // Kafka's default, which counts some bytes of the batch.
+    private const long KafkaBatchBytesMax = 1_048_588;
+
     private readonly TimeProvider _time;
-    private readonly long _batchBytesMax;
+    private readonly long? _batchBytesMax;
     private readonly long _beforeMsMax;
     private readonly long _afterMsMax;
     private readonly bool _usesLogTime;
-    private readonly Compression _compression;
+    private readonly Compression? _compression;
+    private readonly BatchCodec _codec;
 
     public ProduceRules(TopicSettings settings, TimeProvider time)
     {
         _time = time;
-        _batchBytesMax = LimitOf(settings, BatchSize) ?? long.MaxValue;
+        _batchBytesMax = ValueOf(settings, BatchSize) is null ? null : LimitOf(settings, BatchSize) ?? long.MaxValue;
         long differenceMsMax = LimitOf(settings, TimeDifference) ?? long.MaxValue;
         _beforeMsMax = LimitOf(settings, TimeBefore) ?? differenceMsMax;
         _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
         _usesLogTime = UsesLogTime(settings);
-        _compression = settings.Compression;
+        _compression = settings.HasCompression ? settings.Compression : null;
+        _codec = StepCompression.CodecOf(settings);
     }
 
     /// <summary>Whether the messages of a topic have the time of the log instead of their producer's.</summary>
@@ -42,14 +47,14 @@ internal sealed class ProduceRules
     /// <summary>Puts the compressed form of a batch in place of its messages, if the topic keeps that.</summary>
     /// <remarks>
     /// It empties that form, so a second call changes nothing. The leader compresses the plain batches of a topic that
-    /// wants zstd.
+    /// names a codec.
     /// </remarks>
     public void ChooseForm(ProducedBatch batch)
     {
         using PooledBuffer? compressed = batch.Compressed;
-        if (compressed is not { Length: > 0 } || _compression == Compression.None)
+        if (compressed is not { Length: > 0 } || _compression is null or Compression.None)
             return;
-        if (_compression == Compression.Zstd && new CompressedBatch(compressed.Written.Span).Codec != BatchCodec.Zstd)
+        if (_codec != BatchCodec.None && new CompressedBatch(compressed.Written.Span).Codec != _codec)
             return;
         batch.Messages.Dispose();
         compressed.Written.Span.CopyTo(batch.Messages.Append(compressed.Length));
@@ -58,19 +63,22 @@ internal sealed class ProduceRules
     /// <summary>Checks a batch, and removes the times of its messages if those of the log are to count.</summary>
     public KafkaOutcome Enforce(ProducedBatch batch)
     {
-        if (batch.WireBytes > _batchBytesMax)
+        // Without the setting, release 0.5.0 took a larger batch of small messages.
+        long bytesMax = _batchBytesMax ?? (batch.Excess == BatchExcess.None ? long.MaxValue : KafkaBatchBytesMax);
+        if (batch.WireBytes > bytesMax)
         {
             return new(
                 KafkaError.MessageTooLarge,
-                $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {_batchBytesMax}");
+                $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {bytesMax}");
         }
         ChooseForm(batch);
-        if (_usesLogTime && CompressedBatch.Begins(batch.Messages.Written.Span))
-            CompressedBatch.RemoveTimes(batch.Messages.Written.Span);
-        else if (_usesLogTime)
-            batch.Messages.Length = RemoveTimes(batch.Messages.Written.Span);
+        if (batch.Excess.HasFlag(BatchExcess.Divided) && !TryFitParts(batch.Messages))
+            return ExpandingBatch.TooLarge;
+        batch.HasLogTime = _usesLogTime;
+        if (_usesLogTime)
+            RemoveTimes(batch.Messages);
         else if (Math.Min(_beforeMsMax, _afterMsMax) < long.MaxValue)
-            return CheckTimes(CompressedBatch.Expand(batch.Messages.Written).Span);
+            return batch.Expand().Select(part => CheckTimes(part.Span)).FirstOrDefault(one => one != default);
         return default;
     }
 
@@ -79,19 +87,44 @@ internal sealed class ProduceRules
             ? limit
             : null;
 
+    private static void RemoveTimes(PooledBuffer batch)
+    {
+        int length = 0;
+        foreach (Memory<byte> part in StepCompression.PartsOf(batch.Written))
+        {
+            Span<byte> kept = part.Span;
+            if (CompressedBatch.Begins(kept))
+                CompressedBatch.RemoveTimes(kept);
+            else
+                kept = kept[..RemoveTimes(kept)];
+            kept.CopyTo(batch.Written.Span[length..]);
+            length += kept.Length;
+        }
+        batch.Length = length;
+    }
+
     // In place: a message only gets shorter, since the port has put its time last.
     private static int RemoveTimes(Span<byte> batch)
     {
         int length = 0;
         for (var messages = new WireReader(batch); messages.Read();)
         {
-            ulong time = (ulong)MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0);
-            ReadOnlySpan<byte> rest = messages.Bytes[..^WireWriter.FieldLength(time)];
+            long? timeMs = MessageBatch.OwnTimeMsOf(messages.Bytes);
+            int timeBytes = timeMs is null ? 0 : 1 + WireWriter.VarintLength((ulong)timeMs);
+            ReadOnlySpan<byte> rest = messages.Bytes[..^timeBytes];
             length += WireWriter.WriteDelimiter(batch[length..], TopicMessages.MessagesFieldNumber, rest.Length);
             rest.CopyTo(batch[length..]);
             length += rest.Length;
         }
         return length;
+    }
+
+    // A topic from before command version 5 has not asked for plain batches, so it keeps the producer's codec here.
+    private bool TryFitParts(PooledBuffer parts)
+    {
+        if (_codec != BatchCodec.None)
+            ExpandingBatch.Convert(parts, _codec);
+        return _compression != Compression.None && parts.Length <= TopicLimits.AppendBytesMax;
     }
 
     private KafkaOutcome CheckTimes(ReadOnlySpan<byte> batch)

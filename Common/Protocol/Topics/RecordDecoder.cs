@@ -25,7 +25,11 @@ internal enum RecordsFault
 /// <param name="IsRegular">Whether Kafka's consumers would read the same messages from these very records.</param>
 internal readonly record struct DecodedRecords(
     RecordsFault Fault, int Count = 0, int PlainBytes = 0, long BaseTimeMs = 0, long HighestOwnTimeMs = 0,
-    BatchTimes Times = default, bool IsRegular = false);
+    BatchTimes Times = default, bool IsRegular = false)
+{
+    /// <summary>Whether a message has more than <see cref="TopicLimits.BatchBytesMax"/>.</summary>
+    public bool HasLargeMessage { get; init; }
+}
 
 /// <summary>
 /// Checks the records of one of Kafka's batches, and encodes them as a <see cref="TopicMessages"/>, without an object
@@ -39,11 +43,20 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     /// <summary>The time of a record that has none.</summary>
     public const long NoTime = -1;
 
+    private const byte TimeTag = TopicMessage.TimeMsFieldNumber << 3;
+
     private int _messageBytes;
     private int _timedCount;
     private long _highestTimeMs = BatchSummary.NoTime;
     private bool _hasTimeDifferences;
     private bool _isIrregular;
+    private bool _hasLargeMessage;
+
+    /// <summary>
+    /// Whether the records come from a producer. They may then hold what a <see cref="CompressedBatch"/> cannot, which
+    /// makes them irregular: the time 0, or a large message.
+    /// </summary>
+    public bool IsProduced { get; init; }
 
     /// <summary>Decodes all records.</summary>
     /// <param name="records">Unchecked, and not compressed.</param>
@@ -68,8 +81,27 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
         else if (_timedCount == 0 && !_hasTimeDifferences)
             times = BatchTimes.None;
         int plainBytes = Math.Max(records.Length, _messageBytes);
-        bool isRegular = !_isIrregular && !all.IsPadded;
-        return new(RecordsFault.None, count, plainBytes, baseTimeMs, _highestTimeMs, times, isRegular);
+        bool isRegular = !_isIrregular && !all.IsPadded && !_hasLargeMessage;
+        return new(RecordsFault.None, count, plainBytes, baseTimeMs, _highestTimeMs, times, isRegular)
+        {
+            HasLargeMessage = _hasLargeMessage,
+        };
+    }
+
+    /// <summary>Measures the first of unchecked records: at least one, and more within a length.</summary>
+    /// <returns>Their length; 0 if the first is malformed.</returns>
+    public static int Measure(ReadOnlySpan<byte> records, int bytesMax, out int count)
+    {
+        int length = 0;
+        var all = new Fields(records);
+        for (count = 0; length < records.Length; count++)
+        {
+            all.Bytes(out bool isPresent);
+            if (!isPresent || (count > 0 && all.Position > bytesMax))
+                break;
+            length = all.Position;
+        }
+        return length;
     }
 
     private static int LengthOf(int fieldBytes) => 1 + WireWriter.VarintLength((ulong)fieldBytes) + fieldBytes;
@@ -85,7 +117,7 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     private RecordsFault DecodeRecord(Fields record, int number, IBufferWriter<byte> messages)
     {
         record.SkipAttributes();
-        ulong time = NoteTime(record.Number());
+        ulong? time = NoteTime(record.Number());
         // Here its place in the batch gives it its offset, but Kafka's consumers go by this number.
         _isIrregular |= record.Number() != number;
         ReadOnlySpan<byte> key = record.Bytes(out bool hasKey);
@@ -93,14 +125,15 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
         long headerCount = record.Number();
         Fields headers = record;
         int length = (hasKey ? LengthOf(key.Length) : 0) + (hasValue ? LengthOf(value.Length) : 0)
-            + WireWriter.FieldLength(time);
+            + (time is null ? 0 : 1 + WireWriter.VarintLength(time.Value));
         for (long i = 0; i < headerCount && !record.IsMalformed; i++)
             length += LengthOf(record.Header(out _, out _, out _));
         if (!record.IsWhole || headerCount < 0)
             return RecordsFault.Malformed;
         _isIrregular |= record.IsPadded;
         _messageBytes += LengthOf(length);
-        if (LengthOf(length) > TopicLimits.BatchBytesMax || _messageBytes > TopicLimits.AppendBytesMax)
+        _hasLargeMessage |= LengthOf(length) > TopicLimits.BatchBytesMax;
+        if ((_hasLargeMessage && !IsProduced) || _messageBytes > TopicLimits.AppendBytesMax)
             return RecordsFault.TooLarge;
 
         Span<byte> into = messages.GetSpan(LengthOf(length));
@@ -117,17 +150,23 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
             if (isSet)
                 Put(into, ref at, TopicHeader.ValueFieldNumber, content);
         }
-        messages.Advance(at + WireWriter.WriteField(into[at..], TopicMessage.TimeMsFieldNumber, time));
+        if (time is not null)
+        {
+            into[at++] = TimeTag;
+            at += WireWriter.WriteVarint(into[at..], time.Value);
+        }
+        messages.Advance(at);
         return RecordsFault.None;
     }
 
-    // Returns the time of the message; 0: it has none.
-    private ulong NoteTime(long differenceMs)
+    // Returns the time of the message; null: it has none.
+    private ulong? NoteTime(long differenceMs)
     {
         long timeMs = baseTimeMs + differenceMs;
         _hasTimeDifferences |= differenceMs != 0;
-        if (ignoresTimes || timeMs is NoTime or 0)
-            return 0;
+        if (ignoresTimes || timeMs == NoTime || (timeMs == 0 && !IsProduced))
+            return null;
+        _isIrregular |= timeMs == 0;
         _timedCount++;
         _highestTimeMs = Math.Max(_highestTimeMs, timeMs);
         return (ulong)timeMs;
@@ -137,6 +176,8 @@ internal struct RecordDecoder(long baseTimeMs, bool ignoresTimes = false)
     {
         private readonly ReadOnlySpan<byte> _bytes = bytes;
         private int _position;
+
+        public readonly int Position => _position;
 
         public bool IsMalformed { get; private set; }
 

@@ -7,8 +7,8 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Notices the consumers that make no progress, logs the limits that they reach, and describes them for the status.
-/// Needs the lock of the state.
+/// Notices the consumers that make no progress, logs the limits that they reach and the messages that they lose, and
+/// describes them for the status. Needs the lock of the state.
 /// </summary>
 internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock clock, ILogger logger)
 {
@@ -30,7 +30,11 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         foreach (Topic topic in state.Topics)
         {
             foreach (Consumer consumer in topic.Consumers.Values)
+            {
                 Observe(consumer, now);
+                if (leads)
+                    LogLoss(consumer, _observed[consumer], now);
+            }
             foreach ((Consumer consumer, ConsumerTrouble trouble) in leads ? LimitsOf(topic) : [])
                 Log(_observed[consumer], trouble, now);
         }
@@ -109,6 +113,19 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         logger.ConsumerAtLimit(node, trouble.Text, trouble.Cure);
     }
 
+    // Dead letters expire only where the operator has asked for that.
+    private void LogLoss(Consumer consumer, Observation seen, long now)
+    {
+        if (consumer.LostCount == seen.LoggedLost || now < seen.LossQuietUntilMicros
+            || JobRules.IsReplayer(consumer.Info.Name))
+            return;
+        string topic = consumer.Topic.Name;
+        string messages = Plural.Grouped(consumer.LostCount - seen.LoggedLost, "message");
+        logger.UnreadRemoved(node, messages, consumer.Info.Name, topic, TopicRules.LossCure(topic));
+        seen.LoggedLost = consumer.LostCount;
+        seen.LossQuietUntilMicros = now + RemindMicros;
+    }
+
     private ConsumerProgress ProgressOf(
         Consumer consumer, IEnumerable<Consumer> replayers, ILookup<Consumer, ConsumerTrouble> limits,
         ILookup<Topic, ConsumerTrouble> fullTopics)
@@ -119,6 +136,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Finished = consumer.FinishedCount,
             Failed = consumer.Queue?.FailedCount ?? 0,
             Limits = { limits[consumer] },
+            Lost = consumer.LostCount,
+            LostMicros = consumer.LostMicros,
         };
         Stall[] stalls = _observed.GetValueOrDefault(consumer)?.Stalls ?? [];
         if (stalls.Min(stall => stall.SinceMicros) is { } sinceMicros)
@@ -153,6 +172,10 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         public Stall[] Stalls { get; private set; } = [];
 
         public long QuietUntilMicros { get; set; } = long.MinValue;
+
+        public ulong LoggedLost { get; set; }
+
+        public long LossQuietUntilMicros { get; set; } = long.MinValue;
 
         /// <summary>Begins anew if their number has changed.</summary>
         public Stall[] UseStalls(int count)
