@@ -22,8 +22,9 @@ internal static class CommandVersionCommand
 
     private const string ConsequencesOf6 =
         "Replicas then cannot go back to 0.5.0. Its Client backup, Client restore and Recovery refuse the data, and "
-        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
-        + "readers of 0.5.0 and other clients go on. Version 6 includes version 5, which stops those of 0.4.0.";
+        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. They "
+        + "also stop copying a partition at a message above 1 MiB. Change readers of 0.5.0 and other clients go on. "
+        + "Version 6 includes version 5, which stops those of 0.4.0.";
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)

@@ -22,6 +22,9 @@ internal static class RefusalReason
     /// <summary>With <see cref="Code.BadRequest"/>: the caller may not send this request.</summary>
     public static ReadOnlySpan<byte> Denied => "denied"u8;
 
+    /// <summary>With <see cref="Code.Refused"/>: the cluster lacks the version of the command.</summary>
+    public static ReadOnlySpan<byte> CommandVersion => "command_version"u8;
+
     /// <summary>Whether a response names another route for the request.</summary>
     public static bool IsMoved(Code code, ReadOnlySpan<byte> payload) =>
         code == Code.Refused && payload.StartsWith(Moved);

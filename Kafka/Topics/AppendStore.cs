@@ -158,7 +158,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
         Code.Refused or Code.BadRequest when kind == Kind.Resume =>
             new(CannotGoOn, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
-        Code.Refused or Code.BadRequest when excess != BatchExcess.None => new(
+        Code.Refused or Code.BadRequest when excess != BatchExcess.None && LacksVersion(result) => new(
             KafkaError.MessageTooLarge,
             $"the batch has a message of more than {TopicLimits.BatchBytesMax} bytes, or expands to more than "
                 + $"{TopicLimits.AppendBytesMax}: {result.Message}. {result.Cure}"),
@@ -167,6 +167,10 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             new(KafkaError.NotEnoughReplicas, result.Message),
         _ => new(KafkaError.RequestTimedOut, result.Message),
     };
+
+    // Other refusals pass, like that of a restored group before its rebind.
+    private static bool LacksVersion(in ClientResult result) =>
+        result.Code == Code.BadRequest || result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion);
 
     private bool MayBeLateRetry(ProducedBatch batch)
     {

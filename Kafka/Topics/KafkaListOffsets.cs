@@ -141,7 +141,8 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         if (timeMs == ListOffsetsRequest.Earliest)
             return new((long)await store.FirstOffsetAsync(topic, partition, call.Closed).ConfigureAwait(false), -1);
         Place found = await SearchAsync(call, topic, partition, timeMs).ConfigureAwait(false);
-        return timeMs == ListOffsetsRequest.HighestTime && store.ServesHistory
+        // The index takes a message of the time 0 for one of the log's time, and may so have chosen its file.
+        return timeMs == ListOffsetsRequest.HighestTime && (store.ServesHistory || found.TimeMs == 0)
             ? await FindHighestAsync(call, topic, partition, Math.Max(found.TimeMs, 0)).ConfigureAwait(false)
             : found;
     }

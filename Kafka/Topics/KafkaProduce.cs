@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
@@ -11,12 +12,21 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
     // How long a follower may take to apply a batch that the leader has acknowledged.
     private const uint ApplyWaitMs = 1_000;
 
+    // Each may cost a tenth of a second, although it has only a few kilobytes. Clients send the other batches again.
+    private const int ExpandingBatchesMax = 16;
+
+    private static readonly KafkaOutcome TooManyExpand = new(
+        KafkaError.NotEnoughReplicas,
+        $"the request has {ExpandingBatchesMax} batches that expand to more than {TopicLimits.AppendBytesMax} bytes; "
+            + "the others must be sent again");
+
     /// <summary>Queues the batches of a Produce, and returns the task that answers it.</summary>
     public async ValueTask<Task<ProduceResponse>> BeginAsync(ProduceRequest request, KafkaCall call)
     {
         call.HasResponse = request.Acks != 0;
         KafkaOutcome refusal = Check(request);
         List<PendingTopic> topics = [];
+        var expanding = new StrongBox<int>();
         foreach (ProduceRequest.Topic topic in request.TopicData)
         {
             KafkaOutcome outcome = refusal.Error == KafkaError.None ? Check(call, topic.Name) : refusal;
@@ -26,8 +36,10 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             {
                 // Requests leave a part of the budget to batches, which need no more memory to be stored and freed.
                 await call.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
+                if (outcome.Error == KafkaError.None && expanding.Value == ExpandingBatchesMax)
+                    outcome = TooManyExpand;
                 Task<Appended> result = outcome.Error == KafkaError.None
-                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records)
+                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records, expanding)
                     : Task.FromResult(new Appended(outcome));
                 pending.Partitions.Add((partition.Index, result));
             }
@@ -98,7 +110,9 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         return new(index, error, result.Offset, result.LogTimeMs, LogStartOffset: -1, ErrorMessage: message);
     }
 
-    private async Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
+    // It reads and counts the batch before it first waits.
+    private async Task<Appended> AppendAsync(
+        KafkaCall call, Lane lane, ReadOnlyMemory<byte> records, StrongBox<int> expanding)
     {
         using var compressed = new PooledBuffer(call.Connection.Port.Budget);
         var messages = new PooledBuffer(call.Connection.Port.Budget);
@@ -107,6 +121,8 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
             : RecordBatchReader.Read(records, messages, header, compressed, out excess);
+        if (excess.HasFlag(BatchExcess.Divided))
+            expanding.Value++;
         if (outcome.Error != KafkaError.None)
         {
             messages.Dispose();

@@ -29,7 +29,7 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
             return true;
         Code code = Check(KvCommandView.OperationOf(command), version, out string message, out string cure);
         if (code != Code.Ok)
-            replica.Responder.Fail(target, code, message, cure);
+            replica.Responder.FailForVersion(target, code, message, cure);
         return code == Code.Ok;
     }
 

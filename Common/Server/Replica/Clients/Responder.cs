@@ -46,6 +46,10 @@ internal sealed class Responder(IClientTransport transport, ReplicaCounters? cou
     public void Refuse(in ReplyTarget target, Code code, ReadOnlySpan<byte> reason, string message, string cure) =>
         Reply(target, code, reason, message, cure, "", 0);
 
+    /// <summary>Answers a command whose version the cluster lacks, or is not known to have yet.</summary>
+    public void FailForVersion(in ReplyTarget target, Code code, string message, string cure) =>
+        Refuse(target, code, code == Code.Refused ? RefusalReason.CommandVersion : default, message, cure);
+
     /// <summary>Sends what has been gathered.</summary>
     public void Flush()
     {

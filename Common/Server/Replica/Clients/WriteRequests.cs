@@ -100,12 +100,16 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
     private bool IsValid(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)
     {
         version = 0;
-        string cure = "";
         Code code = replica.Machine.Validate(command, out string message);
-        if (code == Code.Ok)
-            code = replica.Survey.Check(version = replica.Machine.VersionOf(command), out message, out cure);
         if (code != Code.Ok)
-            _responder.Fail(target, code, message, cure);
+        {
+            _responder.Fail(target, code, message);
+            return false;
+        }
+        version = replica.Machine.VersionOf(command);
+        code = replica.Survey.Check(version, out message, out string cure);
+        if (code != Code.Ok)
+            _responder.FailForVersion(target, code, message, cure);
         return code == Code.Ok;
     }
 }
