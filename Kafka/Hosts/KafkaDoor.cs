@@ -32,7 +32,7 @@ internal static class KafkaDoor
             KafkaApi.Produce, ProduceRequest.Read,
             (request, call) => rounds.Gather(() => produce.BeginAsync(request, call)));
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, produce.InitProducerAsync);
-        var settings = new SettingsWriter(requests.Client, appends);
+        var settings = new SettingsWriter(requests.Client, appends, () => replica.View.Newest?.Status);
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
         port.Add(KafkaApi.CreateTopics, CreateTopicsRequest.Read, creation.CreateAsync);
         var admin = new KafkaTopicAdmin(requests, topics);

@@ -14,6 +14,10 @@ namespace Chorus.Kafka.Topics;
 /// <param name="time">The clock.</param>
 internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, TimeProvider time)
 {
+    /// <summary>The result of a batch whose producer has stored one of a later epoch.</summary>
+    public static readonly Appended StaleEpoch =
+        new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch"));
+
     // Clients report the batch as failed, and go on in a new epoch. UNKNOWN_PRODUCER_ID would stop librdkafka for good
     // if it has retried the batch, and Java's producer would repeat the batch unnoticed.
     private static KafkaError CannotGoOn =>
@@ -29,7 +33,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
     {
         Verdict.Appended or Verdict.Repeated => new(default, (long)result.Offset),
-        Verdict.StaleEpoch => new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch")),
+        Verdict.StaleEpoch => StaleEpoch,
         Verdict.OutOfOrder => new(new(KafkaError.OutOfOrderSequenceNumber, "an earlier batch is not stored")),
         Verdict.Forgotten => CrowdedOut(
             CannotGoOn,
@@ -73,10 +77,12 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public async Task<Appended[]> AppendAsync(
         Kind kind, Lane lane, ProducedBatch[] batches, bool keepsMessages, ulong topicId = 0)
     {
-        bool hasCompressed = batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span));
+        CancellationToken abandoned = batches.All(one => one.Abandoned.CanBeCanceled) ? batches[0].Abandoned : default;
+        if (abandoned.IsCancellationRequested)
+            return Array.ConvertAll(batches, _ => new Appended(new(KafkaError.RequestTimedOut, "the client has gone")));
         var step = new TopicStep
         {
-            Kind = kind == Kind.Append && hasCompressed ? Kind.AppendCompressed : kind,
+            Kind = kind == Kind.Append ? KindToAppend(batches) : kind,
             Topic = lane.Topic,
             TopicId = topicId,
             Partition = (uint)lane.Partition,
@@ -90,10 +96,10 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             if (!keepsMessages)
                 messages.Dispose();
         }
-        ClientResult result = await client.WriteAsync(command.Written).ConfigureAwait(false);
+        ClientResult result = await client.WriteAsync(command.Written, abandoned).ConfigureAwait(false);
         if (!result.IsOk)
         {
-            var failure = new Appended(FailureOf(kind, result));
+            var failure = new Appended(FailureOf(kind, batches[0].Excess, result));
             return Array.ConvertAll(batches, _ => failure);
         }
         TopicResult applied = TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0];
@@ -108,11 +114,22 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         return result.IsOk ? TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0].Producer : 0;
     }
 
+    // The oldest kind of step that can hold them.
+    private static Kind KindToAppend(ProducedBatch[] batches)
+    {
+        BatchExcess excess = batches[0].Excess;
+        if (excess.HasFlag(BatchExcess.LargeMessage))
+            return Kind.AppendLarge;
+        return excess == BatchExcess.Divided || batches.Any(one => CompressedBatch.Begins(one.Messages.Written.Span))
+            ? Kind.AppendCompressed
+            : Kind.Append;
+    }
+
     private static Appended CrowdedOut(KafkaError error, string message) =>
         new(new(error, message)) { IsCrowdedOut = true };
 
     // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.
-    private static KafkaOutcome FailureOf(Kind kind, in ClientResult result) => result.Code switch
+    private static KafkaOutcome FailureOf(Kind kind, BatchExcess excess, in ClientResult result) => result.Code switch
     {
         // An APPEND has no other condition.
         Code.ConditionFailed =>
@@ -121,11 +138,19 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
         Code.Refused or Code.BadRequest when kind == Kind.Resume =>
             new(CannotGoOn, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
+        Code.Refused or Code.BadRequest when excess != BatchExcess.None && LacksVersion(result) => new(
+            KafkaError.MessageTooLarge,
+            $"the batch has a message of more than {TopicLimits.BatchBytesMax} bytes, or expands to more than "
+                + $"{TopicLimits.AppendBytesMax}: {result.Message}. {result.Cure}"),
         // The batch is valid, so the last two come from a leader that is not upgraded yet.
         Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
             new(KafkaError.NotEnoughReplicas, result.Message),
         _ => new(KafkaError.RequestTimedOut, result.Message),
     };
+
+    // Other refusals pass, like that of a restored group before its rebind.
+    private static bool LacksVersion(in ClientResult result) =>
+        result.Code == Code.BadRequest || result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion);
 
     private bool MayBeLateRetry(ProducedBatch batch)
     {
@@ -133,8 +158,11 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             return KafkaClientMutants.YoungBatchesRefused;
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long newestMs = 0;
-        for (var messages = new WireReader(CompressedBatch.Expand(batch.Messages.Written).Span); messages.Read();)
-            newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
+        foreach (ReadOnlyMemory<byte> part in batch.Expand())
+        {
+            for (var messages = new WireReader(part.Span); messages.Read();)
+                newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
+        }
         return KafkaProducers.MayBeLateRetry(batch.Header.Producer, Math.Min(newestMs, nowMs) * 1_000, nowMs * 1_000);
     }
 

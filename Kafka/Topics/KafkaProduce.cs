@@ -1,3 +1,5 @@
+using System.Runtime.CompilerServices;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -7,12 +9,24 @@ namespace Chorus.Kafka.Topics;
 /// <summary>Answers Produce and InitProducerId. Whatever <c>acks</c> says, a response follows the commit.</summary>
 internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
 {
+    // How long a follower may take to apply a batch that the leader has acknowledged.
+    private const uint ApplyWaitMs = 1_000;
+
+    // Each may cost a tenth of a second, although it has only a few kilobytes. Clients send the other batches again.
+    private const int ExpandingBatchesMax = 16;
+
+    private static readonly KafkaOutcome TooManyExpand = new(
+        KafkaError.NotEnoughReplicas,
+        $"the request has {ExpandingBatchesMax} batches that expand to more than {TopicLimits.AppendBytesMax} bytes; "
+            + "the others must be sent again");
+
     /// <summary>Queues the batches of a Produce, and returns the task that answers it.</summary>
     public async ValueTask<Task<ProduceResponse>> BeginAsync(ProduceRequest request, KafkaCall call)
     {
         call.HasResponse = request.Acks != 0;
         KafkaOutcome refusal = Check(request);
         List<PendingTopic> topics = [];
+        var expanding = new StrongBox<int>();
         foreach (ProduceRequest.Topic topic in request.TopicData)
         {
             KafkaOutcome outcome = refusal.Error == KafkaError.None ? Check(call, topic.Name) : refusal;
@@ -22,8 +36,10 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             {
                 // Requests leave a part of the budget to batches, which need no more memory to be stored and freed.
                 await call.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
+                if (outcome.Error == KafkaError.None && expanding.Value == ExpandingBatchesMax)
+                    outcome = TooManyExpand;
                 Task<Appended> result = outcome.Error == KafkaError.None
-                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records)
+                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records, expanding)
                     : Task.FromResult(new Appended(outcome));
                 pending.Partitions.Add((partition.Index, result));
             }
@@ -87,29 +103,69 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.InvalidProducerEpoch;
         if (result.IsCrowdedOut)
             call.Connection.Port.NoteLimit(KafkaLimit.Producers, message ?? "");
-        else if (isUnexplained)
+        else if (isUnexplained || error == KafkaError.MessageTooLarge)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
-        return new(index, error, result.Offset, LogStartOffset: -1, ErrorMessage: message);
+        return new(index, error, result.Offset, result.LogTimeMs, LogStartOffset: -1, ErrorMessage: message);
     }
 
-    private async Task<Appended> AppendAsync(KafkaCall call, Lane lane, ReadOnlyMemory<byte> records)
+    // It reads and counts the batch before it first waits.
+    private async Task<Appended> AppendAsync(
+        KafkaCall call, Lane lane, ReadOnlyMemory<byte> records, StrongBox<int> expanding)
     {
         using var compressed = new PooledBuffer(call.Connection.Port.Budget);
         var messages = new PooledBuffer(call.Connection.Port.Budget);
-        var batch = new ProducedBatch(new KafkaBatch(), messages, records.Length) { Compressed = compressed };
+        var header = new KafkaBatch();
+        BatchExcess excess = BatchExcess.None;
         KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
-            : RecordBatchReader.Read(records, messages, batch.Header, compressed);
+            : RecordBatchReader.Read(records, messages, header, compressed, out excess);
+        if (excess.HasFlag(BatchExcess.Divided))
+            expanding.Value++;
         if (outcome.Error != KafkaError.None)
         {
             messages.Dispose();
             return new Appended(outcome);
         }
+        var batch = new ProducedBatch(header, messages, records.Length)
+        {
+            Compressed = compressed,
+            Excess = excess,
+            // The store recognizes the late copy of an idempotent batch, and with acks=0 no client repeats one.
+            Abandoned = header.Producer == 0 && call.HasResponse ? call.Connection.Abandonment.Watch() : default,
+        };
         // The lane would choose, too; but a compressed batch needs less memory meanwhile, and more share a command.
         store.KnownRulesOf(lane.Topic)?.ChooseForm(batch);
-        return await call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch).ConfigureAwait(false);
+        Appended result =
+            await call.Connection.State<AppendLanes>().AppendAsync(store, lane, batch).ConfigureAwait(false);
+        if (!batch.HasLogTime || !call.HasResponse || result is not { IsStored: true, Offset: >= 0 })
+            return result;
+        return result with { LogTimeMs = await ReadLogTimeAsync(call, lane, result).ConfigureAwait(false) };
+    }
+
+    // The result of a command has no time, and cannot get one without a command version, since sessions store it.
+    private static async Task<long> ReadLogTimeAsync(KafkaCall call, Lane lane, Appended stored)
+    {
+        var fetch = new TopicFetch
+        {
+            TopicId = stored.TopicId,
+            Partition = (uint)lane.Partition,
+            Offset = (ulong)stored.Offset,
+            BytesMax = 1,
+            WaitMs = ApplyWaitMs,
+        };
+        try
+        {
+            ReadResult read = await call.Connection.Port.Store.Open(lane.Topic).ReadAsync(fetch, call.Closed)
+                .ConfigureAwait(false);
+            return read.Page.Batches is [{ } first, ..] ? first.TimeMicros / 1_000 : -1;
+        }
+        // The batch is stored all the same.
+        catch (Exception error) when (error is OperationCanceledException || KafkaCall.IsStoreFailure(error))
+        {
+            return -1;
+        }
     }
 
     private sealed record PendingTopic(string Name, List<(int Index, Task<Appended> Result)> Partitions);

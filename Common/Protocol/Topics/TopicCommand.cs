@@ -24,18 +24,28 @@ internal static class TopicCommand
     public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
 
     /// <summary>Whether they have batches of Kafka's producers.</summary>
-    public static bool IsAppend(this Kind kind) => kind is Kind.Append or Kind.AppendCompressed or Kind.Resume;
+    public static bool IsAppend(this Kind kind) =>
+        kind is Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
 
     /// <summary>Whether their batches may be compressed.</summary>
     public static bool MayBeCompressed(this Kind kind) =>
-        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.Resume;
+        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
 
     /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
     public static Kind KindToCreate(TopicSettings? settings) =>
         settings is { HasCompression: true } ? Kind.CreateConfigured : Kind.Create;
 
-    /// <summary>The same for one that changes them.</summary>
-    public static Kind KindToSet(TopicSettings settings) => settings.HasCompression ? Kind.Configure : Kind.Set;
+    /// <summary>The oldest step that changes them. A compression replaces a codec that Kafka's clients have named.
+    /// </summary>
+    public static TopicStep StepToSet(TopicSettings settings)
+    {
+        var step = new TopicStep { Kind = Kind.Set, Settings = settings.Clone() };
+        if (!settings.HasCompression)
+            return step;
+        step.Kind = Kind.Configure;
+        step.Settings.Declared.Add(new DeclaredSetting { Name = DeclaredSettings.CompressionType });
+        return step;
+    }
 
     /// <summary>The kind of a serialized step. Allocates nothing.</summary>
     public static Kind KindOf(ReadOnlySpan<byte> step)

@@ -27,7 +27,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
-            case Kind.Append or Kind.AppendCompressed or Kind.Resume:
+            case Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume:
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
@@ -158,7 +158,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         foreach (Partition partition in Named(topic, step))
         {
-            state.Trim(partition, step.HasOffset ? step.Offset : partition.End, index);
+            ulong offset = step.HasOffset ? step.Offset : partition.End;
+            if (step.ForRetention)
+                Retention.Remove(state, partition, offset, index, timeMicros);
+            else
+                state.Trim(partition, offset, index);
             foreach (JobQueue queue in topic.Queues)
                 result.DroppedJobs += queue.DropTrimmed(partition);
         }
