@@ -245,6 +245,8 @@ internal sealed class KafkaConnection : IDisposable
             HangUp();
         }
         request.Dispose();
+        // It still refers to its frame, which an idle connection must not keep.
+        Interlocked.CompareExchange(ref _lastPipelined, null, request);
     }
 
     // A response stays behind only if the next one is ready, and will take it along.

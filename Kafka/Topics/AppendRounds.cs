@@ -38,6 +38,8 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
             _waitingBytes += command.Length;
             if (_waitingBytes >= RoundBytes || (_underWay is null && _gatherers == 0))
                 round = SendWaiting();
+            else if (_waiting.Count == 1)
+                _ = SendLateAsync(_waiting);
         }
         _ = RunAsync(round);
         return new(waiting.Done.Task);
@@ -97,6 +99,16 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
             }
         }
         return _underWay;
+    }
+
+    // A gathering or a delivery may be busy with batches that expand.
+    private async Task SendLateAsync(List<Command> waiting)
+    {
+        await Task.Delay(WaitMax, time).ConfigureAwait(false);
+        List<Command>? round;
+        lock (_lock)
+            round = _waiting == waiting ? SendWaiting() : null;
+        await RunAsync(round).ConfigureAwait(false);
     }
 
     private async Task RunAsync(List<Command>? round)

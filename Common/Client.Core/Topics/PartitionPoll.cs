@@ -2,7 +2,8 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Keeps one fetch under way for each of some partitions, and hands out the pages as they arrive. The next page of a
-/// partition is fetched while its last one is used, and no further: a reader that stops holds two pages of each.
+/// partition is fetched while its last one is used: a reader that stops holds two pages of each, beside
+/// <see cref="PagesAhead"/>.
 /// </summary>
 internal sealed class PartitionPoll(CancellationToken cancellation) : IAsyncDisposable
 {

@@ -66,6 +66,19 @@ public sealed class AppendRoundsTests : ICommandClient
     });
 
     [Fact]
+    public Task A_slow_gathering_holds_up_a_command_only_briefly() => Task.Run(() =>
+    {
+        int[] sentMeanwhile = _rounds.Gather(() =>
+        {
+            _ = Write(1);
+            _time.Advance(AppendRounds.WaitMax);
+            return _sent.ToArray();
+        });
+
+        Assert.Equal([1], sentMeanwhile);
+    });
+
+    [Fact]
     public Task A_large_command_waits_for_no_round_and_overtakes_no_small_one() => Task.Run(() =>
     {
         Task<ClientResult>[] writes = [Write(1), Write(2), Write(AppendRounds.RoundBytes)];

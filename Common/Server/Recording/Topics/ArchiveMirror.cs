@@ -18,6 +18,9 @@ internal sealed class ArchiveMirror(
     private const long RoundBytesMax = 16 << 20;
     private const long StalledMicrosMax = 30_000_000;
 
+    // With many partitions, a replica writes a batch up to a second after it lists it.
+    private const long UnwrittenMicrosMax = 2_000_000;
+
     private readonly Dictionary<string, long> _silentSinceMicros = [];
     private ulong _catalogIndex;
 
@@ -128,7 +131,9 @@ internal sealed class ArchiveMirror(
         partition.SilentSinceMicros = null;
         (ulong next, long before) = (partition.Next, copier.Bytes);
         // A replica writes its newest batches a moment after it lists them, which is no reason to ask the others.
-        string[] from = partition.StalledSinceMicros is null ? [source] : [source, .. sources.Where(o => o != source)];
+        long? stalledMicros = clock.MonotonicMicros - partition.StalledSinceMicros;
+        bool asksAll = stalledMicros >= (partition.Next < partition.TrimmedUntil ? 0 : UnwrittenMicrosMax);
+        string[] from = asksAll ? [source, .. sources.Where(other => other != source)] : [source];
         int done = 0;
         while (done < extents.Count && copier.Bytes - before < RoundBytesMax
             && TryCopy(partition, extents[done], from))

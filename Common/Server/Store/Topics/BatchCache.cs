@@ -33,7 +33,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             // Blocks begin small, so that thousands of quiet partitions do not fill the cache.
             int usual = Math.Min(blockBytes, 4 * (block?.Buffer.Length ?? length));
             // A block waits for the disk as a whole, so the last ones of all partitions must stay a small share.
-            usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, _byExtent.Count));
+            // A partition that fills a block between two writes is exempt, or it would have thousands.
+            if (block is not { Written: 0 })
+                usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, _byExtent.Count));
             block = Begin(key, position, Math.Max(length, usual));
         }
         if (block.Written == block.Used)
