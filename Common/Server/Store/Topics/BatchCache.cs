@@ -13,6 +13,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     private readonly List<Block> _unwritten = [];
     private readonly HashSet<ExtentKey> _unwrittenExtents = [];
     private long _bytes;
+    private int _lastWrittenExtents;
 
     /// <summary>Memory of the blocks that wait for the disk.</summary>
     public long UnwrittenBytes { get; private set; }
@@ -32,10 +33,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         {
             // Blocks begin small, so that thousands of quiet partitions do not fill the cache.
             int usual = Math.Min(blockBytes, 4 * (block?.Buffer.Length ?? length));
-            // A block waits for the disk as a whole, so the last ones of all partitions must stay a small share.
-            // A partition that fills a block between two writes is exempt, or it would have thousands.
-            if (block is not { Written: 0 })
-                usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, _byExtent.Count));
+            // A block waits for the disk as a whole, so the last ones of active partitions must stay a small share.
+            int active = Math.Max(_unwrittenExtents.Count, _lastWrittenExtents);
+            usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, active));
             block = Begin(key, position, Math.Max(length, usual));
         }
         if (block.Written == block.Used)
@@ -61,6 +61,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             UnwrittenBytes -= piece.Until == piece.Block.Used ? piece.Block.Buffer.Length : 0;
         }
         _unwritten.RemoveAll(block => block.Written == block.Used);
+        _lastWrittenExtents = _unwrittenExtents.Count;
         _unwrittenExtents.Clear();
         _unwrittenExtents.UnionWith(_unwritten.Select(block => block.Key));
     }
