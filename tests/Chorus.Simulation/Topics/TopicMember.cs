@@ -63,7 +63,7 @@ internal sealed class TopicMember(TopicCaller caller, string topic, string consu
             Partition = position.Partition,
             Offset = position.Offset,
             BytesMax = 1_000,
-            WaitMs = 40,
+            WaitMs = caller.MayWait ? 40u : 0,
         };
         void Continue() => caller.After(10_000, () => Consume(joined, pages - 1));
         caller.Fetch(caller.AnyServer(), topic, fetch, page =>
