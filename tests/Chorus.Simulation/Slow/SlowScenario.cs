@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Faults;
@@ -60,7 +61,7 @@ internal sealed class SlowScenario
         if (!_condition.IsFromStart)
             SlowDown();
         long beganAt = Now;
-        Dictionary<SimulatedNode, ulong> saves =
+        Dictionary<SimulatedNode, long> saves =
             _cluster.Nodes.Where(node => node.IsRunning).ToDictionary(node => node, Saves);
         StaySteady();
         Action disturb = _context.Plan.Voters == 1
@@ -69,7 +70,7 @@ internal sealed class SlowScenario
         _context.Trace.Add("", disturb.Method.Name);
         disturb();
         StaySteady();
-        foreach ((SimulatedNode node, ulong before) in saves.Where(one => one.Key.IsRunning))
+        foreach ((SimulatedNode node, long before) in saves.Where(one => one.Key.IsRunning))
             CheckSaves(node, Saves(node) - before, Now - beganAt);
         _callers.IsRunning = false;
         if (_condition.IsEverywhere)
@@ -133,13 +134,19 @@ internal sealed class SlowScenario
         }
     }
 
-    private static ulong Saves(SimulatedNode node) => node.Process!.Replica.Context.Log.DurableHardStateNumber;
-
-    private void CheckSaves(SimulatedNode node, ulong saves, long elapsedMicros)
+    // Without the save that records each new segment: those of a run are a thousandth of the real size.
+    private static long Saves(SimulatedNode node)
     {
-        // Each term may take two saves, and starts and new segments a few more.
+        RecordLog log = node.Process!.Replica.Context.Log;
+        ulong segments = log.ExtentUpTo(log.DurableIndex).Segments.LastOrDefault().Sequence;
+        return (long)log.DurableHardStateNumber - (long)segments;
+    }
+
+    private void CheckSaves(SimulatedNode node, long saves, long elapsedMicros)
+    {
+        // Each term may take two saves, and starts a few more.
         long needed = (2 * (long)node.Process!.Replica.Node.Term.Value) + 4;
-        long busyMicros = ((long)saves - needed) * 2 * node.Pace.SteadyFlushMicros;
+        long busyMicros = (saves - needed) * 2 * node.Pace.SteadyFlushMicros;
         Require(busyMicros <= elapsedMicros / 3, "saves leave the disk to the log", $"{node.Name} has made {saves}");
     }
 

@@ -29,6 +29,8 @@ public sealed class KeptSeedTests
     [InlineData(25_955)]
     // A paused node obeyed the leader of term 10 and dropped entries that others had committed in term 11.
     [InlineData(29_136)]
+    // The saves that record new segments counted as saves of the commit index.
+    [InlineData(990_755)]
     // A consumer first joined after the run had waited for all consumers.
     [InlineData(2_200_237)]
     // A Logger waited 30 seconds for each damaged file of another one.
