@@ -83,6 +83,7 @@ public sealed class ShapeTests
                 "Chorus.Common." + file.Split('/')[2],
             _ when Repository.IsIn(file, "Common") => "Chorus.Common." + file.Split('/')[1],
             _ when Repository.IsIn(file, "Kafka") => "Chorus.Kafka." + file.Split('/')[1],
+            _ when Repository.IsIn(file, "Client/Commands") => "Chorus.Client.Commands",
             _ when folder.StartsWith("Kvstore", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("DiskStorage", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("Client", StringComparison.Ordinal) => "Chorus." + folder,
