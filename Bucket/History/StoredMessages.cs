@@ -212,6 +212,10 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         }
     }
 
+    /// <summary>The <see cref="TopicInfo.Files"/> of the companions of compacted topics.</summary>
+    public HashSet<ulong> FindCompanions() =>
+        [.. Topics.Where(topic => Companions.IsName(topic.Name)).Select(topic => topic.Files)];
+
     public bool IsAccepted(OffsetGap gap) => Accepted.Covers(gap);
 
     public void Accept(IEnumerable<OffsetGap> gaps) => Accepted.Add(gaps);

@@ -131,7 +131,9 @@ internal sealed class FolderCheck
         IEnumerable<ExtentKey> places = _stored.Partitions
             .SelectMany(extents => extents.Where(extent => extent.FirstMicros <= baseMicros))
             .Select(extent => extent.Extent).Concat(_stored.Starts.All).Concat(_stored.Parent?.Ends ?? []);
-        foreach (var partition in places.GroupBy(one => (one.Files, one.Partition)).OrderBy(same => same.Key))
+        HashSet<ulong> companions = _stored.FindCompanions();
+        foreach (var partition in places.Where(one => !companions.Contains(one.Files))
+            .GroupBy(one => (one.Files, one.Partition)).OrderBy(same => same.Key))
         {
             var range = new OffsetGap(partition.MinBy(one => one.First), partition.Max(one => one.First));
             string prefix = ObjectKey.Of(ExtentObject.Folder, partition.Key.Files, (ulong)partition.Key.Partition);

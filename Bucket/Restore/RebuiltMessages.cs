@@ -52,7 +52,7 @@ internal sealed class RebuiltMessages(StoredMessages stored, TopicState restored
     // An object is whole if the next one continues it. The heir reads none that goes beyond the restored state.
     private bool IsWanted(ExtentKey key)
     {
-        if (restored.PartitionOf(key) is not { } partition || stored.Starts.IsErased(key.Files))
+        if (restored.PartitionOf(key) is not { Topic.Owner: null } partition || stored.Starts.IsErased(key.Files))
             return false;
         bool isWhole = stored.From(key, 2) is [var own, var next] && own.Object.Extent == key
             && own.Object.End == next.Object.Extent.First && own.Object.End <= partition.End;

@@ -68,7 +68,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
     /// <summary>Whether the last plan lets all objects of an extent expire. Any thread.</summary>
     public bool IsExpired(ExtentObject whole) => _floor is { } floor
         && (floor.HasTrimmed(whole) || BucketMutants.NeededMessagesPruned)
-        && whole.LastMicros < floor.HistoryFromMicros;
+        && floor.IsBeforeHistory(whole);
 
     /// <summary>Deletes some objects.</summary>
     /// <returns>Whether another round should follow at once.</returns>
@@ -111,7 +111,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
             return null;
         return new Floor(
             floor.Index, floor.TimeMicros, listing.ExtentsOf(floor)!.ToDictionary(one => one.Extent, one => one.Bytes),
-            nowMicros - options.HistoryMicros ?? long.MinValue);
+            nowMicros - options.HistoryMicros ?? long.MinValue, stored.FindCompanions());
     }
 
     private void MoveStarts(long noticeMicros)
@@ -200,14 +200,20 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
             .. listing.Parts.Select(part => part.Key),
             .. AllLog(listing).Select(records => records.Key),
             .. from extent in AllExtents(listing)
-               where extent.LastMicros < floor.HistoryFromMicros
+               where floor.IsBeforeHistory(extent)
                where !heirs.Has(retired.ClusterId, extent)
                select extent.Key,
         ];
     }
 
-    private sealed record Floor(ulong Index, long TimeMicros, Dictionary<ExtentKey, int> Bytes, long HistoryFromMicros)
+    private sealed record Floor(
+        ulong Index, long TimeMicros, Dictionary<ExtentKey, int> Bytes, long HistoryFromMicros,
+        HashSet<ulong> Companions)
     {
+        // Readers of the history get the original messages, so only bases need the blocks of compaction.
+        public bool IsBeforeHistory(ExtentObject extent) =>
+            extent.LastMicros < HistoryFromMicros || Companions.Contains(extent.Extent.Files);
+
         // It began before the base and is not in it, so no later base has it either.
         public bool HasTrimmed(ExtentObject extent) =>
             extent.FirstMicros < TimeMicros && !Bytes.ContainsKey(extent.Extent);

@@ -34,6 +34,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
     private readonly OutputPipe? _pipe = topics.Terminal.OpenPipe();
     private (long Micros, string Text) _time = (-1, "");
     private bool _hasReplaced;
+    private bool _hasNotedTombstone;
     private long _printed;
     private bool _isClosed;
 
@@ -161,6 +162,11 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
     private void AddValue(string topic, StoredMessage message)
     {
         ReadOnlySpan<byte> value = message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span;
+        if (!_hasNotedTombstone && message is { IsCompacted: true, IsTombstone: true })
+        {
+            topics.Warn("note: a tombstone is printed as an empty line; -o json shows keys and tombstones");
+            _hasNotedTombstone = true;
+        }
         if (namesTopics)
             Encoding.UTF8.GetBytes($"{topic}\t", _lines);
         if (topics.Text.IsHex)
@@ -201,6 +207,8 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
                 AddBytes(json, "key", message.Key.Span, topics.Text.IsHex);
             if (message.HasValue)
                 AddBytes(json, "value", message.Value.Span, topics.Text.IsHex);
+            if (stored is { IsCompacted: true, IsTombstone: true })
+                json.WriteBoolean("tombstone"u8, true);
             if (message.Headers.Count > 0)
                 AddHeaders(json, message.Headers);
             if (!FitObject(message.Headers))

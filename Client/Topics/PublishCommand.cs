@@ -42,6 +42,10 @@ internal sealed class PublishCommand(CommandContext context)
     private readonly FlagOption<bool> _json =
         Flag.Switch("json", "each line is a message as subscribe -o json prints it").WithoutVariable();
 
+    private readonly FlagOption<bool> _tombstone =
+        Flag.Switch("tombstone", "one message without a value, which deletes its -key from a compacted topic")
+            .WithoutVariable();
+
     public Command Create() => new Command(
         "publish", "Publishes a message, or each line of standard input in order, and creates the topic if it is "
             + "missing. It stops at the first failure, and names the first line that may be missing.")
@@ -50,11 +54,12 @@ internal sealed class PublishCommand(CommandContext context)
     }
         .AlsoCalled("pub")
         .Does(
-            context, [context.Hex, _key, _headers, _partition, _producer, _file, _separator, _json],
+            context, [context.Hex, _key, _headers, _partition, _producer, _file, _separator, _json, _tombstone],
             [
                 new("Client publish orders 'two coffees'", "one message"),
                 new("Client publish orders paid -key order7 -header source=shop", "with a key and a header"),
                 new("Client publish orders -producer june < june.txt", "run it again, and no line is added twice"),
+                new("Client publish prices -key tea -tombstone", "delete a key from a compacted topic"),
                 new("Client publish photos -file cat.jpg", "one message"),
                 new("Client subscribe orders -stop-at-end -o json | Client publish copy -json", "copy a topic"),
             ],
@@ -84,10 +89,13 @@ internal sealed class PublishCommand(CommandContext context)
         }
         if (separator is not null && parsed.GetValue(_key) is not null)
             throw ChorusException.Usage("-key and -key-separator cannot be used together");
+        bool isTombstone = parsed.GetValue(_tombstone);
+        if (isTombstone && (parsed.GetValue(_key) is null || (text ?? file) is not null || isJson))
+            throw ChorusException.Usage("-tombstone needs -key, and takes no value", "Write -key KEY -tombstone");
         TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
         TopicMessage message = TopicWords.Message(topics.Text, parsed.GetValue(_key), parsed.GetValue(_headers) ?? []);
         (int? partition, string? producer) = (parsed.GetValue(_partition), parsed.GetValue(_producer));
-        if (text is null && file is null)
+        if (text is null && file is null && !isTombstone)
         {
             var options = new PublishOptions
             {
@@ -98,8 +106,9 @@ internal sealed class PublishCommand(CommandContext context)
             var format = new LineFormat(message, topics.Text.IsHex, isJson, separator);
             return await new LinePublisher(topics, topic, format, options).RunAsync().ConfigureAwait(false);
         }
-        byte[] value =
-            file is null ? topics.Text.Read(text!, "value") : await ReadFileAsync(topics, file).ConfigureAwait(false);
+        byte[]? value = text is null ? null : topics.Text.Read(text, "value");
+        if (file is not null)
+            value = await ReadFileAsync(topics, file).ConfigureAwait(false);
         TopicStep step = TopicWords.Publish(topic.Name, message, value, partition);
         if (producer is not null)
         {

@@ -34,6 +34,20 @@ internal sealed class TopicCommands(CommandContext context)
             + "version 5 (a new topic then: producer)",
         text => TopicWords.Compression(text), null, null).WithoutVariable();
 
+    private readonly FlagOption<bool> _compact = Flag.Switch(
+        "compact", "keep the newest message of each key; lifts the default -age and -size. Needs command version 6")
+        .WithoutVariable();
+
+    private readonly FlagOption<TimeSpan?> _compactWithin = Flag.Value<TimeSpan?>(
+        "compact-within", "DURATION",
+        "with -compact: remove replaced messages this soon; or none, to wait until half would go (a new topic: none)",
+        text => TopicWords.Age(text, "-compact-within"), null, null).WithoutVariable();
+
+    private readonly FlagOption<TimeSpan?> _tombstoneAge = Flag.Value<TimeSpan?>(
+        "tombstone-age", "DURATION",
+        "with -compact: keep tombstones this long, for readers that are under way (a new topic: 1d)",
+        text => TopicWords.Age(text, "-tombstone-age"), null, null).WithoutVariable();
+
     public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")
     {
         New(), List().AlsoCalled("ls"), Show().AlsoCalled("describe"), Set(), Trim(), Delete(),
@@ -47,7 +61,31 @@ internal sealed class TopicCommands(CommandContext context)
         Bytes = wanted.Bytes ?? actual.Bytes,
         UntilConsumed = wanted.UntilConsumed ?? actual.UntilConsumed,
         Compression = wanted.Compression ?? actual.Compression,
+        Compact = wanted.Compact ?? actual.Compact,
+        CompactWithin = wanted.CompactWithin ?? actual.CompactWithin,
+        TombstoneAge = wanted.TombstoneAge ?? actual.TombstoneAge,
     };
+
+    // With the defaults that a description leaves out.
+    private static TopicOptions AllOptionsOf(TopicDescription topic) => topic.Options with
+    {
+        Compression = topic.Compression,
+        Compact = topic.Options.Compact ?? false,
+        CompactWithin = topic.Options.CompactWithin ?? TimeSpan.Zero,
+        TombstoneAge = topic.Options.TombstoneAge ?? TimeSpan.FromMilliseconds(CompactionSettings.DefaultTombstoneMs),
+    };
+
+    private static async Task RequireCompactionAsync(TopicOperations topics, string name, TopicOptions options)
+    {
+        if (options is { CompactWithin: null, TombstoneAge: null } or { Compact: true })
+            return;
+        TopicDescription? topic = await topics.Topic(name).DescribeAsync(topics.Stop).ConfigureAwait(false);
+        if ((options.Compact ?? topic?.Options.Compact) != true)
+            throw ChorusException.Usage("-compact-within and -tombstone-age are for compacted topics", "Add -compact");
+    }
+
+    private Option[] SettingFlags =>
+        [_partitions, _age, _size, _untilConsumed, _compression, _compact, _compactWithin, _tombstoneAge];
 
     private TopicOptions OptionsOf(ParseResult parsed) => new()
     {
@@ -57,6 +95,9 @@ internal sealed class TopicCommands(CommandContext context)
         UntilConsumed =
             parsed.GetResult(_untilConsumed) is { Implicit: false } ? parsed.GetValue(_untilConsumed) : null,
         Compression = parsed.GetValue(_compression),
+        Compact = parsed.GetResult(_compact) is { Implicit: false } ? parsed.GetValue(_compact) : null,
+        CompactWithin = parsed.GetValue(_compactWithin),
+        TombstoneAge = parsed.GetValue(_tombstoneAge),
     };
 
     private Command New() =>
@@ -67,20 +108,22 @@ internal sealed class TopicCommands(CommandContext context)
             _topic,
         }
             .Does(
-                context, [_partitions, _age, _size, _untilConsumed, _compression],
+                context, SettingFlags,
                 [
                     new("Client topic create orders -partitions 4 -age 30d -size 20G", "keep 30 days, up to 20 GiB"),
                     new("Client topic create jobs -until-consumed", "a work queue"),
                     new("Client topic create events -compression zstd", "store its messages compressed"),
+                    new("Client topic create prices -compact", "keep the newest message of each key"),
                 ],
                 async (parsed, topics) =>
                 {
                     string name = parsed.GetRequiredValue(_topic);
                     TopicOptions options = OptionsOf(parsed);
+                    await RequireCompactionAsync(topics, name, options).ConfigureAwait(false);
                     if (!await topics.Topic(name).CreateAsync(options, topics.Stop).ConfigureAwait(false))
                     {
                         TopicDescription actual = await topics.DescribeAsync(name).ConfigureAwait(false);
-                        if (!Fits(options, actual.Options with { Compression = actual.Compression }))
+                        if (!Fits(options, AllOptionsOf(actual)))
                         {
                             throw ChorusException.Failed(
                                 "exists", $"topic {name} already exists with other settings",
@@ -107,7 +150,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     private Command Set() =>
         new Command("set", "Changes the limits of a topic. Lower limits remove messages at once.") { _topic }.Does(
-            context, [_partitions, _age, _size, _untilConsumed, _compression],
+            context, SettingFlags,
             [
                 new("Client topic set orders -age none -size 100G", "keep the newest 100 GiB"),
                 new("Client topic set jobs -until-consumed=false", "remove messages by age and size again"),
@@ -117,6 +160,7 @@ internal sealed class TopicCommands(CommandContext context)
                 (string name, TopicOptions options) = (parsed.GetRequiredValue(_topic), OptionsOf(parsed));
                 if (options == new TopicOptions())
                     throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or another setting");
+                await RequireCompactionAsync(topics, name, options).ConfigureAwait(false);
                 await OldLeaderCheck.RequireAsync(topics, name, options).ConfigureAwait(false);
                 await topics.Topic(name).ConfigureAsync(options, topics.Stop).ConfigureAwait(false);
                 await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);

@@ -39,6 +39,7 @@ internal static class TopicErrors
         TopicError.NoConsumer => "Client consumer reset creates a consumer",
         TopicError.NoPartition or TopicError.WrongOffset => "Client topic show prints the partitions and offsets",
         TopicError.NoJob => "Client consumer jobs lists the jobs",
+        TopicError.NoKey => "Pass -key, or -key-separator for lines",
         TopicError.Unavailable => "Check the servers with Client status",
         _ => "",
     };

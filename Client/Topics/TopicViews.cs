@@ -18,9 +18,7 @@ internal static class TopicViews
             TopicOptions options = topic.Options;
             table.Add(
                 topic.Name, $"{topic.Partitions.Count}", Units.Count(MessagesOf(topic)), Size(BytesOf(topic)),
-                options.Bytes is > 0 and long limit ? Size(limit) : "none",
-                options.UntilConsumed == true ? "until consumed"
-                : options.Age is { Ticks: > 0 } age ? TopicWords.AgeText(age) : "forever",
+                options.Bytes is > 0 and long limit ? Size(limit) : "none", KeptText(options),
                 $"{topic.Consumers.Count}");
         }
         return table.ToString();
@@ -35,7 +33,7 @@ internal static class TopicViews
         if (topic.Consumers.Count > 0)
             parts.Add(Consumers([.. topic.Consumers.Select(one => (topic, one))]));
         bool hasCompression = topic.Options.Compression is not null || topic.Compression != TopicCompression.None;
-        if (hasCompression || KafkaRulesOf(topic).Any())
+        if (hasCompression || topic.Options.Compact == true || KafkaRulesOf(topic).Any())
             parts.Add(Settings(topic));
         return string.Join("\n\n", parts);
     }
@@ -65,6 +63,9 @@ internal static class TopicViews
         ["limit_bytes"] = topic.Options.Bytes,
         ["until_consumed"] = topic.Options.UntilConsumed,
         ["compression"] = CompressionOf(topic),
+        ["compact"] = topic.Options.Compact == true,
+        ["compact_within_ms"] = (long?)topic.Options.CompactWithin?.TotalMilliseconds,
+        ["tombstone_age_ms"] = (long?)topic.Options.TombstoneAge?.TotalMilliseconds,
         ["kafka_settings"] = new JsonObject(
             KafkaRulesOf(topic).Select(one => KeyValuePair.Create(one.Name, (JsonNode?)one.Value))),
         ["messages"] = MessagesOf(topic),
@@ -114,6 +115,15 @@ internal static class TopicViews
         ["offset"] = result.HasOffset ? result.Offset : (ulong?)null,
     };
 
+    private static string KeptText(TopicOptions options) => options switch
+    {
+        { UntilConsumed: true } => "until consumed",
+        { Compact: true, Age: { Ticks: > 0 } age } => $"compacted, {TopicWords.AgeText(age)}",
+        { Compact: true } => "compacted",
+        { Age: { Ticks: > 0 } age } => TopicWords.AgeText(age),
+        _ => "forever",
+    };
+
     private static string OwnerOf(ConsumerDescription consumer) => consumer switch
     {
         { Jobs: not null } => "shared",
@@ -148,6 +158,10 @@ internal static class TopicViews
     {
         TextTable table = new("SETTING", "VALUE");
         table.Add("compression", CompressionOf(topic));
+        if (topic.Options.CompactWithin is { } within)
+            table.Add("compact-within", TopicWords.AgeText(within));
+        if (topic.Options.TombstoneAge is { } tombstoneAge)
+            table.Add("tombstone-age", TopicWords.AgeText(tombstoneAge));
         foreach (DeclaredSetting setting in KafkaRulesOf(topic))
             table.Add(KeyText.Printable(setting.Name), KeyText.Printable(setting.Value));
         return table.ToString();
@@ -159,11 +173,14 @@ internal static class TopicViews
     private static IEnumerable<DeclaredSetting> KafkaRulesOf(TopicDescription topic) => topic.Declared.Where(
         one => one.Name == "max.message.bytes" || one.Name.StartsWith("message.timestamp.", StringComparison.Ordinal)
             || (one is { Name: DeclaredSettings.CompressionType, Value: "gzip" or "snappy" or "lz4" }
-                && topic.Compression == TopicCompression.Producer));
+                && topic.Compression == TopicCompression.Producer)
+            || (one.Name is CompactionSettings.MinLag or CompactionSettings.SegmentAge
+                && topic.Options.Compact == true));
 
     private static string Size(long bytes) => ShardText.Size((ulong)bytes);
 
-    private static long MessagesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.End - one.First);
+    private static long MessagesOf(TopicDescription topic) =>
+        topic.Partitions.Sum(one => one.End - one.First - one.Holes);
 
     private static long BytesOf(TopicDescription topic) => topic.Partitions.Sum(one => one.Bytes);
 }

@@ -35,13 +35,13 @@ internal static class TopicWords
             $"{flag}: '{text}' is not a position in a topic", $"Write start, end, an offset, {TimeText.Forms}"),
     };
 
-    /// <summary>Reads the value of <c>-age</c>.</summary>
-    public static TimeSpan Age(string text) =>
+    /// <summary>Reads the value of <c>-age</c>, or of a similar flag.</summary>
+    public static TimeSpan Age(string text, string flag = "-age") =>
         text is "none" or "0" ? TimeSpan.Zero
         : TimeText.Duration(text) is { Microseconds: 0, Nanoseconds: 0, TotalMilliseconds: <= TopicLimits.AgeMsMax } age
             ? age
         : throw ChorusException.Usage(
-            $"-age: '{text}' is not a duration of up to 100 years",
+            $"{flag}: '{text}' is not a duration of up to 100 years",
             "Write it with s, m, h or d, such as 7d or 1h30m; or none");
 
     /// <summary>The opposite of <see cref="Age"/>.</summary>
@@ -78,10 +78,12 @@ internal static class TopicWords
         return message;
     }
 
-    /// <summary>The step that publishes one message.</summary>
-    public static TopicStep Publish(string topic, TopicMessage message, byte[] value, int? partition)
+    /// <summary>The step that publishes one message; without a value, a tombstone.</summary>
+    public static TopicStep Publish(string topic, TopicMessage message, byte[]? value, int? partition)
     {
-        var whole = new TopicMessage(message) { Value = ByteString.CopyFrom(value) };
+        var whole = new TopicMessage(message);
+        if (value is not null)
+            whole.Value = ByteString.CopyFrom(value);
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,

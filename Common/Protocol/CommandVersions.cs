@@ -37,6 +37,9 @@ internal static class CommandVersions
     /// <summary>Messages of more than <see cref="TopicLimits.BatchBytesMax"/>.</summary>
     public const byte LargeMessages = 6;
 
+    /// <summary>Compacted topics.</summary>
+    public const byte Compaction = 6;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = Jobs;
 
@@ -82,6 +85,7 @@ internal static class CommandVersions
         Kind.Pause or Kind.Unpause or Kind.Retry or Kind.Claim or Kind.Skip or Kind.Unshare or Kind.Mark =>
             TopicMutants.OperatorStepsInOldVersion ? Settings : Jobs,
         Kind.AppendLarge => LargeMessages,
+        Kind.ConfigureCompaction or Kind.CreateCompacted or Kind.Keep => Compaction,
         _ => null,
     };
 

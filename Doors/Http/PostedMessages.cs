@@ -23,6 +23,15 @@ internal static class PostedMessages
         };
         if (KeyRequest.AllBytesOf(context, "key") is [var key, ..])
             message.Key = ByteString.CopyFrom(key);
+        if (context.Request.IsOn("tombstone"))
+        {
+            if (body.Length > 0 || !message.HasKey)
+            {
+                throw new ProblemException(Problem.BadRequest(
+                    "a tombstone needs a key, and cannot have a value", "Send ?key=KEY and no body"));
+            }
+            message.ClearValue();
+        }
         foreach (byte[] header in KeyRequest.AllBytesOf(context, "header"))
         {
             int at = Array.IndexOf(header, (byte)'=');
@@ -40,7 +49,7 @@ internal static class PostedMessages
     /// <summary>The body is a JSON array of messages, or has one on each line.</summary>
     public static PostedMessage[] OfBatch(HttpContext context, byte[] body)
     {
-        if (context.Request.Query.Keys.Any(name => name is "key" or "header" or "producer_time_ms"))
+        if (context.Request.Query.Keys.Any(name => name is "key" or "header" or "producer_time_ms" or "tombstone"))
             throw JsonFields.Invalid("in a batch, each message has its own key, headers and time");
         IEnumerable<JsonElement> elements = JsonFields.TryParse(body) is { ValueKind: JsonValueKind.Array } array
             ? array.EnumerateArray()

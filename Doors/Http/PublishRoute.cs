@@ -18,7 +18,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     public async Task AnswerAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "key", "header", "producer_time_ms", "partition", "offset", "batch");
+        TopicRequest.AllowOnly(
+            context, "key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone");
         long? offset = TopicRequest.IntegerOf(context, "offset", 0, long.MaxValue);
         bool isBatch = context.Request.IsOn("batch");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);

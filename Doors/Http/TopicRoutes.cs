@@ -103,13 +103,20 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         ["limit_bytes"] = topic.Settings.Bytes,
         ["until_consumed"] = topic.Settings.UntilConsumed,
         ["compression"] = CompressionNames.Of(topic.Settings.Compression),
-        ["messages"] = topic.Partitions.Sum(range => (long)(range.End - range.First)),
+        ["compact"] = topic.Settings.Compact,
+        ["messages"] = topic.Partitions.Sum(range => (long)(range.End - range.First - range.Holes)),
         ["bytes"] = topic.Partitions.Sum(range => (long)range.Bytes),
     };
 
     private static JsonObject Describe(TopicInfo topic)
     {
         JsonObject json = Summarize(topic);
+        if (topic.Settings.Compact)
+        {
+            var times = CompactionSettings.Of(topic.Settings);
+            json["compact_within_ms"] = times.LagMsMax ?? 0;
+            json["tombstone_age_ms"] = times.TombstoneMs;
+        }
         json["partitions"] = new JsonArray([.. topic.Partitions.Select((range, number) => new JsonObject
         {
             ["partition"] = number,
@@ -124,7 +131,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     private static TopicSettings SettingsOf(byte[] body)
     {
         var fields = new JsonFields(
-            JsonFields.Parse(body), "partitions", "age_ms", "limit_bytes", "until_consumed", "compression");
+            JsonFields.Parse(body), "partitions", "age_ms", "limit_bytes", "until_consumed", "compression", "compact",
+            "compact_within_ms", "tombstone_age_ms");
         var settings = new TopicSettings();
         if (fields.Integer("partitions", 1, TopicLimits.PartitionsMax) is { } partitions)
             settings.Partitions = (uint)partitions;
@@ -139,6 +147,12 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
             settings.Compression = CompressionNames.Parse(compression) ?? throw new ProblemException(
                 Problem.BadRequest("compression has an unknown value", $"Use {CompressionNames.Choices}"));
         }
+        if (fields.Boolean("compact") is { } compact)
+            settings.Compact = compact;
+        if (fields.Integer("compact_within_ms", 0, (long)TopicLimits.AgeMsMax) is { } withinMs)
+            CompactionSettings.Declare(settings, CompactionSettings.MaxLag, withinMs == 0 ? null : withinMs);
+        if (fields.Integer("tombstone_age_ms", 0, (long)TopicLimits.AgeMsMax) is { } tombstoneMs)
+            CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, tombstoneMs);
         return settings;
     }
 

@@ -54,8 +54,8 @@ internal sealed class FetchPositions
             : KafkaError.None;
     }
 
-    /// <summary>Notes that the messages from an offset on were served, or that there were none.</summary>
-    public void Note(TopicInfo topic, int partition, long offset, int count)
+    /// <summary>Notes that the messages between two offsets were served; there may have been none.</summary>
+    public void Note(TopicInfo topic, int partition, long offset, long next)
     {
         if (_positionCount + _positions.Count >= EntriesMax)
         {
@@ -65,7 +65,7 @@ internal sealed class FetchPositions
         }
         Dictionary<int, Position> positions = PositionsOf(topic);
         int countBefore = positions.Count;
-        positions[partition] = new Position(topic.Files, offset, offset + count);
+        positions[partition] = new Position(topic.Files, offset, next);
         _positionCount += positions.Count - countBefore;
     }
 

@@ -12,6 +12,9 @@ namespace Chorus.Kafka.Topics;
 /// <param name="partitions">Of a topic that is created at its first use; 0: none is.</param>
 internal sealed class KafkaConfigAdmin(SettingsWriter writer, KafkaTopics topics, int partitions)
 {
+    // Of a change that others keep overtaking. The client then retries.
+    private const int AttemptsMax = 8;
+
     public async Task<DescribeConfigsResponse> DescribeAsync(DescribeConfigsRequest request, KafkaCall call)
     {
         int replicas = await SettingsWriter.CountReplicasAsync(call).ConfigureAwait(false);
@@ -67,23 +70,46 @@ internal sealed class KafkaConfigAdmin(SettingsWriter writer, KafkaTopics topics
     {
         if (resource.ResourceType != ConfigResourceType.Topic)
             return new(KafkaError.InvalidRequest, "only topics have settings that can be changed");
+        for (int attempt = 1; ; attempt++)
+        {
+            WrittenSettings written = await TryAlterAsync(call, resource, onlyChecks, replaces).ConfigureAwait(false);
+            if (!written.IsOutdated || attempt == AttemptsMax)
+                return written.Outcome;
+        }
+    }
+
+    // An invalid list is left to the check of values.
+    private static string ChangePolicy(TopicSettings settings, ConfigOperation operation, string list)
+    {
+        if (CleanupPolicy.Parse(list) is not { } named)
+            return list;
+        var present = CleanupPolicy.Of(settings);
+        return $"{(operation == ConfigOperation.Append ? present.With(named) : present.Without(named))}";
+    }
+
+    private async Task<WrittenSettings> TryAlterAsync(KafkaCall call, Resource resource, bool onlyChecks, bool replaces)
+    {
         FoundTopic found = await topics.FindAsync(call, resource.ResourceName, Rights.Write).ConfigureAwait(false);
         if (found.Info is not { } topic)
-            return new(found.Error);
+            return new(new(found.Error));
         List<(string Name, string? Value)> values = [];
         if (replaces)
             values.AddRange(KafkaConfigs.Resettable(topic.Settings).Select(name => (name, (string?)null)));
         foreach ((string name, ConfigOperation operation, string? value) in resource.Configs)
         {
-            if (operation is not (ConfigOperation.Set or ConfigOperation.Delete) && name != "cleanup.policy")
-                return new(KafkaError.InvalidConfig, "only a list can be appended to or subtracted from");
-            // Nothing can be subtracted from the one policy that there is.
-            values.Add((name, operation is ConfigOperation.Set or ConfigOperation.Append ? value : null));
+            if (operation is ConfigOperation.Set or ConfigOperation.Delete)
+                values.Add((name, operation == ConfigOperation.Set ? value : null));
+            else if (name == CleanupPolicy.Name)
+                values.Add((name, ChangePolicy(topic.Settings, operation, value ?? "")));
+            else
+                return new(new(KafkaError.InvalidConfig, "only a list can be appended to or subtracted from"));
         }
         KafkaOutcome outcome = KafkaConfigs.Read(values, topic.Settings, out SettingsChange change);
         if (outcome.Error != KafkaError.None || onlyChecks)
-            return outcome;
+            return new(outcome);
         var step = new TopicStep { Kind = Kind.Set, Topic = topic.Name, TopicId = topic.Id, Settings = new() };
-        return (await writer.WriteAsync(call, step, change).ConfigureAwait(false)).Outcome;
+        // What a limit means depends on the policy, which another request may be changing.
+        step.Expected = topic.Settings;
+        return await writer.WriteAsync(call, step, change).ConfigureAwait(false);
     }
 }

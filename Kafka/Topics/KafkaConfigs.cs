@@ -19,7 +19,7 @@ internal static class KafkaConfigs
 {
     private const string Age = "retention.ms";
     private const string Size = "retention.bytes";
-    private const string Cleanup = "cleanup.policy";
+    private const string Cleanup = CleanupPolicy.Name;
     private const string CompressionType = DeclaredSettings.CompressionType;
     private const string MinInSync = "min.insync.replicas";
     private const string RemoteStorage = "remote.storage.enable";
@@ -37,14 +37,17 @@ internal static class KafkaConfigs
         (ProduceRules.TimeDifference, $"{long.MaxValue}"), (ProduceRules.TimeAfter, "3600000"),
     ];
 
+    private static readonly string[] CompactionTimes =
+        [CompactionSettings.MinLag, CompactionSettings.MaxLag, CompactionSettings.TombstoneAge];
+
     // They tune Kafka's files and replication, and no client can tell the difference.
     private static readonly HashSet<string> OnlyStored =
     [
         "compression.gzip.level", "compression.lz4.level", "compression.zstd.level",
-        "delete.retention.ms", "file.delete.delay.ms", "flush.messages", "flush.ms",
+        "file.delete.delay.ms", "flush.messages", "flush.ms",
         "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
-        "local.retention.bytes", "local.retention.ms", "max.compaction.lag.ms", "message.downconversion.enable",
-        "message.format.version", "min.cleanable.dirty.ratio", "min.compaction.lag.ms",
+        "local.retention.bytes", "local.retention.ms", "message.downconversion.enable",
+        "message.format.version", "min.cleanable.dirty.ratio",
         MinInSync, "preallocate", "remote.log.copy.disable", "remote.log.delete.on.disable", RemoteStorage,
         "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     ];
@@ -55,16 +58,25 @@ internal static class KafkaConfigs
     public static KafkaConfig[] Of(TopicSettings settings, int replicas)
     {
         var configs = new SortedDictionary<string, KafkaConfig>(StringComparer.Ordinal);
-        Put(Cleanup, "delete");
+        var policy = CleanupPolicy.Of(settings);
+        Put(Cleanup, $"{policy}", isDefault: policy == CleanupPolicy.Default);
+        if (policy.Compacts)
+        {
+            Put(CompactionSettings.MinLag, "0");
+            Put(CompactionSettings.MaxLag, $"{long.MaxValue}");
+            Put(CompactionSettings.TombstoneAge, $"{CompactionSettings.DefaultTombstoneMs}");
+        }
         bool hasDefaultCompression = !settings.HasCompression || settings.Compression == Compression.Producer;
         Put(CompressionType, TextOf(settings.Compression), hasDefaultCompression);
         Put(ProduceRules.BatchSize, $"{TopicLimits.BatchBytesMax}");
         Put(ProduceRules.TimeType, "CreateTime");
         Put(MinInSync, MajorityOf(replicas));
-        Put(Age, TextOf(settings.AgeMs), isDefault: settings.AgeMs == TopicLimits.DefaultAgeMs);
-        bool isLiftedWithAge = settings.Bytes == 0 && ProduceRules.ValueOf(settings, Age) is not null;
+        ulong ageMs = policy.Deletes ? settings.AgeMs : TopicLimits.DefaultAgeMs;
+        Put(Age, TextOf(ageMs), isDefault: ageMs == TopicLimits.DefaultAgeMs);
+        bool isLifted = settings.Bytes == 0
+            && (policy != CleanupPolicy.Default || ProduceRules.ValueOf(settings, Age) is not null);
         bool hasDefaultSize = settings is { Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false };
-        Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize || isLiftedWithAge);
+        Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize || isLifted);
         foreach (DeclaredSetting declared in settings.Declared.Where(one => IsInForce(one, settings)))
             Put(declared.Name, declared.Value, isDefault: false);
         return [.. configs.Values];
@@ -87,10 +99,10 @@ internal static class KafkaConfigs
         new("offsets.topic.replication.factor", $"{replicas}"),
     ];
 
-    /// <summary>The settings that AlterConfigs resets by not naming them. A default retention could remove messages.
+    /// <summary>The settings that AlterConfigs resets by not naming them. Those of retention could remove messages.
     /// </summary>
     public static IEnumerable<string> Resettable(TopicSettings settings) =>
-        settings.Declared.Select(one => one.Name).Where(name => name is not (Age or Size));
+        settings.Declared.Select(one => one.Name).Where(name => name is not (Age or Size or Cleanup));
 
     /// <summary>Checks values, and translates them.</summary>
     /// <param name="configs">A null value stands for the default.</param>
@@ -107,12 +119,27 @@ internal static class KafkaConfigs
             if (Check(name, values[name]) is { } fault)
                 return new KafkaOutcome(KafkaError.InvalidConfig, fault);
         }
+        foreach (string unknown in values.Keys.Where(name => !IsKnown(name)).ToArray())
+            values.Remove(unknown);
+        var before = CleanupPolicy.Of(present);
+        CleanupPolicy after = values.TryGetValue(Cleanup, out string? list) ? PolicyOf(list) : before;
+        bool hasPolicy = before != CleanupPolicy.Default || after != CleanupPolicy.Default;
+        if (hasPolicy)
+            CarryLimits(values, present, before, after);
         TopicSettings plain = PlainOf(values, present);
         TopicSettings full = FullOf(values, plain, present);
+        if (hasPolicy)
+            ApplyPolicy(full, values, before, after);
         if (!DeclaredSettings.Fit(DeclaredSettings.Merge(present.Declared, full.Declared))
             || !DeclaredSettings.Fit(full.Declared))
             return new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
 
+        // The plain form would delete what the client means to keep.
+        if (hasPolicy)
+        {
+            change = new SettingsChange(full, Plain: null);
+            return default;
+        }
         bool mayBePlain = !full.HasPartitionBytes && present.Declared.Count == 0;
         KafkaConfig[] lost =
             [.. Of(TopicState.MergeAll(present, full), 1).Except(Of(TopicState.Merge(present, plain), 1))];
@@ -125,6 +152,44 @@ internal static class KafkaConfigs
         };
         return default;
     }
+
+    private static CleanupPolicy PolicyOf(string? list) =>
+        list is null ? CleanupPolicy.Default : CleanupPolicy.Parse(list)!.Value;
+
+    // The limits that a topic shows stay its limits when they begin or cease to apply.
+    private static void CarryLimits(
+        Dictionary<string, string?> values, TopicSettings present, CleanupPolicy before, CleanupPolicy after)
+    {
+        foreach (KafkaConfig limit in Of(present, 1).Where(one => one.Name is Age or Size))
+        {
+            if (before.Deletes != after.Deletes || (limit.IsDefault && before != after))
+                values.TryAdd(limit.Name, limit.IsDefault ? null : limit.Value);
+        }
+    }
+
+    private static void ApplyPolicy(
+        TopicSettings full, Dictionary<string, string?> values, CleanupPolicy before, CleanupPolicy after)
+    {
+        if (before.Compacts != after.Compacts)
+            full.Compact = after.Compacts;
+        // Kafka has no default size limit, and here it would remove the only message of a key.
+        if (!after.Deletes || (values.TryGetValue(Size, out string? size) && size is null))
+        {
+            full.ClearPartitionBytes();
+            full.Bytes = 0;
+        }
+        if (!after.Deletes)
+            full.AgeMs = 0;
+        // Otherwise a topic that gives up its last limit would lose "delete".
+        if (!values.ContainsKey(Cleanup))
+            full.Declared.Add(new DeclaredSetting { Name = Cleanup, Value = $"{after}" });
+    }
+
+    private static bool IsKnown(string name) =>
+        IsNumber(name) || name is Cleanup or CompressionType or ProduceRules.TimeType || OnlyStored.Contains(name);
+
+    private static bool IsNumber(string name) =>
+        name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name) || CompactionTimes.Contains(name);
 
     private static bool IsTimeLimit(string name, string? value) =>
         value is not null && !DefaultTimeLimits.Contains((name, value));
@@ -168,6 +233,8 @@ internal static class KafkaConfigs
     // Chorus' own tools may have changed the setting since.
     private static bool IsInForce(DeclaredSetting declared, TopicSettings settings) => declared.Name switch
     {
+        Cleanup => CleanupPolicy.Parse(declared.Value) == CleanupPolicy.Of(settings),
+        Age or Size when !CleanupPolicy.Of(settings).Deletes => true,
         Age => AgeOf(declared.Value) == settings.AgeMs,
         Size when PartitionBytesOf(declared.Value) is { } bytes => Math.Max(bytes, BytesMin) == settings.PartitionBytes,
         Size => settings.Bytes == 0,
@@ -218,15 +285,14 @@ internal static class KafkaConfigs
     // Null if it is accepted.
     private static string? Check(string name, string? value)
     {
-        bool isNumber = name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name);
-        if (!isNumber && name is not (Cleanup or CompressionType or ProduceRules.TimeType)
-            && !OnlyStored.Contains(name))
-            return $"Unknown topic config name: {name[..Math.Min(name.Length, TopicLimits.NameLengthMax)]}";
         return name switch
         {
+            // MirrorMaker resets the defaults of the cluster that it copies, which may be newer.
             _ when value is null => null,
-            _ when isNumber && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
-            Cleanup when value != "delete" => $"Chorus does not compact topics, so {name} must be delete",
+            _ when !IsKnown(name) =>
+                $"Unknown topic config name: {name[..Math.Min(name.Length, TopicLimits.NameLengthMax)]}",
+            _ when IsNumber(name) && NumberOf(value) is null => $"{name} must be a number, or -1 for no limit",
+            Cleanup when CleanupPolicy.Parse(value) is null => $"{name} must be compact, delete or both",
             RemoteStorage when !value.Equals("false", StringComparison.OrdinalIgnoreCase) =>
                 $"{name} must be false; a Logger keeps old messages, and replicas with -history serve them",
             CompressionType when CompressionOf(value) is null =>

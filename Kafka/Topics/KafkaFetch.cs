@@ -290,22 +290,22 @@ internal sealed class KafkaFetch(
         // Without transactions, all messages are stable.
         long end = (long)slot.Range!.End;
         var partition = new FetchResponseWriter.Partition(slot.Partition, slot.Error, end, end, (long)slot.Range.First);
-        int count = 0;
+        long next = slot.Offset;
         if (slot.Page is { } page && _bytesLeft > 0)
-            response.WritePartition(partition, page.Bytes, output => count = WriteRecords(output, slot, page));
+            response.WritePartition(partition, page.Bytes, output => next = WriteRecords(output, slot, page));
         else
             response.WritePartition(partition);
-        _positions.Note(slot.Topic, slot.Partition, slot.Offset, count);
+        _positions.Note(slot.Topic, slot.Partition, slot.Offset, next);
     }
 
-    // Returns the number of messages.
-    private int WriteRecords(PooledBuffer output, FetchSlot slot, FetchedPage page)
+    // Returns the offset after them.
+    private long WriteRecords(PooledBuffer output, FetchSlot slot, FetchedPage page)
     {
         var labels = new BatchLabels(
             finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(slot.Topic.Settings), request.KnowsZstd);
         int firstBytesMax = _hasMessages ? _bytesLeft : int.MaxValue;
         int start = output.Length;
-        int count = RecordBatchWriter.Write(
+        ulong end = RecordBatchWriter.Write(
             output, page, (ulong)slot.Offset, Math.Min(slot.BytesMax, _bytesLeft), firstBytesMax, labels);
         int length = output.Length - start;
         _hasMessages |= length > 0;
@@ -313,11 +313,11 @@ internal sealed class KafkaFetch(
         _bytesLeft = length > 0 ? _bytesLeft - length : 0;
         // A compressed batch is short, but takes its consumer as long as a plain one.
         if (length == 0 || page.Bytes < FetchSlot.PageBytesLeast)
-            return count;
+            return (long)end;
         TopicFetch next = slot.FetchOf(slot.PageBytes);
-        next.Offset += (ulong)count;
+        next.Offset = end;
         if (next.Offset < slot.Range!.End)
             _ = _history.ReadAheadAsync(fetches, slot.Topic.Name, next, _port.Responses.Budget);
-        return count;
+        return (long)end;
     }
 }

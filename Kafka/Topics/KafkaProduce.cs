@@ -107,7 +107,10 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
-        return new(index, error, result.Offset, result.LogTimeMs, LogStartOffset: -1, ErrorMessage: message);
+        return new(index, error, result.Offset, result.LogTimeMs, LogStartOffset: -1, ErrorMessage: message)
+        {
+            RecordErrors = result.Outcome.Records ?? [],
+        };
     }
 
     // It reads and counts the batch before it first waits.

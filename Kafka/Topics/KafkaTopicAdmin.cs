@@ -32,6 +32,7 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
             Failure.Exists => KafkaError.TopicAlreadyExists,
             Failure.HasPartitions => KafkaError.InvalidPartitions,
             Failure.Limit => KafkaError.PolicyViolation,
+            Failure.Compacted => KafkaError.InvalidConfig,
             _ => KafkaError.RequestTimedOut,
         },
         reply.Message);
@@ -119,7 +120,9 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
         int partition = cut.PartitionIndex;
         if (found.ErrorOf(partition) is not KafkaError.None and var missing)
             return new(partition, LowWatermark: -1, missing);
-        PartitionInfo range = found.Info!.Partitions[partition];
+        if (CleanupPolicy.Of(found.Info!.Settings) is { Compacts: true, Deletes: false })
+            return new(partition, LowWatermark: -1, KafkaError.PolicyViolation);
+        PartitionInfo range = found.Info.Partitions[partition];
         long offset = cut.Offset == DeleteRecordsRequest.HighWatermark ? (long)range.End : cut.Offset;
         if (offset < 0 || offset > (long)range.End)
             return new(partition, LowWatermark: -1, KafkaError.OffsetOutOfRange);

@@ -17,11 +17,15 @@ internal sealed class ProduceRules
     // Kafka's default, which counts some bytes of the batch.
     private const long KafkaBatchBytesMax = 1_048_588;
 
+    // A response names no more of the records that are at fault.
+    private const int NamedRecordsMax = 1_024;
+
     private readonly TimeProvider _time;
     private readonly long? _batchBytesMax;
     private readonly long _beforeMsMax;
     private readonly long _afterMsMax;
     private readonly bool _usesLogTime;
+    private readonly bool _needsKeys;
     private readonly Compression? _compression;
     private readonly BatchCodec _codec;
 
@@ -33,6 +37,7 @@ internal sealed class ProduceRules
         _beforeMsMax = LimitOf(settings, TimeBefore) ?? differenceMsMax;
         _afterMsMax = LimitOf(settings, TimeAfter) ?? differenceMsMax;
         _usesLogTime = UsesLogTime(settings);
+        _needsKeys = settings.Compact;
         _compression = settings.HasCompression ? settings.Compression : null;
         _codec = StepCompression.CodecOf(settings);
     }
@@ -51,6 +56,9 @@ internal sealed class ProduceRules
     /// </remarks>
     public void ChooseForm(ProducedBatch batch)
     {
+        // While the messages are plain.
+        if (_needsKeys)
+            batch.Keyless ??= FindKeyless(batch);
         using PooledBuffer? compressed = batch.Compressed;
         if (compressed is not { Length: > 0 } || _compression is null or Compression.None)
             return;
@@ -72,6 +80,8 @@ internal sealed class ProduceRules
                 $"the batch has {batch.WireBytes} bytes, and the topic's {BatchSize} is {bytesMax}");
         }
         ChooseForm(batch);
+        if (_needsKeys && batch.Keyless is [_, ..] keyless)
+            return new(KafkaError.InvalidRecord, "a compacted topic needs a key in each message") { Records = keyless };
         if (batch.Excess.HasFlag(BatchExcess.Divided) && !TryFitParts(batch.Messages))
             return ExpandingBatch.TooLarge;
         batch.HasLogTime = _usesLogTime;
@@ -80,6 +90,21 @@ internal sealed class ProduceRules
         else if (Math.Min(_beforeMsMax, _afterMsMax) < long.MaxValue)
             return batch.Expand().Select(part => CheckTimes(part.Span)).FirstOrDefault(one => one != default);
         return default;
+    }
+
+    private static List<int> FindKeyless(ProducedBatch batch)
+    {
+        List<int> keyless = [];
+        int position = 0;
+        foreach (ReadOnlyMemory<byte> part in batch.Expand())
+        {
+            for (var messages = new WireReader(part.Span); messages.Read(); position++)
+            {
+                if (!MessageBatch.TryGetKey(messages.Bytes, out _, out _) && keyless.Count < NamedRecordsMax)
+                    keyless.Add(position);
+            }
+        }
+        return keyless;
     }
 
     private static long? LimitOf(TopicSettings settings, string name) =>

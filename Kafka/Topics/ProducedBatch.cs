@@ -40,6 +40,9 @@ internal sealed record ProducedBatch(KafkaBatch Header, PooledBuffer Messages, i
     /// <summary>Whether the rules of the topic have given its messages the time of the log.</summary>
     public bool HasLogTime { get; set; }
 
+    /// <summary>The positions of its messages without a key; null until the rules of a compacted topic ask.</summary>
+    public List<int>? Keyless { get; set; }
+
     /// <summary>Its messages as one or more serialized <see cref="TopicMessages"/>.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Expand() =>
         StepCompression.PartsOf(Messages.Written).Select(part => CompressedBatch.Expand(part));

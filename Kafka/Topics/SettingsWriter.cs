@@ -14,9 +14,12 @@ namespace Chorus.Kafka.Topics;
 /// <param name="IsFull">Whether they are stored in the form of command version 5.</param>
 internal readonly record struct WrittenSettings(KafkaOutcome Outcome, ulong TopicId = 0, bool IsFull = false)
 {
+    /// <summary>Whether they are not stored because another change has come first.</summary>
+    public bool IsOutdated { get; init; }
+
     /// <summary>All settings of the topic afterwards.</summary>
     public TopicSettings After(TopicSettings before, SettingsChange change) =>
-        IsFull ? TopicState.MergeAll(before, change.Full!) : TopicState.Merge(before, change.Plain);
+        IsFull ? TopicState.MergeWithCompaction(before, change.Full!) : TopicState.Merge(before, change.Plain);
 }
 
 /// <summary>
@@ -41,6 +44,8 @@ internal sealed class SettingsWriter(ICommandClient client, AppendStore producer
         if (change.Full is not null && (hasVersion5 || !change.IsFullOptional))
         {
             Kind kind = step.Kind == Kind.Set ? Kind.Configure : Kind.CreateConfigured;
+            if (change.Full.HasCompact)
+                kind = step.Kind == Kind.Set ? Kind.ConfigureCompaction : Kind.CreateCompacted;
             ClientResult full = await SendAsync(step, kind, change.Full).ConfigureAwait(false);
             // A leader of 0.4.0 calls the step malformed.
             if (full.Code is not (Code.Refused or Code.BadRequest))
@@ -62,7 +67,7 @@ internal sealed class SettingsWriter(ICommandClient client, AppendStore producer
         TopicReply reply = TopicReply.Parser.ParseFrom(result.Payload.Span);
         return reply.Failure == Failure.None
             ? new(default, reply.Results[0].TopicId)
-            : new(KafkaTopicAdmin.OutcomeOf(reply));
+            : new(KafkaTopicAdmin.OutcomeOf(reply)) { IsOutdated = reply.Failure == Failure.Outdated };
     }
 
     private async Task<ClientResult> SendAsync(TopicStep step, Kind kind, TopicSettings settings)

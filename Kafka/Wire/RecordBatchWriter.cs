@@ -20,6 +20,7 @@ internal struct RecordBatchWriter
     private int _start;
     private int _count;
     private long _baseOffset;
+    private int _lastOffsetDelta;
     private long _baseTimeMs;
     private long _highestTimeMs;
     private bool _hasOwnTimes;
@@ -31,33 +32,33 @@ internal struct RecordBatchWriter
     /// <param name="bytesMax">The limit of all that is written.</param>
     /// <param name="firstBytesMax">That limit while there is only the first stored batch.</param>
     /// <param name="labels">With the log's time, each stored batch becomes a record batch of its own.</param>
-    /// <returns>The number of messages; 0 if nothing fits.</returns>
-    public static int Write(
+    /// <returns>The offset after the last message; <paramref name="from"/> if nothing fits.</returns>
+    public static ulong Write(
         PooledBuffer output, FetchedPage page, ulong from, int bytesMax, int firstBytesMax, BatchLabels labels)
     {
         int start = output.Length;
-        int count = 0;
+        ulong next = from;
         RecordBatchWriter writer = default;
         if (page.Batches is [{ } first, ..] && !CanPassOn(first, labels))
             output.GetSpan(RecordBatch.HeaderBytes + page.Bytes + (page.Bytes / 16));
         foreach (PageBatch batch in page.Batches)
         {
             bool passesOn = CanPassOn(batch, labels);
-            if (passesOn || labels.UsesLogTime)
+            if (passesOn || labels.UsesLogTime || writer.IsFarFrom(batch))
                 writer.End(output, labels);
             RecordBatchWriter before = writer;
             int lengthBefore = output.Length;
             ulong end = passesOn ? PassOn(output, batch, labels) : writer.Add(output, batch, from);
-            if (output.Length - start > (count == 0 ? firstBytesMax : bytesMax))
+            if (output.Length - start > (next == from ? firstBytesMax : bytesMax))
             {
                 writer = before;
                 output.Length = lengthBefore;
                 break;
             }
-            count += (int)(end - Math.Clamp(from, batch.Offset, end));
+            next = Math.Max(next, end);
         }
         writer.End(output, labels);
-        return count;
+        return next;
     }
 
     // Messages without a time get that of the log, which a header can give only to all records alike.
@@ -76,6 +77,7 @@ internal struct RecordBatchWriter
         {
             _start = output.Length,
             _count = compressed.Count,
+            _lastOffsetDelta = compressed.Count - 1,
             _baseOffset = (long)batch.Offset,
             _baseTimeMs = hasOwnTimes ? compressed.BaseTimeMs : batch.TimeMicros / 1_000,
             _highestTimeMs = compressed.Summary.HighestTimeMs(batch.TimeMicros),
@@ -86,6 +88,9 @@ internal struct RecordBatchWriter
         writer.End(output, labels, compressed.Codec);
         return batch.Offset + (ulong)compressed.Count;
     }
+
+    // Offsets are differences of 32 bits, which the holes of a compacted topic can exceed.
+    private readonly bool IsFarFrom(PageBatch batch) => (long)batch.Offset - _baseOffset > int.MaxValue / 2;
 
     // Returns the offset after the batch.
     private ulong Add(PooledBuffer output, PageBatch batch, ulong from)
@@ -111,7 +116,8 @@ internal struct RecordBatchWriter
             output.Append(RecordBatch.HeaderBytes);
         }
         _highestTimeMs = Math.Max(_highestTimeMs, timeMs);
-        record.Write(output, timeMs - _baseTimeMs, offset - _baseOffset);
+        _lastOffsetDelta = (int)(offset - _baseOffset);
+        record.Write(output, timeMs - _baseTimeMs, _lastOffsetDelta);
     }
 
     // Writes the header, so that the next message begins another record batch.
@@ -128,7 +134,7 @@ internal struct RecordBatchWriter
         batch[RecordBatch.MagicAt] = RecordBatch.Magic;
         short attributes = labels.UsesLogTime && !_hasOwnTimes ? RecordBatch.LogAppendTime : default;
         WriteInt16BigEndian(batch[RecordBatch.AttributesAt..], (short)(attributes | (short)codec));
-        WriteInt32BigEndian(batch[RecordBatch.LastOffsetDeltaAt..], _count - 1);
+        WriteInt32BigEndian(batch[RecordBatch.LastOffsetDeltaAt..], _lastOffsetDelta);
         WriteInt64BigEndian(batch[RecordBatch.BaseTimeAt..], _baseTimeMs);
         WriteInt64BigEndian(batch[RecordBatch.HighestTimeAt..], _highestTimeMs);
         WriteInt32BigEndian(batch[RecordBatch.CountAt..], _count);

@@ -40,6 +40,8 @@ internal static class TopicStepText
                 json.WriteNumber(name, number!.Value);
             if (step.Settings is { HasUntilConsumed: true } settings)
                 json.WriteBoolean("until_consumed", settings.UntilConsumed);
+            if (step.Settings is { HasCompact: true })
+                json.WriteBoolean("compact", step.Settings.Compact);
             if (step.Kind.IsPublish() || step.Kind.IsAppend())
                 WriteMessages(json, MessagesOf(step));
             json.WriteEndObject();
@@ -60,6 +62,9 @@ internal static class TopicStepText
     // A tool shows what it can of any record.
     private static IReadOnlyList<TopicMessage> MessagesOf(TopicStep step)
     {
+        // Its message is a block of messages that the log has shown already.
+        if (step.Kind == Kind.Keep)
+            return [];
         try
         {
             return TopicMessages.Parser.ParseOrNull(StepCompression.Expand(step).Span)?.Messages ?? [];
@@ -86,6 +91,8 @@ internal static class TopicStepText
             ("partition", step.HasPartition ? step.Partition : null),
             ("from", step.Kind == Kind.Commit ? step.From : null),
             ("offset", step.HasOffset ? step.Offset : null),
+            ("until", step.Keep?.Until),
+            ("kept", step.Keep?.Block?.Count),
             ("jobs", step.Kind == Kind.Take ? step.Count : null),
             ("receipts", step.Kind == Kind.Settle ? (ulong)step.Receipts.Count : null),
             ("partitions", step.Settings is { HasPartitions: true } ? step.Settings.Partitions : null),
@@ -100,6 +107,8 @@ internal static class TopicStepText
             + string.Concat(NumbersOf(step).Select(field => $" {field.Name} {field.Number}"));
         if (step.Settings is { HasUntilConsumed: true } settings)
             text += settings.UntilConsumed ? " until consumed" : " not until consumed";
+        if (step.Settings is { HasCompact: true })
+            text += step.Settings.Compact ? " compacted" : " not compacted";
         if (CompressionOf(step) is { Length: > 0 } compression)
             text += $" compression {compression}";
         return MessagesOf(step) is [{ } first, ..] messages

@@ -26,7 +26,7 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         TopicInfo? info = await requests.FindAsync(topic, false, cancellation).ConfigureAwait(false);
-        if (info is null || !ServesHistory)
+        if (info is null || !ServesHistory || info.Compacted)
             return info;
         // Only the Loggers know the first offsets, and producers must not wait for them.
         foreach (PartitionInfo range in info.Partitions)
@@ -36,7 +36,7 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
     {
-        if (!ServesHistory)
+        if (!ServesHistory || topic.Compacted)
             return topic.Partitions[partition].First;
         PartitionBounds bounds =
             await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);

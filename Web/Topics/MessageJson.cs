@@ -27,6 +27,8 @@ internal static class MessageJson
             json.WriteNumber("producer_time_ms", message.TimeMs);
         Write(json, "key", message.HasKey ? message.Key : null);
         Write(json, "value", message.HasValue ? message.Value : null);
+        if (stored is { IsCompacted: true, IsTombstone: true })
+            json.WriteBoolean("tombstone", true);
         if (message.Headers.Count > 0)
         {
             // An array, because names may repeat.

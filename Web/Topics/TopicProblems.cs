@@ -25,6 +25,8 @@ internal static class TopicProblems
         Failure.Limit => new(409, "limit_reached", "Limit reached", detail),
         Failure.Fenced => new(409, "fenced", "The consumer is in use", detail),
         Failure.WrongKind => new(409, "wrong_kind", "The consumer is of the other kind", detail),
+        Failure.NoKey => new(400, "no_key", "A message has no key", detail, "Add ?key=KEY, or key to each message"),
+        Failure.Compacted => new(409, "compacted", "The topic is compacted", detail),
         Failure.Full => new(507, "topic_full", "Topic full", detail),
         Failure.Moving => new(503, "moving", "The slot is moving", detail),
         _ => new(409, "refused", "Not possible in the current cluster state", detail),

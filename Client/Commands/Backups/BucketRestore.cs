@@ -130,8 +130,8 @@ internal sealed class BucketRestore : IDisposable
             }
         }
         StoredMessages stored = ListMessages();
-        bool HasOlder(Partition partition) => partition.First > 0
-            && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.First);
+        bool HasOlder(Partition partition) => partition.FirstOriginal > 0
+            && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.FirstOriginal);
         if (restored.Topics.SelectMany(topic => topic.Partitions).Any(HasOlder))
         {
             _terminal.Error.WriteLine(

@@ -55,7 +55,7 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
                 if (reader.Gap is var (from, until))
                     owned.SkipGap(from, until);
                 waitedMs += page.Count == 0 ? (double)reader.WaitMs / (poll.Count + 1) : 0;
-                if (!options.StopAtEnd || reader.Next < topic.Partitions[(int)owned.Number].End)
+                if (reader.Next < reader.Until)
                     poll.Add(reader);
                 try
                 {

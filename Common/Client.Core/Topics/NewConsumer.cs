@@ -75,7 +75,8 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
         return count == 0 ? null : $"{limit}{count} older {(count == 1 ? "message" : "messages")}";
     }
 
-    private static bool IsTrimmed(TopicInfo topic) => topic.Partitions.Any(range => range.First > 0);
+    private static bool IsTrimmed(TopicInfo topic) =>
+        !topic.Compacted && topic.Partitions.Any(range => range.First > 0);
 
     private static async Task<T[]> ForEachPartitionAsync<T>(TopicInfo topic, Func<int, ValueTask<T>> find)
     {

@@ -47,6 +47,9 @@ internal sealed class PartitionReader(
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next => fetch.Offset;
 
+    /// <summary>Where its caller stops. Compaction may move that further.</summary>
+    public ulong Until { get; set; } = ulong.MaxValue;
+
     /// <summary>How long a fetch waits at the end of the partition.</summary>
     public uint WaitMs => fetch.WaitMs;
 
@@ -79,6 +82,7 @@ internal sealed class PartitionReader(
         PageBytes = read.Page.Bytes;
         _failingSinceMs = null;
         fetch.Offset = read.Next;
+        Until = read.Extend(Until);
         _beginsAnywhere &= messages.Count == 0;
         return messages;
     }

@@ -45,7 +45,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     private const int LanesMin = 1024;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<(int Partition, string? Producer), PublishLane> _lanes = [];
+    private readonly Dictionary<(int Partition, string? Producer, bool IsDoomed), PublishLane> _lanes = [];
 
     // The unsettled lanes of named producers from before the topic got more partitions.
     private readonly Dictionary<string, List<PublishLane>> _retired = [];
@@ -179,7 +179,9 @@ internal sealed class Publisher(TopicRequests requests, string topic)
             ?? PartitionChoice.Of(
                 count, key is not null, (key ?? ByteString.Empty).Span, producer, options.Sequence, opened.Partitioner)
             ?? (_turn = (_turn + 1) % count);
-        if (!_lanes.TryGetValue((partition, options.Producer), out PublishLane? lane))
+        // The topic will refuse this message, and with it all others of its lane.
+        bool isDoomed = opened.Compact && key is null && options.Producer is null;
+        if (!_lanes.TryGetValue((partition, options.Producer, isDoomed), out PublishLane? lane))
         {
             Sweep();
             var template = new TopicStep
@@ -193,7 +195,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
                 Lasting = options is { Producer: not null, IsBrief: false },
             };
             lane = new PublishLane(requests, template, options.Producer is not null, _lock, () => Forget(opened));
-            _lanes[(partition, options.Producer)] = lane;
+            _lanes[(partition, options.Producer, isDoomed)] = lane;
         }
         lane.Add(publication);
     }
@@ -204,7 +206,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         if (!ReferenceEquals(opened, _opened))
             return;
         _opened = null;
-        foreach (((_, string? producer), PublishLane lane) in _lanes)
+        foreach (((_, string? producer, _), PublishLane lane) in _lanes)
         {
             if (producer is not null && !lane.IsIdle && !_retired.TryAdd(producer, [lane]))
                 _retired[producer].Add(lane);
@@ -217,7 +219,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     {
         if (_lanes.Count < _sweepAt)
             return;
-        foreach ((int, string?) idle in _lanes.Where(lane => lane.Value.IsIdle).Select(lane => lane.Key).ToArray())
+        foreach (var idle in _lanes.Where(lane => lane.Value.IsIdle).Select(lane => lane.Key).ToArray())
             _lanes.Remove(idle);
         _sweepAt = Math.Max(LanesMin, 2 * _lanes.Count);
     }

@@ -19,7 +19,7 @@ public class ReceivedMessage<T>
     /// <summary>Its partition.</summary>
     public int Partition => _stored.Partition;
 
-    /// <summary>Its number in the partition, from 0 and without gaps.</summary>
+    /// <summary>Its number in the partition, from 0. Only compaction leaves numbers out.</summary>
     public long Offset => _stored.Offset;
 
     /// <summary>Which try of a hosted consumer this is, from 1. Always 1 for other readers.</summary>
@@ -47,6 +47,9 @@ public class ReceivedMessage<T>
 
     /// <summary>The bytes of its value; null if it has none.</summary>
     public ReadOnlyMemory<byte>? Data => _stored.Field(TopicMessage.ValueFieldNumber);
+
+    /// <summary>Whether it has a key and no value. In a compacted topic, that deletes the key.</summary>
+    public bool IsTombstone => _stored.IsTombstone;
 
     /// <summary>Its value. It is converted here, so that a bad message does not end the loop that reads it.</summary>
     /// <exception cref="ValueFormatException">It has no value, or one of another type; see <see cref="Data"/>.

@@ -47,6 +47,15 @@ public sealed class TopicClient
         return publish.WaitAsync(cancellation);
     }
 
+    /// <summary>Publishes a message with a key and no value, which deletes that key from a compacted topic.</summary>
+    /// <param name="key">The key.</param>
+    /// <param name="cancellation">Ends the wait, not the publish.</param>
+    public Task<PublishResult> PublishTombstoneAsync(string key, CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return PublishAsync<byte[]>(null, new PublishOptions { Key = key }, cancellation);
+    }
+
     /// <summary>
     /// Reads messages, each partition in order, and waits for more; also for the topic to be created.
     /// </summary>
@@ -165,7 +174,7 @@ public sealed class TopicClient
         {
             throw Malformed($"has a value that is not of type {typeof(T).Name}", error.InnerException);
         }
-        throw Malformed("has no value", null);
+        throw Malformed(message.IsTombstone ? "has no value; check IsTombstone first" : "has no value", null);
 
         ValueFormatException Malformed(string problem, Exception? inner) =>
             new(Name, inner, $"message {message.Offset} of partition {message.Partition} of topic {Name} {problem}");
@@ -185,7 +194,7 @@ public sealed class TopicClient
     {
         var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
         TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
-        bool reachesLoggers = step.Kind == Kind.Reset && to.IsBeginning
+        bool reachesLoggers = step.Kind == Kind.Reset && to.IsBeginning && !topic.Compacted
             && topic.Partitions.Any(range => range.First > 0)
             && await reading.HasHistoryAsync(cancellation).ConfigureAwait(false);
         List<TopicStep> steps = [];

@@ -43,6 +43,12 @@ public enum TopicError
 
     /// <summary>The job that was named is finished, or not in the state that the operation needs.</summary>
     NoJob,
+
+    /// <summary>The topic is compacted, and a message has no key.</summary>
+    NoKey,
+
+    /// <summary>A compacted topic cannot be a work queue, or keep messages until they are consumed.</summary>
+    Compacted,
 }
 
 /// <summary>An operation on a topic was refused, and has changed nothing.</summary>

@@ -39,6 +39,21 @@ public sealed record TopicOptions
     /// </summary>
     public TopicCompression? Compression { get; init; }
 
+    /// <summary>
+    /// Whether the topic keeps only the newest message of each key; every message then needs a key. It lifts the
+    /// default limits of age and size, and needs command version 6. Default false.
+    /// </summary>
+    public bool? Compact { get; init; }
+
+    /// <summary>
+    /// How soon compaction removes a message that a newer one has replaced, even if that frees little space.
+    /// <see cref="TimeSpan.Zero"/>, the default, waits until half of a partition would go.
+    /// </summary>
+    public TimeSpan? CompactWithin { get; init; }
+
+    /// <summary>How long compaction keeps a tombstone for readers that are under way. Default one day.</summary>
+    public TimeSpan? TombstoneAge { get; init; }
+
     internal static TopicOptions Of(TopicSettings settings) => new()
     {
         Partitions = (int)settings.Partitions,
@@ -49,6 +64,9 @@ public sealed record TopicOptions
         Compression = settings is { HasCompression: true, Compression: not Protocol.Compression.Producer }
             ? (TopicCompression)settings.Compression
             : null,
+        Compact = settings.Compact ? true : null,
+        CompactWithin = TimeOf(settings, CompactionSettings.MaxLag),
+        TombstoneAge = TimeOf(settings, CompactionSettings.TombstoneAge),
     };
 
     internal TopicSettings ToSettings()
@@ -64,14 +82,27 @@ public sealed record TopicOptions
             settings.UntilConsumed = untilConsumed;
         if (Compression is { } compression)
             settings.Compression = (Compression)compression;
+        if (Compact is { } compact)
+            settings.Compact = compact;
+        if (CompactWithin is { } within)
+            CompactionSettings.Declare(settings, CompactionSettings.MaxLag, within.Ticks == 0 ? null : MsOf(within));
+        if (TombstoneAge is { } tombstoneAge)
+            CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, MsOf(tombstoneAge));
         return settings;
     }
+
+    private static TimeSpan? TimeOf(TopicSettings settings, string name) =>
+        settings.Compact && CompactionSettings.Find(settings, name) is { } ms ? TimeSpan.FromMilliseconds(ms) : null;
+
+    // A negative time, such as Timeout.InfiniteTimeSpan, means no end.
+    private static long MsOf(TimeSpan time) =>
+        time < TimeSpan.Zero ? (long)TopicLimits.AgeMsMax : (long)Math.Ceiling(time.TotalMilliseconds);
 }
 
 /// <summary>What a topic holds, at one index of the log.</summary>
 /// <param name="Name">Its name.</param>
 /// <param name="Id">Never used again, and different after a restore.</param>
-/// <param name="Options">Its settings. None is null, except a compression that is the default.</param>
+/// <param name="Options">Its settings. The compression and those of compaction are null at their defaults.</param>
 /// <param name="Partitions">Its partitions, by number.</param>
 /// <param name="Consumers">Its consumers, by name.</param>
 public sealed record TopicDescription(
@@ -86,7 +117,7 @@ public sealed record TopicDescription(
 
     internal static TopicDescription Of(TopicInfo info) => new(
         info.Name, info.Id, TopicOptions.Of(info.Settings),
-        [.. info.Partitions.Select(one => new PartitionDescription((long)one.First, (long)one.End, (long)one.Bytes))],
+        [.. info.Partitions.Select(PartitionDescription.Of)],
         [.. info.Consumers.Select(consumer => Of(consumer, info))])
     {
         Compression = (TopicCompression)info.Settings.Compression,
@@ -121,7 +152,14 @@ public sealed record TopicDescription(
 /// <param name="First">The offset of the oldest.</param>
 /// <param name="End">The offset that the next message will get.</param>
 /// <param name="Bytes">The space that they take on each replica.</param>
-public sealed record PartitionDescription(long First, long End, long Bytes);
+public sealed record PartitionDescription(long First, long End, long Bytes)
+{
+    /// <summary>About how many offsets between the two have lost their messages to compaction.</summary>
+    internal long Holes { get; init; }
+
+    internal static PartitionDescription Of(PartitionInfo info) =>
+        new((long)info.First, (long)info.End, (long)info.Bytes) { Holes = (long)info.Holes };
+}
 
 /// <summary>How far a consumer is.</summary>
 /// <param name="Name">Its name.</param>

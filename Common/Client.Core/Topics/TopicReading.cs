@@ -52,6 +52,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         options, from?.IsBeginning ?? (offset == 0 && options is ConsumeOptions { IncludesHistory: true }))
     {
         IsConsumer = from is null,
+        Until = options.StopAtEnd ? topic.Partitions[partition].End : ulong.MaxValue,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
         ReadsAhead = topic.Partitions.Count == 1,
     };
@@ -81,17 +82,15 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
         await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
-        Dictionary<PartitionReader, ulong> ends = [];
         foreach (int number in partition is { } one ? [one] : Enumerable.Range(0, topic.Partitions.Count))
         {
             PartitionReader reader = ReaderOf(topic, number, OffsetOf(topic, number, from), from);
-            ends[reader] = options.StopAtEnd ? topic.Partitions[number].End : ulong.MaxValue;
-            if (reader.Next < ends[reader])
+            if (reader.Next < reader.Until)
                 poll.Add(reader);
         }
         while (poll.Count > 0 && await poll.NextAsync().ConfigureAwait(false) is var (reader, page))
         {
-            ulong end = ends[reader];
+            ulong end = reader.Until;
             if (reader.Next < end)
                 poll.Add(reader);
             else

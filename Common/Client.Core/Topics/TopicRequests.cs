@@ -87,8 +87,13 @@ internal sealed class TopicRequests(ICommandClient client)
     }
 
     /// <summary>What the result of every step says about a topic.</summary>
-    public static TopicResult ResultOf(TopicInfo topic) =>
-        new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
+    public static TopicResult ResultOf(TopicInfo topic) => new()
+    {
+        TopicId = topic.Id,
+        Partitions = topic.Settings.Partitions,
+        Partitioner = topic.Settings.Partitioner,
+        Compact = topic.Settings.Compact,
+    };
 
     /// <summary>The id and the partitions of a topic, which is created if it is missing.</summary>
     public async ValueTask<TopicResult> OpenAsync(string name) =>
@@ -150,8 +155,8 @@ internal sealed class TopicRequests(ICommandClient client)
     private static string OperationOf(Kind kind) => kind switch
     {
         Kind.Publish => "publish",
-        Kind.CreateConfigured => "create",
-        Kind.Configure => "set",
+        Kind.CreateConfigured or Kind.CreateCompacted => "create",
+        Kind.Configure or Kind.ConfigureCompaction => "set",
         _ => kind.ToString().ToLowerInvariant(),
     };
 

@@ -92,9 +92,15 @@ internal static class MissingMessages
     /// <param name="state">Knows the names of their topics; null if there is no state yet.</param>
     public static string Describe(IReadOnlyList<ExtentInfo> extents, TopicState? state)
     {
-        string Of(ExtentInfo extent) => $"{extent.First} to {extent.End - 1} of partition {extent.Partition}"
-            + (state?.PartitionOf(ExtentKey.Of(extent)) is { } partition ? $" of topic {partition.Topic.Name}" : "")
-            + $" ({TopicFolder.Name}/{ExtentKey.Of(extent).FileName})";
+        string Of(ExtentInfo extent)
+        {
+            var key = ExtentKey.Of(extent);
+            (string topic, ulong from, ulong until) =
+                state?.PartitionOf(key)?.Locate(extent.First, extent.End) ?? ("", extent.First, extent.End);
+            return $"{from} to {until - 1} of partition {extent.Partition}"
+                + (topic.Length > 0 ? $" of topic {topic}" : "") + $" ({TopicFolder.Name}/{key.FileName})";
+        }
+
         return $"the messages {string.Join(", ", extents.Take(NamedMax).Select(Of))}"
             + (extents.Count > NamedMax ? $", and {Plural.Grouped(extents.Count - NamedMax, "more file")}" : "");
     }

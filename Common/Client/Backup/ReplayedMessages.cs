@@ -52,7 +52,7 @@ internal sealed class ReplayedMessages(
 
     /// <summary>The messages that the topics keep.</summary>
     public long Count =>
-        state.Topics.SelectMany(topic => topic.Partitions).Sum(partition => (long)(partition.End - partition.First));
+        state.Topics.SelectMany(topic => topic.Partitions).Sum(partition => (long)partition.MessageCount);
 
     /// <summary>Replays the log again, and hands all its messages to a sink.</summary>
     public void Replay(IMessageSink sink) => replay(sink);

@@ -67,18 +67,9 @@ internal static class MessageBatch
     /// <summary>The key of the first message of a valid batch; false if it has none.</summary>
     public static bool TryGetFirstKey(ReadOnlySpan<byte> batch, out ReadOnlySpan<byte> key)
     {
-        key = default;
-        bool isFound = false;
         var messages = new WireReader(batch);
         messages.Read();
-        for (var fields = new WireReader(messages.Bytes); fields.Read();)
-        {
-            if (fields.Field != TopicMessage.KeyFieldNumber)
-                continue;
-            key = fields.Bytes;
-            isFound = true;
-        }
-        return isFound;
+        return TryGetKey(messages.Bytes, out key, out _);
     }
 
     /// <summary>Whether a message of a valid batch has a key.</summary>
@@ -87,6 +78,39 @@ internal static class MessageBatch
         while (!batch.IsEmpty && !TryGetFirstKey(batch, out _))
             batch = Skip(batch, 1);
         return !batch.IsEmpty;
+    }
+
+    /// <summary>The positions of the messages of a valid batch that have no key.</summary>
+    public static List<int> FindKeyless(ReadOnlySpan<byte> batch)
+    {
+        List<int> positions = [];
+        var messages = new WireReader(batch);
+        for (int position = 0; messages.Read(); position++)
+        {
+            if (!TryGetKey(messages.Bytes, out _, out _))
+                positions.Add(position);
+        }
+        return positions;
+    }
+
+    /// <summary>The key of a valid message, which may be empty; false if it has none.</summary>
+    /// <param name="message">The message.</param>
+    /// <param name="key">Its key.</param>
+    /// <param name="hasValue">Whether it has a value, which may be empty.</param>
+    public static bool TryGetKey(ReadOnlySpan<byte> message, out ReadOnlySpan<byte> key, out bool hasValue)
+    {
+        key = default;
+        hasValue = false;
+        bool isFound = false;
+        for (var fields = new WireReader(message); fields.Read();)
+        {
+            hasValue |= fields.Field == TopicMessage.ValueFieldNumber;
+            if (fields.Field != TopicMessage.KeyFieldNumber)
+                continue;
+            key = fields.Bytes;
+            isFound = true;
+        }
+        return isFound;
     }
 
     /// <summary>The time of a message: its producer's, or else that of its record.</summary>

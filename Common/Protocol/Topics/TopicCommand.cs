@@ -17,8 +17,7 @@ internal static class TopicCommand
 
     /// <summary>Whether a command may change which messages its topic keeps. Allocates nothing.</summary>
     public static bool ChangesRetention(in StoreCommand command) => HasSettings(command)
-        || (command.Operation == Operation.TopicWrite
-            && KindOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber)) == Kind.Share);
+        || (command.Operation == Operation.TopicWrite && KindOf(command) == Kind.Share);
 
     /// <summary>Whether steps of a kind have one batch for one partition.</summary>
     public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
@@ -31,19 +30,28 @@ internal static class TopicCommand
     public static bool MayBeCompressed(this Kind kind) =>
         kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
 
+    /// <summary>Whether they change the settings of a topic that exists.</summary>
+    public static bool IsSetting(this Kind kind) => kind is Kind.Set or Kind.Configure or Kind.ConfigureCompaction;
+
     /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
-    public static Kind KindToCreate(TopicSettings? settings) =>
-        settings is { HasCompression: true } ? Kind.CreateConfigured : Kind.Create;
+    public static Kind KindToCreate(TopicSettings? settings) => settings switch
+    {
+        { Compact: true } => Kind.CreateCompacted,
+        { HasCompression: true } or { Declared.Count: > 0 } => Kind.CreateConfigured,
+        _ => Kind.Create,
+    };
 
     /// <summary>The oldest step that changes them. A compression replaces a codec that Kafka's clients have named.
     /// </summary>
     public static TopicStep StepToSet(TopicSettings settings)
     {
         var step = new TopicStep { Kind = Kind.Set, Settings = settings.Clone() };
-        if (!settings.HasCompression)
-            return step;
-        step.Kind = Kind.Configure;
-        step.Settings.Declared.Add(new DeclaredSetting { Name = DeclaredSettings.CompressionType });
+        if (settings.HasCompression)
+            step.Settings.Declared.Add(new DeclaredSetting { Name = DeclaredSettings.CompressionType });
+        if (settings.HasCompact)
+            step.Kind = Kind.ConfigureCompaction;
+        else if (step.Settings.Declared.Count > 0)
+            step.Kind = Kind.Configure;
         return step;
     }
 
@@ -58,6 +66,11 @@ internal static class TopicCommand
         }
         return (Kind)kind;
     }
+
+    /// <summary>The kind of the only step of a TOPIC_WRITE; with several, that of the last. Allocates nothing.
+    /// </summary>
+    public static Kind KindOf(in StoreCommand command) =>
+        KindOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber));
 
     /// <summary>Whether a step of a command may have compressed batches. Allocates nothing.</summary>
     public static bool HasCompressed(in StoreCommand command)

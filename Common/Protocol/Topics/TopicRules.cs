@@ -40,6 +40,10 @@ internal static class TopicRules
         $"Raise the limits with Client topic set {topic}, or run a Logger, with -history for Kafka's groups. Delete "
         + "the consumer if it is not used";
 
+    /// <summary>The refusal of a message without a key by a compacted topic.</summary>
+    public static string NoKeyText(string topic) =>
+        $"topic {topic} is compacted, so every message needs a key; nothing of this batch was published";
+
     /// <summary>The refusal of a GROW that adds no partition.</summary>
     public static string HasPartitionsText(string topic, int partitions) =>
         $"topic {topic} already has {Plural.Grouped(partitions, "partition")}, and their number can only be raised";
@@ -106,7 +110,7 @@ internal static class TopicRules
         return null;
     }
 
-    private static bool IsLoneMessage(TopicStep step) => step.Kind == Kind.Publish
+    private static bool IsLoneMessage(TopicStep step) => step.Kind is Kind.Publish or Kind.Keep
         && MessageBatch.Measure(step.Messages.Span, countMax: 1).Length == step.Messages.Length;
 
     private static string? Check(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
@@ -115,17 +119,22 @@ internal static class TopicRules
             return error;
         if (step.Kind.IsPublish())
             return CheckPublish(step, batches);
+        if (step.Kind == Kind.Keep)
+            return CheckKeep(step, batches);
         return step.Kind.IsAppend() ? CheckAppend(step, messageBytesMax, batches) : CheckOther(step);
     }
 
     private static string? CheckOther(TopicStep step) => step.Kind switch
     {
         Kind.Grow when step.Settings is not { HasPartitions: true } => "a GROW must name the number of partitions",
-        Kind.CreateWithPartitioner or Kind.CreateConfigured
+        Kind.CreateWithPartitioner or Kind.CreateConfigured or Kind.CreateCompacted
             when step.Settings?.Partitioner is not (Partitioner.Slot or Partitioner.Murmur2) =>
             "the partitioner must be slot or murmur2",
         Kind.Create or Kind.CreateWithPartitioner or Kind.Set or Kind.Grow => CheckSettings(step),
-        Kind.Configure or Kind.CreateConfigured => CheckSettings(step) ?? CheckConfiguration(step.Settings),
+        Kind.CreateCompacted when step.Settings is { Compact: true, UntilConsumed: true } =>
+            "a compacted topic cannot keep messages until they are consumed; choose one of the two",
+        Kind.Configure or Kind.CreateConfigured or Kind.ConfigureCompaction or Kind.CreateCompacted =>
+            CheckSettings(step) ?? CheckConfiguration(step.Settings),
         Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
@@ -154,6 +163,19 @@ internal static class TopicRules
         return step.Sequences.Count == 1 || step.Sequences.Count == batch.Count
             ? null
             : "a producer must give one sequence for the batch, or one for each message";
+    }
+
+    private static string? CheckKeep(TopicStep step, Queue<BatchSummary> batches)
+    {
+        if (step.Keep is not { } keep)
+            return "a KEEP must say what it replaces";
+        if (keep.Block is not { } block)
+            return null;
+        BatchSummary batch = MessageBatch.Measure(step.Messages.Span);
+        batches.Enqueue(batch);
+        return batch.Count == 1 && batch.Length == step.Messages.Length && block.End <= keep.Until
+            ? null
+            : "the block of a KEEP must be one message, and end within the step";
     }
 
     private static string? CheckAppend(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
@@ -200,8 +222,7 @@ internal static class TopicRules
 
     private static string? CheckSettings(TopicStep step) => step.Settings switch
     {
-        { HasPartitions: true } when step.Kind is Kind.Set or Kind.Configure =>
-            "a SET cannot change the number of partitions",
+        { HasPartitions: true } when step.Kind.IsSetting() => "a SET cannot change the number of partitions",
         { HasPartitions: true, Partitions: 0 or > TopicLimits.PartitionsMax } =>
             $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions",
         { AgeMs: > TopicLimits.AgeMsMax } => "the age limit can be up to 100 years; 0 means no limit",

@@ -81,6 +81,10 @@ public static class ReplicaMetrics
             set.Add("chorus_topic_bytes", topic.Bytes, ("topic", topic.Name));
             set.Add("chorus_topic_messages", topic.Messages, ("topic", topic.Name));
             set.Add("chorus_topic_published_total", topic.Published, ("topic", topic.Name));
+            if (!topic.HasUncompactedBytes)
+                continue;
+            set.Add("chorus_topic_uncompacted_bytes", topic.UncompactedBytes, ("topic", topic.Name));
+            set.Add("chorus_topic_compaction_time_seconds", topic.CompactedMicros / 1e6, ("topic", topic.Name));
         }
         foreach (ConsumerLag one in topics.Lags)
         {

@@ -65,6 +65,13 @@ internal interface IReplicaExtension
     /// <summary>Whether a command that follows that index in the log makes a due command wrong.</summary>
     bool IsOutdated(byte[] due);
 
+    /// <summary>Once a round, where the core takes requests: appends its own commands, and asks for its own reads.
+    /// </summary>
+    void Propose();
+
+    /// <summary>The core has granted reads.</summary>
+    void NoteGrant(in ReadGrant grant);
+
     /// <summary>A restart would apply up to an index without hearing from a leader.</summary>
     void NoteStoredCommit(LogIndex commit);
 

@@ -199,6 +199,7 @@ internal sealed class ReplicaLoop
         _telemetry.Appended(begin, before, _log.LastIndex, isLeader: true);
         _context.Outcomes.Work(_applier.AppliedTerm);
         _due.Work();
+        _extension.Propose();
         _disks?.Work(_responder.NowMicros);
         _requests.Operate();
         _operators.Work();
@@ -528,7 +529,10 @@ internal sealed class ReplicaLoop
             _link.Send(outgoing);
         }
         foreach (ReadGrant grant in effects.Reads)
+        {
             _applier.Reads.Grant(grant);
+            _extension.NoteGrant(grant);
+        }
         if (effects.ReadsDropped)
             _applier.Reads.Drop(_link.ClientAddressOf(_node.Leader));
     }

@@ -51,6 +51,8 @@ internal sealed class StoreExtension : IReplicaExtension
             _kafkaSessions = new KafkaSessions(replica, groups);
         _versions = new VersionSwitch(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
+        if (_gate is not null)
+            Topics.Cleaner.Route = _gate.RouteOwn;
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
@@ -143,6 +145,10 @@ internal sealed class StoreExtension : IReplicaExtension
     public bool IsOutdated(byte[] due) => new StoreCommand(due) is { Part: StorePart.KafkaGroups } command
         ? _gate?.WouldRefuse(command) ?? false
         : _topicAdmission?.IsOutdated(due) ?? false;
+
+    public void Propose() => Topics?.Propose();
+
+    public void NoteGrant(in ReadGrant grant) => Topics?.NoteGrant(grant);
 
     public void NoteStoredCommit(LogIndex commit) => Topics?.StoredCommit = commit;
 

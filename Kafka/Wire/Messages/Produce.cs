@@ -40,6 +40,9 @@ internal sealed record ProduceResponse(ProduceResponse.Topic[] Responses) : IKaf
         int Index, KafkaError ErrorCode, long BaseOffset = -1, long LogAppendTimeMs = -1, long LogStartOffset = -1,
         string? ErrorMessage = null)
     {
+        /// <summary>The positions of the records that have caused the error.</summary>
+        public IReadOnlyList<int> RecordErrors { get; init; } = [];
+
         public void Write(KafkaWriter writer, short version)
         {
             writer.Int32(Index).Error(ErrorCode).Int64(BaseOffset);
@@ -47,9 +50,12 @@ internal sealed record ProduceResponse(ProduceResponse.Topic[] Responses) : IKaf
                 writer.Int64(LogAppendTimeMs);
             if (version >= 5)
                 writer.Int64(LogStartOffset);
-            // RecordErrors is empty.
             if (version >= 8)
-                writer.Length(0).String(ErrorMessage);
+            {
+                // librdkafka shows only the message of a record then.
+                writer.Structs(RecordErrors, position => writer.Int32(position).String(ErrorMessage));
+                writer.String(ErrorMessage);
+            }
         }
     }
 }

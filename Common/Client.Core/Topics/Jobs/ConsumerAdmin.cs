@@ -169,7 +169,9 @@ internal sealed class ConsumerAdmin(
         try
         {
             var ack = new TopicStep(StepOf(Kind.Settle)) { Receipts = { receipt }, DeadLetters = letters.Name };
-            TopicStep[] publishes = await PrepareLetterAsync(place, letters, attempts).ConfigureAwait(false);
+            StoredMessage job = await ReadAsync(place).ConfigureAwait(false);
+            TopicStep[] publishes =
+                await letters.PrepareAsync(job, Cause, attempts, cancellation).ConfigureAwait(false);
             await ApplyAsync([ack, .. publishes]).ConfigureAwait(false);
         }
         catch (ChorusClientException)
@@ -196,19 +198,23 @@ internal sealed class ConsumerAdmin(
             From = place.Offset,
             Offset = place.Offset + 1,
         };
-        TopicStep[] publishes = await PrepareLetterAsync(place, letters, attempts: null).ConfigureAwait(false);
+        StoredMessage message = await ReadAsync(place).ConfigureAwait(false);
+        TopicStep[] publishes = [];
+        // Compaction may have removed the message, and the next one has done nothing wrong.
+        if ((ulong)message.Offset == place.Offset)
+            publishes = await letters.PrepareAsync(message, Cause, attempts: null, cancellation).ConfigureAwait(false);
         await ApplyAsync([commit, .. publishes]).ConfigureAwait(false);
         // The owner would go on retrying the message.
         await RetryAsync(place.Partition, offset: null).ConfigureAwait(false);
     }
 
-    private async Task<TopicStep[]> PrepareLetterAsync(TopicStep place, DeadLetterTopic letters, long? attempts)
+    private async Task<StoredMessage> ReadAsync(TopicStep place)
     {
         List<StoredMessage> page = await new TopicReading(requests, topic, new ReadOptions { StopAtEnd = true })
             .ReadAsync(TopicPosition.At((long)place.Offset), (int)place.Partition, cancellation)
             .FirstOrDefaultAsync(one => one.Count > 0).ConfigureAwait(false)
             ?? throw NoJob(place, "does not exist");
-        return await letters.PrepareAsync(page[0], Cause, attempts, cancellation).ConfigureAwait(false);
+        return page[0];
     }
 
     // Returns the result of the last step.

@@ -39,6 +39,12 @@ internal sealed class FetchedPage
                 case TopicPage.DamagedFieldNumber:
                     IsDamaged = fields.Number != 0;
                     break;
+                case TopicPage.CompactedFieldNumber:
+                    IsCompacted = fields.Number != 0;
+                    break;
+                case TopicPage.HorizonFieldNumber:
+                    Horizon = fields.Number;
+                    break;
             }
         }
     }
@@ -70,8 +76,14 @@ internal sealed class FetchedPage
     /// <summary>Whether another source may have newer messages.</summary>
     public bool IsLagging { get; }
 
-    /// <summary>Whether it is unavailable because an object in a bucket is damaged.</summary>
+    /// <summary>Whether it is unavailable because an object in a bucket, or a compacted file, is damaged.</summary>
     public bool IsDamaged { get; }
+
+    /// <summary>Whether a replica has sent it for a topic that is or was compacted.</summary>
+    public bool IsCompacted { get; }
+
+    /// <summary>Compaction has removed messages for newer ones up to this offset.</summary>
+    public ulong Horizon { get; }
 
     /// <summary>Encodes a fetch for a page that this class will read.</summary>
     public static byte[] Query(string topic, TopicFetch fetch) =>

@@ -74,6 +74,11 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Whether it waits for something else than the files of the server that was asked first.</summary>
     public bool IsUnreachable => AwaitsLogger || Cause is WaitCause.Silent or WaitCause.Behind;
 
+    /// <summary>
+    /// Whether Loggers may stand in for the source. For a compacted topic they have values whose tombstones are gone.
+    /// </summary>
+    public bool AllowsLoggers => !Page.IsCompacted || CompactionMutants.LoggersServeCompacted;
+
     /// <summary>Whether the request itself was refused, so that waiting does not help.</summary>
     public bool IsRefused => Failure?.Code is Code.BadRequest or Code.Refused or Code.TooLarge;
 
@@ -84,9 +89,14 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Interprets the page of one server.</summary>
     public static ReadResult Of(TopicFetch fetch, FetchedPage page)
     {
+        // See TopicPage.compacted.
+        bool isWithheld = page is { IsCompacted: true, HasMessages: false };
         (ReadOutcome outcome, ulong next) = page.State switch
         {
+            PageState.Ok when isWithheld && page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
             PageState.Ok when page.Next > fetch.Offset => (ReadOutcome.Messages, page.Next),
+            PageState.Ok when isWithheld && page.IsLagging && page.End > fetch.Offset =>
+                (ReadOutcome.Wait, fetch.Offset),
             PageState.Ok => (ReadOutcome.AtEnd, fetch.Offset),
             PageState.Trimmed when page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
             PageState.NoTopic => (ReadOutcome.TopicGone, fetch.Offset),
@@ -100,8 +110,10 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         };
         if (outcome != ReadOutcome.Wait)
             return result;
+        if (isWithheld && !page.IsDamaged)
+            return result.WaitFor(WaitCause.Behind, "the server is cut off from the cluster, or catching up");
         return result.WaitFor(
-            page.IsLagging ? WaitCause.Download : WaitCause.Damaged,
+            page.IsLagging && !isWithheld ? WaitCause.Download : WaitCause.Damaged,
             $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at this server");
     }
 
@@ -121,13 +133,24 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     public ReadResult WaitFor(WaitCause cause, string obstacle) =>
         this with { Outcome = ReadOutcome.Wait, Cause = cause, Obstacle = obstacle };
 
+    /// <summary>
+    /// Where a reader must stop that was to stop at an end. Compaction may have removed a message before that end for
+    /// one after it, and the reader would miss the key.
+    /// </summary>
+    public ulong Extend(ulong end) => CompactionMutants.ReadersIgnoreHorizon ? end : Math.Max(end, Page.Horizon);
+
     /// <summary>The messages from <see cref="Offset"/> on.</summary>
     public IEnumerable<StoredMessage> Messages()
     {
         foreach (PageBatch batch in Page.Batches)
         {
             foreach ((ulong offset, ReadOnlyMemory<byte> bytes) in batch.From(Offset))
-                yield return new StoredMessage(Page.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes);
+            {
+                yield return new StoredMessage(Page.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes)
+                {
+                    IsCompacted = Page.IsCompacted,
+                };
+            }
         }
     }
 
@@ -147,6 +170,9 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
 /// <param name="Obstacle">Why the first offset is not known.</param>
 internal readonly record struct PartitionBounds(ulong? First, ulong FirstAtReplicas, ulong End, ReadResult? Obstacle)
 {
+    /// <summary>See <see cref="ReadResult.AllowsLoggers"/>.</summary>
+    public bool AllowsLoggers { get; init; }
+
     /// <exception cref="ChorusClientException">It is not known.</exception>
     public ulong RequireFirst() => First ?? throw Obstacle!.ToException();
 }

@@ -11,6 +11,12 @@ namespace Chorus.Common.Client;
 internal readonly record struct StoredMessage(
     ulong TopicId, int Partition, long Offset, long TimeMicros, ReadOnlyMemory<byte> Bytes)
 {
+    /// <summary>Whether it was read from a compacted topic.</summary>
+    public bool IsCompacted { get; init; }
+
+    /// <summary>Whether it has a key and no value, which deletes that key from a compacted topic.</summary>
+    public bool IsTombstone => MessageBatch.TryGetKey(Bytes.Span, out _, out bool hasValue) && !hasValue;
+
     /// <summary>A field of the message, in place; null if it is absent.</summary>
     public ReadOnlyMemory<byte>? Field(int number)
     {

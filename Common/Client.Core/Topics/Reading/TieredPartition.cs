@@ -53,7 +53,7 @@ internal sealed class TieredPartition(IPageSource nearest)
         {
             { Outcome: not ReadOutcome.AtEnd } => new(null, 0, 0, range),
             { Page.TopicId: 0 } => new(null, 0, 0, range.WaitFor(WaitCause.Behind, Behind)),
-            _ => new(range.Page.First, range.Page.First, range.End, null),
+            _ => new(range.Page.First, range.Page.First, range.End, null) { AllowsLoggers = range.AllowsLoggers },
         };
     }
 
@@ -62,7 +62,7 @@ internal sealed class TieredPartition(IPageSource nearest)
         ulong topicId, int partition, CancellationToken cancellation)
     {
         PartitionBounds kept = await FindKeptAsync(topicId, partition, cancellation).ConfigureAwait(false);
-        if (Loggers is null || kept.FirstAtReplicas == 0)
+        if (Loggers is null || kept.FirstAtReplicas == 0 || !kept.AllowsLoggers)
             return kept;
         ReadResult gap = await Loggers.FindFirstAsync(ProbeOf(topicId, partition), kept.FirstAtReplicas, cancellation)
             .ConfigureAwait(false);
@@ -146,12 +146,13 @@ internal sealed class TieredPartition(IPageSource nearest)
             read = read.WaitFor(WaitCause.Behind, "the server is cut off from the cluster");
         if (read.Outcome != ReadOutcome.Wait || read.IsRefused)
             return read;
-        if (read.Page.IsLagging)
+        if (read.Page is { IsLagging: true, IsDamaged: false })
             await Others.FindLeaderAsync(cancellation).ConfigureAwait(false);
         string[] addresses = await Others.FollowersAsync(cancellation).ConfigureAwait(false);
         if (!read.IsUnreachable)
         {
-            addresses = [.. addresses, .. await Others.LoggersAsync(cancellation).ConfigureAwait(false) ?? []];
+            if (read.AllowsLoggers)
+                addresses = [.. addresses, .. await Others.LoggersAsync(cancellation).ConfigureAwait(false) ?? []];
             read = read.WaitFor(
                 WaitCause.Damaged,
                 $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at every server");
@@ -174,7 +175,8 @@ internal sealed class TieredPartition(IPageSource nearest)
     private async ValueTask<ReadResult> ReadTrimmedAsync(
         TopicFetch fetch, ReadResult trimmed, CancellationToken cancellation)
     {
-        if (Loggers is null || await IsAllOlderAsync(fetch, trimmed.Next, cancellation).ConfigureAwait(false))
+        if (Loggers is null || !trimmed.AllowsLoggers
+            || await IsAllOlderAsync(fetch, trimmed.Next, cancellation).ConfigureAwait(false))
             return trimmed;
         var exact = new TopicFetch(fetch) { TopicId = trimmed.Page.TopicId };
         ReadResult read = await Loggers.ReadAsync(exact, trimmed, cancellation).ConfigureAwait(false);

@@ -134,6 +134,9 @@ internal sealed class PartitionWorker : IDisposable
                 attempt++;
             else
                 delay = RetrySchedule.Max(delay, WorkerOptions.DelayAfter(++outages, OutageDelay));
+            // Operators name the message by the stored offset, which may lie in the hole before it.
+            if (message.IsCompacted)
+                _partition.CommitLater((ulong)message.Offset);
             _context.Health.Retries(claim, message, delay, failure.Error);
             await Task.Delay(delay, released).ConfigureAwait(false);
             if (!claim.TryBegin())

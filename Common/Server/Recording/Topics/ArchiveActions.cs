@@ -56,6 +56,7 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         }
         if (remote is not null)
             EraseEarlier(name, remote.FindEarlierTopics(), result);
+        EraseCompanions(name);
         if (archive.ErasedCount < archive.Erased.Count)
             result.Pending = "it is deleting its files";
         result.Remains.Add(archive.HasLimit
@@ -63,6 +64,14 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
                 + "record-before-*, if it has any"
             : "its own log has the messages for good, because it runs without -keep");
         remote?.DescribeErasure(archive.Erased, result);
+    }
+
+    private void EraseCompanions(string name)
+    {
+        HashSet<string> companions = [.. archive.Erased.Select(files => Companions.NameOf(name, files))];
+        IEnumerable<TopicInfo> known =
+            archive.Topics.Concat(remote?.OldMessages.Topics ?? []).Concat(remote?.FindEarlierTopics() ?? []);
+        archive.Erased.UnionWith(known.Where(topic => companions.Contains(topic.Name)).Select(topic => topic.Files));
     }
 
     // Those that were deleted before a restore. The first catalog has named all that the cluster was restored with.

@@ -54,7 +54,8 @@ internal sealed class ArchiveLosses(TopicArchive archive)
             return;
         List<OffsetGap> gaps = [];
         ulong count = 0;
-        foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Next > 0))
+        foreach (ArchivedPartition partition in archive.Partitions
+            .Where(partition => partition.Next > 0 && !archive.IsCompanion(partition.Files)))
         {
             List<OffsetGap> found = GapsOf(partition);
             lock (archive.Lock)

@@ -111,6 +111,7 @@ internal sealed class ArchiveMirror(
         HashSet<ulong> named = [.. listed.SelectMany(topic => (ulong[])[topic.Files, topic.Id])];
         HashSet<ulong> nameless = [.. catalog.Deleted.Select(last => last.Files).Where(id => !named.Contains(id))];
         foreach (TopicInfo topic in archive.Topics.Where(topic => topic.Files <= catalog.LastId
+            && !Companions.IsName(topic.Name)
             && !named.Contains(topic.Files) && (catalog.Deletions is not null || !nameless.Contains(topic.Files))
             && archive.Find(topic.Files, 0) is { IsDeleted: false } first
             && (first.OwedFrom is not null || topic.Files > archive.SinceId)))
@@ -218,6 +219,8 @@ internal sealed class ArchiveMirror(
         if (until <= from)
             return;
         archive.SkipTo(partition, until);
+        if (archive.IsCompanion(partition.Files))
+            return;
         string topic = archive.Topics.FirstOrDefault(one => one.Files == partition.Files)?.Name ?? "(deleted)";
         ulong owed = from > 0 ? from : partition.OwedFrom ?? until;
         if (owed < until)

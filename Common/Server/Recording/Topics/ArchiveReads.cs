@@ -29,7 +29,11 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     public TopicInfo[] List()
     {
         lock (archive.Lock)
-            return [.. archive.Topics.Concat(ForgottenTopics()).Select(DescribeForReaders).OfType<TopicInfo>()];
+        {
+            IEnumerable<TopicInfo> topics =
+                archive.Topics.Concat(ForgottenTopics()).Where(topic => !Companions.IsName(topic.Name));
+            return [.. topics.Select(DescribeForReaders).OfType<TopicInfo>()];
+        }
     }
 
     /// <summary>

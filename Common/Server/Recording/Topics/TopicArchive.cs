@@ -107,6 +107,10 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     public TopicInfo? Find(string name, ulong id) =>
         Topics.Where(topic => topic.Name == name && (id == 0 || topic.Id == id)).MaxBy(topic => topic.Id);
 
+    /// <summary>Whether files are those of a companion, whose old blocks no reader or restore can miss.</summary>
+    public bool IsCompanion(ulong files) =>
+        _topics.TryGetValue(files, out TopicInfo? one) && Companions.IsName(one.Name);
+
     /// <summary>Where a message file is, for people.</summary>
     public string PathOf(ExtentKey key) => Path.Combine(storage.Location, key.FileName);
 

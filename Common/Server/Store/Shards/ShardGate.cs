@@ -99,6 +99,13 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
         (_term == _node.Term && _fences[due.Slot] > replica.Applier.AppliedIndex)
         || shards.Table?.JudgeWrite(due) is not null;
 
+    /// <summary>A command of the leader's own with its route; null if <see cref="WouldRefuse"/>.</summary>
+    public byte[]? RouteOwn(byte[] command)
+    {
+        byte[] routed = shards.Table is null ? command : WithRoute(command).ToArray();
+        return WouldRefuse(new StoreCommand(routed)) ? null : routed;
+    }
+
     /// <summary>Notes the steps that take slots away.</summary>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {

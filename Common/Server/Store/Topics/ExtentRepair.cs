@@ -187,9 +187,10 @@ internal sealed class ExtentRepair(
         _complainAtMicros = clock.MonotonicMicros + ComplainMicros;
         foreach (Extent extent in lost)
         {
+            (string topic, ulong from, ulong until) =
+                state.PartitionOf(extent.Key)!.Locate(extent.Key.First, extent.End);
             logger.ExtentUnavailable(
-                options.Id, extent.Key.First, extent.End - 1, extent.Key.Partition,
-                state.PartitionOf(extent.Key)!.Topic.Name, store.PathOf(extent.Key), extent.End);
+                options.Id, from, until - 1, extent.Key.Partition, topic, store.PathOf(extent.Key), until);
         }
     }
 }

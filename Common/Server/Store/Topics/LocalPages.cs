@@ -12,7 +12,8 @@ internal sealed record LocalPage(ReadOnlyMemory<byte> Payload, Action Release);
 /// Serves the readers of a replica's own ports that catch up, from complete files and without the loop. It leaves
 /// errors and damage to <see cref="TopicReads"/>, which finds them again and reports them. Thread-safe.
 /// </summary>
-internal sealed class LocalPages(IStorage storage, TopicState state, MessageStore store, TailPages tail)
+internal sealed class LocalPages(
+    IStorage storage, TopicState state, MessageStore store, Freshness freshness, TailPages tail)
 {
     private const int SpareBuildersMax = 4;
 
@@ -29,13 +30,14 @@ internal sealed class LocalPages(IStorage storage, TopicState state, MessageStor
         lock (state.Lock)
         {
             if (state.Find(topic) is not { } found || found.Id != fetch.TopicId
-                || fetch.Partition >= found.Partitions.Length)
+                || fetch.Partition >= found.Partitions.Length || (found.IsCompacted && !freshness.Holds()))
                 return null;
             Partition partition = found.Partitions[fetch.Partition];
-            if (fetch.Offset < partition.First || partition.Find(fetch.Offset, fetch.NotBeforeMicros) is not { } extent
+            if (fetch.Offset < partition.FirstOriginal
+                || partition.Find(fetch.Offset, fetch.NotBeforeMicros) is not { } extent
                 || extent == partition.Extents[^1] || store.WrittenOf(extent) < extent.Bytes)
                 return null;
-            var range = new TopicPage { TopicId = found.Id, First = partition.First, End = partition.End };
+            TopicPage range = TopicReads.Describe(partition);
             return () => Read(extent.Key, extent.Bytes, fetch, range);
         }
     }

@@ -112,7 +112,7 @@ internal sealed class MessageStore : IMessageSink
     }
 
     /// <summary>Whether publishes would take space that the log needs.</summary>
-    public bool IsShortOfSpace => _isDiskFull || FreeBytes - Cache.UnwrittenBytes < _port.ReserveBytes;
+    public bool IsShortOfSpace => !HasFree(_port.ReserveBytes);
 
     /// <summary>Whether files are about to be deleted.</summary>
     public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0;
@@ -122,6 +122,16 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>How much of an extent is here.</summary>
     public int HeldOf(ExtentKey key) => _held.GetValueOrDefault(key);
+
+    /// <summary>Whether some space is free once all batches are written.</summary>
+    public bool HasFree(long bytes) => !_isDiskFull && FreeBytes - Cache.UnwrittenBytes >= bytes;
+
+    /// <summary>How much of a file a reader at an offset needs; null if it must go to another node.</summary>
+    public int? ReadableBytes(Extent extent, ulong offset)
+    {
+        int bytes = Cache.PositionAfter(extent.Key, offset) ?? extent.Bytes;
+        return HeldOf(extent.Key) >= bytes || Incomplete.Contains(extent.Key) ? bytes : null;
+    }
 
     /// <summary>How much of an extent must be in its file.</summary>
     public int WrittenOf(Extent extent) =>

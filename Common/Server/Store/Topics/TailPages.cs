@@ -11,7 +11,7 @@ internal readonly record struct TailPlace(TopicInfo Topic, int Partition, ulong 
 /// Serves the readers of a replica's own ports at the ends of many partitions: one wait and one read from the cache
 /// for all, without a request to the loop. Whatever it cannot serve goes to <see cref="TopicReads"/>. Thread-safe.
 /// </summary>
-internal sealed class TailPages(TopicState state, BatchCache cache)
+internal sealed class TailPages(TopicState state, BatchCache cache, Freshness freshness)
 {
     // Of one read, because the loop waits for the lock meanwhile.
     private const int ReadBytesMax = 1 << 20;
@@ -60,7 +60,7 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
                 foreach (TailPlace place in run)
                 {
                     Partition partition = topic.Partitions[place.Partition];
-                    if (place.Offset < partition.First)
+                    if (place.Offset < partition.FirstOriginal)
                         return false;
                     bytesMin -= EstimateBytes(partition, place.Offset, bytesMin);
                     if (bytesMin <= 0)
@@ -174,16 +174,19 @@ internal sealed class TailPages(TopicState state, BatchCache cache)
     }
 
     private Topic? Find(TopicInfo known) =>
-        !_isLagging && state.Find(known.Name) is { } topic && topic.Id == known.Id ? topic : null;
+        !_isLagging && state.Find(known.Name) is { } topic && topic.Id == known.Id
+        && (!topic.IsCompacted || freshness.Holds())
+            ? topic
+            : null;
 
     private byte[]? Read(TailPlace place, int bytesMax)
     {
-        if (Find(place.Topic)?.Partitions[place.Partition] is not { } partition || place.Offset < partition.First
+        if (Find(place.Topic)?.Partitions[place.Partition] is not { } partition
+            || place.Offset < partition.FirstOriginal
             || EstimateBytes(partition, place.Offset, bytesMax) > Math.Min(bytesMax, place.BytesMax))
             return null;
         _page.Begin(new TopicFetch { Offset = place.Offset, BytesMax = (uint)bytesMax, TakesCompressed = true });
         TopicReads.FillFromCache(cache, _page, partition, notBeforeMicros: 0);
-        var range = new TopicPage { TopicId = place.Topic.Id, First = partition.First, End = partition.End };
-        return _page.IsEmpty ? null : _page.Finish(range).ToArray();
+        return _page.IsEmpty ? null : _page.Finish(TopicReads.Describe(partition)).ToArray();
     }
 }

@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Store;
 
@@ -16,8 +17,16 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     private readonly PendingTopicWrites _pending = new();
 
     /// <inheritdoc/>
-    public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes) =>
-        !ChangesTopics(command, version) || service.Admits(target, command);
+    public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
+    {
+        // Apply cannot verify a block, and a wrong one would destroy messages.
+        if (version >= CommandVersions.Compaction && TopicCommand.KindOf(new StoreCommand(command)) == Kind.Keep)
+        {
+            replica.Responder.Fail(target, Code.BadRequest, "only the leader writes a KEEP", "Leave compaction to it");
+            return false;
+        }
+        return !ChangesTopics(command, version) || service.Admits(target, command);
+    }
 
     /// <inheritdoc/>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)

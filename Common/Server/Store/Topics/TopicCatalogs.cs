@@ -30,14 +30,17 @@ internal static class TopicCatalogs
             LastId = state.LastId,
             Deletions = state.Deleted.After(asked.DeletedAfter),
         };
-        foreach (Topic topic in state.Topics)
+        foreach (Topic topic in state.StoredTopics)
         {
             TopicInfo info = topic.Describe(withConsumers: false);
-            foreach (Partition partition in topic.Partitions.Where(partition => partition.Extents.Count > 0))
-                info.Partitions[partition.Number].First = partition.Extents[0].Key.First;
+            foreach (Partition partition in topic.Partitions)
+            {
+                ulong first = CompactionMutants.CatalogsListReadersFirst ? partition.First : partition.FirstOriginal;
+                info.Partitions[partition.Number].First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
+            }
             catalog.Topics.Add(info);
         }
-        HashSet<ulong> present = [.. state.Topics.Select(topic => topic.Files)];
+        HashSet<ulong> present = [.. state.StoredTopics.Select(topic => topic.Files)];
         catalog.Deleted.Add(trimmed.Where(extent => !present.Contains(extent.Key.Files))
             .GroupBy(extent => (extent.Key.Files, extent.Key.Partition)).Select(same => same.Last().Describe()));
         return catalog;
@@ -48,7 +51,7 @@ internal static class TopicCatalogs
         var key = new ExtentKey(asked.Files, (int)asked.Partition, asked.Offset);
         Partition? partition = state.PartitionOf(key);
         var list = new ExtentList();
-        if (partition is null || asked.Offset < partition.First)
+        if (partition is null || asked.Offset < partition.FirstOriginal)
         {
             list.Extents.Add(trimmed
                 .Where(one => one.Key.Files == key.Files && one.Key.Partition == key.Partition && one.End > key.First)

@@ -29,6 +29,9 @@ internal sealed record TopicPort
     /// <summary>Whether a leader adopts newer rules of retention before the older ones would do harm.</summary>
     public bool AdoptsRulesEarly { get; init; } = true;
 
+    /// <summary>How compacted topics are cleaned and served.</summary>
+    public CompactionOptions Compaction { get; init; } = new();
+
     /// <summary>Closed by the owner when <see cref="Executor"/> has ended.</summary>
     public OpenFiles Files { get; init; } = new();
 

@@ -12,7 +12,7 @@ namespace Chorus.Common.Store;
 /// </summary>
 internal sealed class TopicReads(
     TopicPort port, TopicState state, MessageStore store, TopicDisk disk, Responder responder, Func<bool> isLagging,
-    IClock clock)
+    Freshness freshness, IClock clock)
 {
     /// <summary>Most fetches that wait.</summary>
     public const int WaitingMax = 32_768;
@@ -25,6 +25,7 @@ internal sealed class TopicReads(
     private readonly Queue<Read> _ready = new();
     private readonly Queue<Read> _forDisk = new();
     private readonly ExtentReader _reader = new(port.Storage);
+    private readonly PageBuilder _storedPage = new();
     private PageBuilder _page = new();
     private PageBuilder _diskPage = new();
     private bool _isReading;
@@ -48,8 +49,8 @@ internal sealed class TopicReads(
         else
         {
             long waitMicros = Math.Min(fetch.WaitMs, TopicLimits.WaitMsMax) * 1_000L;
-            _ready.Enqueue(
-                new(target, Encoding.UTF8.GetString(command.Key), fetch, clock.MonotonicMicros + waitMicros));
+            long now = clock.MonotonicMicros;
+            _ready.Enqueue(new(target, Encoding.UTF8.GetString(command.Key), fetch, now, now + waitMicros));
             Count++;
         }
     }
@@ -59,6 +60,14 @@ internal sealed class TopicReads(
     {
         if (_waiting.Count > 0 && _waiting.Remove((key.Files, key.Partition), out List<Read>? reads))
             reads.ForEach(_ready.Enqueue);
+    }
+
+    /// <summary>All that wait look again.</summary>
+    public void WakeAll()
+    {
+        foreach (List<Read> reads in _waiting.Values)
+            reads.ForEach(_ready.Enqueue);
+        _waiting.Clear();
     }
 
     /// <summary>Once a round of the loop, after applying.</summary>
@@ -105,9 +114,22 @@ internal sealed class TopicReads(
         Partition partition = topic.Partitions[fetch.Partition];
         if (fetch.Offset < partition.First || (fetch.Offset > partition.End && TopicMutants.LaggingMeansTrimmed))
         {
+            if (topic.IsCompacted)
+                _page.Next = partition.First;
             Reply(read, _page, Describe(partition, PageState.Trimmed));
             return;
         }
+        if (topic.IsCompacted && fetch.Offset < partition.End && !freshness.Holds())
+        {
+            AwaitFreshness(read, partition, now);
+            return;
+        }
+        if (partition.FindBlock(fetch.Offset, fetch.NotBeforeMicros) is { } block)
+        {
+            ReadBlocks(read, partition, block, mayUseDisk);
+            return;
+        }
+        _page.Next = Math.Max(_page.Next, partition.FirstOriginal);
         Extent? extent = FillFromCache(store.Cache, _page, partition, fetch.NotBeforeMicros);
         if (_page.IsEmpty && extent is not null)
             ReadFile(read, partition, extent, mayUseDisk);
@@ -140,10 +162,59 @@ internal sealed class TopicReads(
         reads.Add(read);
     }
 
+    // The proof usually takes one round trip, so even a fetch that does not wait for messages waits for that.
+    private void AwaitFreshness(Read read, Partition partition, long now)
+    {
+        long endMicros = Math.Max(read.EndMicros, read.TakenMicros + (port.Compaction.FreshMicros / 20));
+        if (read.EndMicros != 0 && now < endMicros)
+        {
+            Wait(read with { EndMicros = endMicros }, partition);
+            return;
+        }
+        TopicPage rest = Describe(partition, PageState.Ok);
+        rest.Lagging = true;
+        Reply(read, _page, rest);
+    }
+
+    private void ReadBlocks(Read read, Partition partition, Block first, bool mayUseDisk)
+    {
+        if (!mayUseDisk)
+        {
+            _forDisk.Enqueue(read);
+            return;
+        }
+        List<StoredPage> blocks = [];
+        long roomBytes = _page.RoomBytes;
+        for (Block? block = first; block is not null; block = partition.FindBlock(block.End))
+        {
+            roomBytes -= Math.Max(block.Info.PlainBytes, block.Info.Bytes);
+            if (roomBytes < 0 && blocks.Count > 0)
+                break;
+            blocks.Add(StoredPage.Of(store, partition, block, _page));
+        }
+        _diskPage.Begin(read.Fetch);
+        _isReading = true;
+        void Fill()
+        {
+            foreach (StoredPage block in blocks)
+            {
+                IReadOnlyList<TopicBatch> batches = block.Read(_reader, _storedPage);
+                if (batches.Count == 0 || !batches.All(_diskPage.TryAdd))
+                    return;
+            }
+        }
+        disk.Run(Fill, _ =>
+        {
+            _isReading = false;
+            foreach (StoredPage block in blocks.Where(block => block.IsDamaged))
+                store.NoteDamaged(block.File);
+            Reply(read, _diskPage, Describe(partition, _diskPage.IsEmpty ? PageState.Unavailable : PageState.Ok));
+        });
+    }
+
     private void ReadFile(Read read, Partition partition, Extent extent, bool mayUseDisk)
     {
-        int bytes = store.Cache.PositionAfter(extent.Key, _page.Next) ?? extent.Bytes;
-        if (store.HeldOf(extent.Key) < bytes && !store.Incomplete.Contains(extent.Key))
+        if (store.ReadableBytes(extent, _page.Next) is not { } bytes)
         {
             Reply(read, _page, Describe(partition, PageState.Unavailable));
             return;
@@ -191,13 +262,20 @@ internal sealed class TopicReads(
         });
     }
 
-    private static TopicPage Describe(Partition partition, PageState outcome) => new()
+    /// <summary>All of a page but its batches and its next offset.</summary>
+    public static TopicPage Describe(Partition partition, PageState outcome = PageState.Ok)
     {
-        State = outcome,
-        TopicId = partition.Topic.Id,
-        First = partition.First,
-        End = partition.End,
-    };
+        Topic topic = partition.Topic;
+        var page = new TopicPage { State = outcome, TopicId = topic.Id, First = partition.First, End = partition.End };
+        if (!topic.IsCompacted)
+            return page;
+        // With another state, readers before 0.6.0 would ask a Logger.
+        page.State = PageState.Ok;
+        page.Lagging = page.Damaged = outcome == PageState.Unavailable;
+        page.Compacted = true;
+        page.Horizon = partition.Compaction?.Horizon ?? 0;
+        return page;
+    }
 
     private void Reply(Read read, PageBuilder page, TopicPage rest)
     {
@@ -209,5 +287,5 @@ internal sealed class TopicReads(
         responder.Reply(read.Target with { TakenAtMicros = 0 }, Code.Ok, payload, 0);
     }
 
-    private sealed record Read(ReplyTarget Target, string Topic, TopicFetch Fetch, long EndMicros);
+    private sealed record Read(ReplyTarget Target, string Topic, TopicFetch Fetch, long TakenMicros, long EndMicros);
 }

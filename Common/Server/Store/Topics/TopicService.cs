@@ -36,6 +36,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly ExtentScrub _scrub;
     private readonly ExtentReplay? _replay;
     private readonly TopicReads _reads;
+    private readonly Freshness _freshness;
     private readonly JobWaits _jobWaits;
     private readonly ConsumerMonitor _consumers;
     private readonly LogIndex _commitAtStart;
@@ -71,10 +72,13 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             options, state, _store, new ExtentFetch(port, _store, _disk, client, clock), _replay,
             () => SourcesIn(node.Configuration), clock, logger);
         _scrub = new ExtentScrub(port, state, _store, _disk, clock);
-        _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, clock);
+        _freshness = new Freshness(node, clock, port.Compaction.FreshMicros);
+        _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, _freshness, clock);
+        Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = (key, _) => _reads.Wake(key);
-        LocalPages = new LocalPages(port.Storage, state, _store, new TailPages(state, _store.Cache));
+        LocalPages =
+            new LocalPages(port.Storage, state, _store, _freshness, new TailPages(state, _store.Cache, _freshness));
         _store.Appended += LocalPages.Tail.Wake;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
@@ -83,6 +87,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     /// <summary>For the other threads of this process.</summary>
     public LocalPages LocalPages { get; }
+
+    /// <summary>Compacts topics while this node leads.</summary>
+    public Cleaner Cleaner { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -179,6 +186,25 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         }
     }
 
+    /// <summary>Once a round of the loop, where the core takes commands and reads.</summary>
+    public void Propose()
+    {
+        if (!_state.HasVersion6)
+            return;
+        lock (_state.Lock)
+        {
+            _freshness.Ask();
+            Cleaner.Work();
+        }
+    }
+
+    /// <summary>The core has granted reads.</summary>
+    public void NoteGrant(in ReadGrant grant)
+    {
+        lock (_state.Lock)
+            _freshness.Note(grant);
+    }
+
     /// <summary>This node leads, and the state is about to be asked for its due commands.</summary>
     public void BeginDue()
     {
@@ -242,9 +268,14 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     /// <exception cref="ReplicaStoppedException">The disk failed.</exception>
     public bool Work(LogIndex applied)
     {
+        bool hasApplied = applied != _applied;
         _applied = applied;
         lock (_state.Lock)
         {
+            if (_freshness.Work(applied))
+                _reads.WakeAll();
+            if (hasApplied)
+                Cleaner.NoteApplied();
             bool worked = _disk.Work() | (_replay?.Work() ?? false) | _reads.Work();
             if (!_store.IsUnused || _repair.IsPreparing)
             {
@@ -258,7 +289,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _outlines.Work();
             LocalPages.Tail.Work(IsLagging());
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
-            HasWork = _reads.HasWork || _disk.HasResult;
+            HasWork = _reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
             return worked;
         }
     }

@@ -39,13 +39,21 @@ internal static class TopicSummaries
         .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)
         .Take(ListedMax).OrderByDescending(BacklogOf);
 
-    private static TopicUsage UsageOf(Topic topic) => new()
+    private static TopicUsage UsageOf(Topic topic)
     {
-        Name = topic.Name,
-        Bytes = (ulong)topic.Bytes,
-        Messages = (ulong)topic.Partitions.Sum(partition => (long)(partition.End - partition.First)),
-        Published = (ulong)topic.Partitions.Sum(partition => (long)partition.End),
-    };
+        var usage = new TopicUsage
+        {
+            Name = topic.Name,
+            Bytes = (ulong)topic.Bytes,
+            Messages = (ulong)topic.Partitions.Sum(partition => (long)partition.MessageCount),
+            Published = (ulong)topic.Partitions.Sum(partition => (long)partition.End),
+        };
+        if (!topic.Settings.Compact)
+            return usage;
+        usage.UncompactedBytes = (ulong)topic.Partitions.Sum(partition => partition.Bytes - partition.BlockBytes);
+        usage.CompactedMicros = topic.Partitions.Max(partition => partition.Compaction?.EndedMicros ?? 0);
+        return usage;
+    }
 
     private static int UrgencyOf(ConsumerLag consumer, DateTimeOffset now)
     {

@@ -50,7 +50,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
             bool hasNext = next with { First = key.First } == key;
             var extent = new Extent(key)
             {
-                End = hasNext ? next.First : state.PartitionOf(key)?.First ?? key.First + 1,
+                End = hasNext ? next.First : state.PartitionOf(key)?.FirstOriginal ?? key.First + 1,
                 Bytes = (int)Math.Min(ExtentReader.LengthOf(port.Storage, key), int.MaxValue),
             };
             Add(extent, index, untilMicros: long.MinValue);

@@ -60,10 +60,29 @@ internal sealed class PageBuilder
         int savedBytes = compressed.IsValid ? Math.Max(0, compressed.PlainBytes - compressed.Length) : 0;
         if (IsFull |= !IsEmpty && batch.Length + savedBytes > RoomBytes)
             return false;
-        Write(batch.First, batch.TimeMicros, batch.Messages);
+        Write(_output, batch.First, batch.TimeMicros, batch.Messages);
         _savedBytes += savedBytes;
         NeedsExpansion |= isCompressed && !_takesCompressed;
         Next = batch.End;
+        return true;
+    }
+
+    /// <summary>The same for a plain batch of a block, without its messages before <see cref="Next"/>.</summary>
+    public bool TryAdd(TopicBatch batch)
+    {
+        ulong end = batch.Offset + (ulong)MessageBatch.Measure(batch.Messages.Span).Count;
+        if (end <= Next || batch.TimeMicros < _notBeforeMicros)
+        {
+            Next = Math.Max(Next, end);
+            return true;
+        }
+        ulong first = Math.Max(batch.Offset, Next);
+        ReadOnlySpan<byte> messages = MessageBatch.Skip(batch.Messages.Span, (int)(first - batch.Offset));
+        IsFull |= !IsEmpty && BatchFrame.HeaderBytes + messages.Length > RoomBytes;
+        if (IsFull)
+            return false;
+        Write(_output, first, batch.TimeMicros, messages);
+        Next = end;
         return true;
     }
 
@@ -82,7 +101,7 @@ internal sealed class PageBuilder
             try
             {
                 ByteString stored = batch.Compressed.IsEmpty ? batch.Messages : batch.Compressed;
-                Write(batch.Offset, batch.TimeMicros, CompressedBatch.Expand(stored.Memory).Span);
+                Write(_output, batch.Offset, batch.TimeMicros, CompressedBatch.Expand(stored.Memory).Span);
             }
             catch (InvalidDataException)
             {
@@ -105,17 +124,18 @@ internal sealed class PageBuilder
         return _output.WrittenSpan;
     }
 
-    private void Write(ulong offset, long timeMicros, ReadOnlySpan<byte> messages)
+    /// <summary>Serializes one batch of a page.</summary>
+    public static void Write(IBufferWriter<byte> output, ulong offset, long timeMicros, ReadOnlySpan<byte> messages)
     {
         int field =
             CompressedBatch.Begins(messages) ? TopicBatch.CompressedFieldNumber : TopicBatch.MessagesFieldNumber;
         int length = WireWriter.FieldLength(offset) + WireWriter.FieldLength((ulong)timeMicros)
             + WireWriter.FieldLength(messages.Length);
-        Span<byte> into = _output.GetSpan(length + 6);
+        Span<byte> into = output.GetSpan(length + 6);
         int at = WireWriter.WriteDelimiter(into, TopicPage.BatchesFieldNumber, length);
         at += WireWriter.WriteField(into[at..], TopicBatch.OffsetFieldNumber, offset);
         at += WireWriter.WriteField(into[at..], TopicBatch.TimeMicrosFieldNumber, (ulong)timeMicros);
         at += WireWriter.WriteField(into[at..], field, messages);
-        _output.Advance(at);
+        output.Advance(at);
     }
 }

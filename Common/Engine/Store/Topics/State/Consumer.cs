@@ -90,7 +90,8 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
 
     /// <summary>The same for one partition.</summary>
     public ulong LagOf(Partition partition, bool isArchived) => KafkaGroupRules.LagOf(
-        topic.Settings, info.Positions[partition.Number], isArchived ? 0 : partition.First, partition.End);
+        topic.Settings, info.Positions[partition.Number], isArchived && !topic.IsCompacted ? 0 : partition.First,
+        partition.End);
 
     /// <summary>Whether the lease of a member has ended.</summary>
     public bool HasEndedLease(long timeMicros) => info.Members.Any(member => member.ExpiresMicros <= timeMicros);

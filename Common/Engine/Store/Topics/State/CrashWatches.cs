@@ -24,7 +24,9 @@ internal static class CrashWatches
                 continue;
             CrashWatch watch = position.Watch ??= new CrashWatch();
             watch.Lapses++;
-            watch.Until = Math.Min(partition.End, position.Offset + WatchedMessagesMax);
+            // Among holes, the next message may be any number of offsets away.
+            ulong dense = Math.Max(position.Offset, consumer.Topic.IsCompacted ? partition.FirstOriginal : 0);
+            watch.Until = Math.Min(partition.End, dense + WatchedMessagesMax);
             if (!crashed.Contains(watch.Member))
                 continue;
             watch.Crashes++;

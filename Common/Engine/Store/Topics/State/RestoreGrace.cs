@@ -18,7 +18,7 @@ internal static class RestoreGrace
     {
         long restored = topic.RestoredMicros;
         if (restored == 0 || !HasAgeLimit(topic) || timeMicros - restored >= Micros
-            || !topic.Partitions.Any(one => one.Extents is [{ } oldest, ..] && oldest.FirstMicros < restored))
+            || !topic.Partitions.Any(one => HasMessagesBefore(one, restored)))
             return false;
         if (topic.Bytes <= GrowthBytesMax && topic.Partitions.Sum(one => one.Extents.Count) <= GrowthExtentsMax)
             return true;
@@ -41,6 +41,14 @@ internal static class RestoreGrace
 
     private static bool HasAgeLimit(Topic topic) => topic is { AgeMicros: > 0, Settings.UntilConsumed: false };
 
-    private static long ExpiredBytes(Topic topic, long timeMicros) => topic.Partitions.SelectMany(one => one.Extents)
-        .Where(extent => timeMicros - extent.LastMicros > topic.AgeMicros).Sum(extent => (long)extent.Bytes);
+    private static bool HasMessagesBefore(Partition partition, long timeMicros) =>
+        partition.Oldest?.LastMicros < timeMicros || partition.Extents.FirstOrDefault()?.FirstMicros < timeMicros;
+
+    private static long ExpiredBytes(Topic topic, long timeMicros)
+    {
+        long cutMicros = timeMicros - topic.AgeMicros;
+        return topic.Partitions.Sum(partition =>
+            partition.Blocks.Where(block => block.Info.LastMicros < cutMicros).Sum(block => block.Info.Bytes)
+            + partition.Extents.Where(extent => extent.LastMicros < cutMicros).Sum(extent => (long)extent.Bytes));
+    }
 }

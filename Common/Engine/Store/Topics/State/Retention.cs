@@ -17,7 +17,8 @@ internal enum RulesNeed
     Required,
 }
 
-/// <summary>Decides which extents a topic no longer keeps. <see cref="TrimPlanner"/> trims within them.</summary>
+/// <summary>Decides which blocks and extents a topic no longer keeps. <see cref="TrimPlanner"/> trims within extents.
+/// </summary>
 internal static class Retention
 {
     // The rules of version 3 do as long as they remove at most this fraction of the size limit too much.
@@ -30,7 +31,8 @@ internal static class Retention
         state.Trim(partition, offset, index);
         foreach (Consumer consumer in partition.Topic.Consumers.Values)
         {
-            if (!state.IsArchived || (consumer.Info.Kafka is not null && state.KafkaSkipsArchive))
+            if (!state.IsArchived || partition.Topic.IsCompacted
+                || (consumer.Info.Kafka is not null && state.KafkaSkipsArchive))
                 consumer.NoteRemoval(partition, from, timeMicros);
         }
     }
@@ -39,18 +41,19 @@ internal static class Retention
     public static void TrimExpired(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
         while (IsDue(partition, timeMicros))
-            Remove(state, partition, partition.Extents[0].End, index, timeMicros);
+            Remove(state, partition, partition.Oldest!.Value.End, index, timeMicros);
     }
 
     /// <summary>Whether <see cref="TrimExpired"/> would remove something.</summary>
     /// <remarks>A consumed extent stays while it may grow, or every message would get a file of its own.</remarks>
     public static bool IsDue(Partition partition, long timeMicros)
     {
-        if (partition.Extents is not [{ } oldest, ..])
+        if (partition.Oldest is not { } oldest)
             return false;
         Topic topic = partition.Topic;
         return topic.Settings.UntilConsumed
-            ? (partition.Extents.Count > 1 || topic.Closes(oldest, timeMicros)) && partition.IsConsumed(oldest.End)
+            ? (partition.Extents.Count > 1 || topic.Closes(partition.Extents[0], timeMicros))
+                && partition.IsConsumed(oldest.End)
             : topic.AgeMicros > 0 && timeMicros - oldest.LastMicros > topic.AgeMicros && !partition.IsHeldByJobs();
     }
 
@@ -70,15 +73,16 @@ internal static class Retention
         while (IsAtLimit(topic) && !IsInDoubt(topic))
         {
             Partition? oldest = topic.Partitions.Where(partition => MayGo(partition, timeMicros))
-                .MinBy(partition => partition.Extents[0].LastMicros);
+                .MinBy(partition => partition.Oldest!.Value.LastMicros);
             // Newer messages do not go in its place: the topic's other readers would lose them too early.
             if (oldest is null || oldest.IsHeldByJobs())
                 return;
+            RetentionUnit unit = oldest.Oldest!.Value;
             // With large extents, what is older than this one may be nearly all that is left.
             if (!topic.Settings.UntilConsumed
                 && (topic.KeepsOldestExtents || OldestBytes(topic) <= (long)topic.Settings.Bytes / Tolerance))
-                topic.DroppedMicros = oldest.Extents[0].LastMicros;
-            Remove(state, oldest, oldest.Extents[0].End, index, timeMicros);
+                topic.DroppedMicros = unit.LastMicros;
+            Remove(state, oldest, unit.End, index, timeMicros);
         }
     }
 
@@ -121,19 +125,19 @@ internal static class Retention
     private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
         while (IsOverOwnSize(partition) && !partition.IsHeldByJobs())
-            Remove(state, partition, partition.Extents[0].End, index, timeMicros);
+            Remove(state, partition, partition.Oldest!.Value.End, index, timeMicros);
     }
 
     // As in Kafka, a file goes only if the rest of its partition still reaches the limit.
-    private static bool IsOverOwnSize(Partition partition) => partition.Extents is [{ } oldest, ..]
-        && partition.Bytes - oldest.Bytes >= (long)partition.Topic.Settings.PartitionBytes;
+    private static bool IsOverOwnSize(Partition partition) => partition.Oldest is { } oldest
+        && partition.Bytes - oldest.Bytes - partition.ReplacedBytes >= (long)partition.Topic.Settings.PartitionBytes;
 
     private static bool IsCoarse(TopicSettings settings) =>
         (settings.Partitions * ExtentSizes.BytesMax(settings)) + TopicLimits.BatchBytesMax
             > (long)settings.Bytes / Tolerance;
 
     private static long OldestBytes(Topic topic) =>
-        topic.Partitions.Sum(partition => partition.Extents is [{ } oldest, ..] ? oldest.Bytes : 0L);
+        topic.Partitions.Sum(partition => (partition.Oldest?.Bytes ?? 0) + partition.ReplacedBytes);
 
     // Only the later extents of each partition are certain to be newer than the one that would go.
     private static bool IsInDoubt(Topic topic) =>
@@ -143,7 +147,7 @@ internal static class Retention
     private static bool IsAtLimit(Topic topic) =>
         topic.Settings.Bytes > 0 && (ulong)topic.Bytes >= topic.Settings.Bytes;
 
-    private static bool MayGo(Partition partition, long timeMicros) => partition.Extents is [{ } oldest, ..]
+    private static bool MayGo(Partition partition, long timeMicros) => partition.Oldest is { } oldest
         && (partition.Topic.Settings.UntilConsumed && !TopicMutants.UnconsumedTrimmed
             ? partition.IsConsumed(oldest.End)
             : partition.Extents.Count > 1 || oldest.LastMicros < timeMicros);

@@ -57,7 +57,16 @@ internal sealed class Topic : TopicEntry
     /// <summary>The jobs of its shared consumers.</summary>
     public List<JobQueue> Queues { get; } = [];
 
-    /// <summary>The length of all its extents.</summary>
+    /// <summary>The hidden topic that stores its blocks; null until its first pass.</summary>
+    public Topic? Companion { get; set; }
+
+    /// <summary>The topic whose companion this is; null for a topic of users.</summary>
+    public Topic? Owner { get; set; }
+
+    /// <summary>Whether compaction has removed some of its messages, or may do so.</summary>
+    public bool IsCompacted => Settings.Compact || Companion is not null;
+
+    /// <summary>The length of all its blocks and extents.</summary>
     public long Bytes { get; set; }
 
     /// <summary>The age limit; 0: none.</summary>
@@ -78,6 +87,8 @@ internal sealed class Topic : TopicEntry
     /// <summary>Whether an extent takes no more batches at a time.</summary>
     public bool Closes(Extent extent, long timeMicros)
     {
+        if (Owner is not null)
+            return Owner.Closes(extent, timeMicros);
         long bytesMax = ExtentSizes.BytesMax(Settings);
         // The extents that do not count against the limit must not exceed it.
         if (KeepsOldestExtents && Settings.Bytes > 0)
@@ -106,8 +117,13 @@ internal sealed class Topic : TopicEntry
         TopicInfo info = ToRecord().Topic;
         foreach (Partition partition in Partitions)
         {
-            info.Partitions.Add(
-                new PartitionInfo { First = partition.First, End = partition.End, Bytes = (ulong)partition.Bytes });
+            info.Partitions.Add(new PartitionInfo
+            {
+                First = CompactionMutants.BlocksLookTrimmed ? partition.FirstOriginal : partition.First,
+                End = partition.End,
+                Bytes = (ulong)partition.Bytes,
+                Holes = partition.End - partition.First - partition.MessageCount,
+            });
         }
         if (withConsumers)
             info.Consumers.Add(Consumers.Values.Select(consumer => consumer.Describe()));

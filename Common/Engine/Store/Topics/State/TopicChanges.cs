@@ -36,6 +36,13 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.Set or Kind.Configure or Kind.CreateConfigured:
                 Configure(topic, TopicState.MergeAll(topic.Settings, step.Settings));
                 break;
+            case Kind.ConfigureCompaction or Kind.CreateCompacted:
+                Configure(topic, TopicState.MergeWithCompaction(topic.Settings, step.Settings));
+                break;
+            case Kind.Keep:
+                batches.TryDequeue(out BatchSummary block);
+                KeepSteps.Apply(state, topic.Partitions[step.Partition], step, block, index, timeMicros);
+                break;
             case Kind.Delete:
                 state.Delete(topic, index);
                 return result;
@@ -80,7 +87,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
 
     // Replicas of 0.3.0 apply a CREATE, too, and do not know that field.
     private static Partitioner PartitionerOf(TopicStep step) =>
-        step.Kind is Kind.CreateWithPartitioner or Kind.CreateConfigured || TopicMutants.NewFieldInOldStep
+        step.Kind is Kind.CreateWithPartitioner or Kind.CreateConfigured or Kind.CreateCompacted
+        || TopicMutants.NewFieldInOldStep
             ? step.Settings?.Partitioner ?? default
             : default;
 
@@ -159,7 +167,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         foreach (Partition partition in Named(topic, step))
         {
             ulong offset = step.HasOffset ? step.Offset : partition.End;
-            if (step.ForRetention)
+            if (CompactionMutants.TrimsLeaveBlocks && partition.Blocks.Count > 0)
+                partition.FirstOriginal = Math.Min(offset, partition.End);
+            else if (step.ForRetention)
                 Retention.Remove(state, partition, offset, index, timeMicros);
             else
                 state.Trim(partition, offset, index);

@@ -52,11 +52,16 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         (uint)((number * 0x9E3779B97F4A7C15 >> 32) % (ulong)topic.Partitions.Length);
 
     /// <summary>What every result says.</summary>
-    public static TopicResult ResultOf(Topic topic) =>
-        new() { TopicId = topic.Id, Partitions = topic.Settings.Partitions, Partitioner = topic.Settings.Partitioner };
+    public static TopicResult ResultOf(Topic topic) => new()
+    {
+        TopicId = topic.Id,
+        Partitions = topic.Settings.Partitions,
+        Partitioner = topic.Settings.Partitioner,
+        Compact = topic.Settings.Compact,
+    };
 
     private static bool IsCreation(TopicStep step) =>
-        step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured;
+        step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured or Kind.CreateCompacted;
 
     private static bool TryGetFirstKey(TopicStep step, out ReadOnlySpan<byte> key)
     {
@@ -76,6 +81,32 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             ? Fail(Failure.OtherPartitioner, $"topic {topic.Name} assigns keys to partitions as Kafka does; publish "
                 + "keys to it with a client of 0.4.0 or later")
             : null;
+
+    // Kafka's port checks the batches of an APPEND, which Apply cannot decompress.
+    private static TopicReply? CheckKeys(Topic topic, TopicStep step)
+    {
+        if (!topic.Settings.Compact)
+            return null;
+        bool hasKeyless =
+            step.Kind == Kind.Publish ? MessageBatch.FindKeyless(step.Messages.Span).Count > 0 : step.HasKeyless;
+        return hasKeyless ? Fail(Failure.NoKey, TopicRules.NoKeyText(topic.Name)) : null;
+    }
+
+    private static TopicReply? CheckCompaction(Topic topic, TopicStep step)
+    {
+        bool compacts = step is { Kind: Kind.ConfigureCompaction, Settings.Compact: true };
+        if (!topic.IsCompacted && !compacts)
+            return null;
+        if (topic.Queues.Count > 0)
+        {
+            return Fail(Failure.Compacted, $"topic {topic.Name} has the shared consumer {topic.Queues[0].Name}, whose "
+                + "jobs compaction would remove; delete that consumer first");
+        }
+        return TopicState.Merge(topic.Settings, step.Settings).UntilConsumed
+            ? Fail(Failure.Compacted, $"topic {topic.Name} cannot keep messages until they are consumed and also be "
+                + "compacted, now or earlier; choose one of the two, or use another topic")
+            : null;
+    }
 
     private static TopicReply Fail(Failure failure, string message) => new() { Failure = failure, Message = message };
 
@@ -178,9 +209,12 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         {
             Kind.Publish or Kind.PublishCompressed =>
                 CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
-            Kind.Configure
-                when !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)) =>
-                Fail(Failure.Limit, DeclaredSettings.TooLongText),
+            _ when step.Kind.IsSetting() => CheckSettings(topic, step),
+            Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
+                Fail(Failure.Outdated, "the step does not continue the compaction of its partition"),
+            Kind.Share when topic.IsCompacted => Fail(
+                Failure.Compacted, $"topic {topic.Name} is or was compacted, which would remove jobs; read it with an "
+                    + "ordered consumer, or use another topic for the queue"),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer or Kind.Share =>
                 CheckKind(topic, step) ?? CheckConsumer(topic, step),
@@ -191,6 +225,16 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 : NoConsumer(step),
             _ => null,
         };
+    }
+
+    private TopicReply? CheckSettings(Topic topic, TopicStep step)
+    {
+        if (state.HasVersion6 && step.Expected?.Equals(topic.Settings) == false)
+            return Fail(Failure.Outdated, $"the settings of topic {topic.Name} have just changed; try again");
+        if (step.Kind != Kind.Set
+            && !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)))
+            return Fail(Failure.Limit, DeclaredSettings.TooLongText);
+        return CheckCompaction(topic, step);
     }
 
     private TopicReply? CheckGrowth(Topic topic, int added) =>
@@ -206,7 +250,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         ulong last = step.Producer.Length == 0 ? 0 : state.Producers.Find(partition, step.Producer)?.Sequences[^1] ?? 0;
         if (step.Sequences.Count > 0 && step.Sequences[^1] <= last)
             return null;
-        return CheckOrder(step, last, partition.End)
+        return CheckOrder(step, last, partition.End) ?? CheckKeys(partition.Topic, step)
             ?? (Retention.IsFull(partition.Topic) ? Full(partition.Topic) : null);
     }
 

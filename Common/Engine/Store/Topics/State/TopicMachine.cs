@@ -126,8 +126,6 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 ? _state.Topics.Where(topic => topic.Name.StartsWith(name, StringComparison.Ordinal))
                 : _state.Find(name) is { } found ? [found] : [];
             list.Topics.Add(topics.Where(IsServed).Select(topic => Describe(topic, query)));
-            foreach (TopicInfo info in list.Topics)
-                info.Archived = _state.IsArchived;
         }
         list.WriteTo(response);
         return Code.Ok;
@@ -261,6 +259,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         bool isNamed = query.Consumer.Length > 0;
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
         info.RestoredMicros = topic.RestoredMicros;
+        info.Compacted = topic.IsCompacted;
+        info.Archived = _state.IsArchived && !topic.IsCompacted;
         if (_state.HasVersion6)
             info.CommandVersion = _state.EnabledVersion;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))

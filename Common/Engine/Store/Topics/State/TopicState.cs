@@ -75,9 +75,11 @@ internal sealed class TopicState
     /// <summary>The topics, by name.</summary>
     public IReadOnlyCollection<Topic> Topics => _byName.Values;
 
+    /// <summary>All that has files: the topics, and then their companions.</summary>
+    public IEnumerable<Topic> StoredTopics => Topics.Concat(Topics.Select(topic => topic.Companion).OfType<Topic>());
+
     /// <summary>All extents, in a fixed order.</summary>
-    public IEnumerable<Extent> Extents =>
-        Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Extents);
+    public IEnumerable<Extent> Extents => ExtentsOf(CompactionMutants.CompanionsNotRepaired ? Topics : StoredTopics);
 
     /// <summary>Partitions of all topics.</summary>
     public int PartitionCount { get; private set; }
@@ -148,6 +150,18 @@ internal sealed class TopicState
         return Add(new Topic(new TopicInfo { Name = name, Id = id, Files = id, Settings = all }));
     }
 
+    /// <summary>The companion of a topic, which it creates if it is missing.</summary>
+    public Topic CompanionOf(Topic topic, long timeMicros)
+    {
+        if (topic.Companion is not null)
+            return topic.Companion;
+        ulong id = NextId(timeMicros);
+        var settings = new TopicSettings(Defaults) { Partitions = topic.Settings.Partitions, AgeMs = 0, Bytes = 0 };
+        string name = Companions.NameOf(topic.Name, topic.Files);
+        var info = new TopicInfo { Name = name, Id = id, Files = id, Settings = settings };
+        return Add(new Topic(info) { Owner = topic });
+    }
+
     /// <summary>Adds partitions. The new id keeps clients from going on with the old number of them.</summary>
     public void Grow(Topic topic, uint partitions, LogIndex index, long timeMicros)
     {
@@ -161,6 +175,12 @@ internal sealed class TopicState
         PositionCount += added.Length * topic.Consumers.Count;
         Digest.Change(topic);
         Array.ForEach(added, Digest.Change);
+        if (topic.Companion is { } companion)
+        {
+            companion.Grow(companion.Id, partitions);
+            Digest.Change(companion);
+            Array.ForEach(companion.Partitions, Digest.Change);
+        }
         foreach (Consumer consumer in topic.Consumers.Values)
         {
             consumer.Info.Positions.Add(added.Select(partition => new ConsumerPosition
@@ -193,6 +213,8 @@ internal sealed class TopicState
             merged.PartitionBytes = all.PartitionBytes;
         if (all.HasCompression)
             merged.Compression = all.Compression;
+        if (all.Compact)
+            merged.Compact = true;
         return merged;
     }
 
@@ -212,6 +234,23 @@ internal sealed class TopicState
         return merged;
     }
 
+    /// <summary>As <see cref="MergeAll"/>, and also takes whether the topic is compacted.</summary>
+    public static TopicSettings MergeWithCompaction(TopicSettings all, TopicSettings some)
+    {
+        TopicSettings merged = MergeAll(all, some);
+        if (some is { HasCompact: true, Compact: false })
+            merged.ClearCompact();
+        if (!some.Compact || all.Compact)
+            return merged;
+        merged.Compact = true;
+        // Nobody has chosen these limits, and they would remove the only message of a key.
+        if (!some.HasAgeMs && merged.AgeMs == TopicLimits.DefaultAgeMs)
+            merged.AgeMs = 0;
+        if (!some.HasBytes && merged is { Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false })
+            merged.Bytes = 0;
+        return merged;
+    }
+
     /// <summary>Replaces the settings of a topic.</summary>
     public void Configure(Topic topic, TopicSettings settings)
     {
@@ -224,17 +263,12 @@ internal sealed class TopicState
     {
         foreach (Consumer consumer in topic.Consumers.Values.ToArray())
             Delete(topic, consumer);
-        foreach (Partition partition in topic.Partitions)
-        {
-            Trim(partition, partition.End, index);
-            Digest.Remove(partition);
-        }
+        RemoveFiles(topic, index);
+        if (topic.Companion is not null)
+            RemoveFiles(topic.Companion, index);
         KafkaProducers.Forget(topic);
-        Deleted.Add(topic, index);
         _byName.Remove(topic.Name);
-        _byFiles.Remove(topic.Files);
         PartitionCount -= topic.Partitions.Length;
-        Digest.Remove(topic);
     }
 
     /// <summary>Adds a consumer.</summary>
@@ -287,9 +321,11 @@ internal sealed class TopicState
     }
 
     /// <summary>Appends a valid batch, plain or compressed.</summary>
-    public void Append(Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros)
+    public void Append(
+        Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros,
+        bool beginsExtent = false)
     {
-        if (partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
+        if (beginsExtent || partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
         {
             var key = new ExtentKey(partition.Topic.Files, partition.Number, partition.End);
             partition.Extents.Add(extent = new Extent(key) { FirstMicros = timeMicros });
@@ -310,12 +346,14 @@ internal sealed class TopicState
         Digest.Change(partition);
     }
 
-    /// <summary>Removes the messages before an offset, and the extents that hold no others.</summary>
+    /// <summary>Removes the messages before an offset, and the blocks and extents that hold no others.</summary>
     public void Trim(Partition partition, ulong offset, LogIndex index)
     {
         partition.First = Math.Clamp(offset, partition.First, partition.End);
+        if (partition.Compaction is not null)
+            TrimBlocks(partition, index);
         int count = 0;
-        for (; count < partition.Extents.Count && partition.Extents[count].End <= partition.First; count++)
+        for (; count < partition.Extents.Count && partition.Extents[count].End <= partition.FirstOriginal; count++)
         {
             Extent extent = partition.Extents[count];
             Count(partition, -extent.Bytes);
@@ -328,6 +366,26 @@ internal sealed class TopicState
         Digest.Change(partition);
     }
 
+    /// <summary>Lists a block at a position among those of its partition.</summary>
+    public void AddBlock(Partition partition, int position, BlockInfo info)
+    {
+        var block = new Block(info);
+        partition.Blocks.Insert(position, block);
+        Count(partition, block, sign: 1);
+        Digest.Change(block);
+    }
+
+    /// <summary>Forgets the blocks between two positions. The next <see cref="Trim"/> frees their files.</summary>
+    public void RemoveBlocks(Partition partition, int from, int until)
+    {
+        foreach (Block block in partition.Blocks[from..until])
+        {
+            Count(partition, block, sign: -1);
+            Digest.Remove(block);
+        }
+        partition.Blocks.RemoveRange(from, until - from);
+    }
+
     /// <summary>
     /// Gives every topic a new id, for a restored cluster: it will use offsets again that readers may have seen.
     /// Consumers keep their offsets and lose their members and leases, which were clients of the old cluster.
@@ -338,6 +396,12 @@ internal sealed class TopicState
         {
             topic.Renumber(NextId(timeMicros));
             Digest.Change(topic);
+            // Readers have had no time to see the tombstones of an old backup.
+            foreach (Partition partition in topic.Partitions.Where(partition => partition.Compaction?.Mark > 0))
+            {
+                partition.Compaction!.MarkMicros = timeMicros;
+                Digest.Change(partition);
+            }
             foreach (Consumer consumer in topic.Consumers.Values)
             {
                 consumer.Info.Members.Clear();
@@ -356,7 +420,8 @@ internal sealed class TopicState
     {
         IEnumerable<TopicEntry> entries = LastId == 0 ? [] :
         [
-            _ids, .. Topics, .. Topics.SelectMany(topic => topic.Partitions), .. Extents,
+            _ids, .. StoredTopics, .. StoredTopics.SelectMany(topic => topic.Partitions), .. ExtentsOf(StoredTopics),
+            .. Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Blocks),
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
         entries = entries.Concat(KafkaProducers.All);
@@ -395,12 +460,15 @@ internal sealed class TopicState
                 Digest.Change(_ids);
                 return true;
             case { Topic: { Settings.Partitions: > 0 and <= TopicLimits.PartitionsMax } info } record:
-                Add(new Topic(info, record.HasRestoredMicros ? record.RestoredMicros : null));
-                return true;
+                return TryAdd(new Topic(info, record.HasRestoredMicros ? record.RestoredMicros : null));
             case { Partition: { } info } when PartitionOf(new(info.Files, (int)info.Number, 0)) is { } partition:
                 (partition.First, partition.End) = (info.First, info.End);
+                (partition.Compaction, partition.FirstOriginal) = (info.Compaction, info.FirstOriginal);
                 Digest.Change(partition);
                 return true;
+            case { Block: { } info } when PartitionOf(new(info.Files, (int)info.Partition, 0)) is { } partition:
+                AddBlock(partition, partition.Blocks.Count, info);
+                return partition.Topic.Companion is not null;
             case { Extent: { } info } record when PartitionOf(ExtentKey.Of(info)) is { } partition:
                 partition.Extents.Add(Extent.Of(info, record.HighestTimeMs));
                 Count(partition, (int)info.Bytes);
@@ -431,11 +499,62 @@ internal sealed class TopicState
         partition.Topic.Bytes += bytes;
     }
 
+    private static void Count(Partition partition, Block block, int sign)
+    {
+        Count(partition, sign * (int)block.Info.Bytes);
+        partition.BlockBytes += sign * block.Info.Bytes;
+        partition.BlockMessages += sign * block.Info.Count;
+    }
+
+    private static IEnumerable<Extent> ExtentsOf(IEnumerable<Topic> topics) =>
+        topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Extents);
+
+    // During a pass, the old blocks stand before the new ones in the companion.
+    private void TrimBlocks(Partition partition, LogIndex index)
+    {
+        RemoveBlocks(partition, 0, partition.CountBlocksUpTo(partition.First));
+        Partition companion = partition.Topic.Companion!.Partitions[partition.Number];
+        Block? oldest = partition.FirstOldBlock ?? partition.Blocks.FirstOrDefault();
+        Trim(companion, oldest?.Info.Number ?? companion.End, index);
+    }
+
+    private void RemoveFiles(Topic topic, LogIndex index)
+    {
+        foreach (Partition partition in topic.Partitions)
+        {
+            Trim(partition, partition.End, index);
+            Digest.Remove(partition);
+        }
+        Deleted.Add(topic, index);
+        _byFiles.Remove(topic.Files);
+        Digest.Remove(topic);
+    }
+
+    private bool TryAdd(Topic topic)
+    {
+        if (Companions.IsName(topic.Name))
+        {
+            topic.Owner = Find(Companions.OwnerOf(topic.Name));
+            if (topic.Owner?.Partitions.Length != topic.Partitions.Length)
+                return false;
+        }
+        Add(topic);
+        return true;
+    }
+
     private Topic Add(Topic topic)
     {
-        _byFiles[topic.Files] = _byName[topic.Name] = topic;
+        _byFiles[topic.Files] = topic;
         topic.KeepsOldestExtents = KeepsOldestExtents;
-        PartitionCount += topic.Partitions.Length;
+        if (topic.Owner is { } owner)
+        {
+            owner.Companion = topic;
+        }
+        else
+        {
+            _byName[topic.Name] = topic;
+            PartitionCount += topic.Partitions.Length;
+        }
         Digest.Change(topic);
         foreach (Partition partition in topic.Partitions)
             Digest.Change(partition);

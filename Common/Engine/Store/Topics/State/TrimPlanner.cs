@@ -22,7 +22,7 @@ internal static class TrimPlanner
     /// <param name="unread">The queue.</param>
     public static List<TopicStep> Plan(Topic topic, long ageMicros, long timeMicros, Queue<(Extent, long)> unread)
     {
-        if (topic.Settings.UntilConsumed || topic.Queues.Count > 0 || topic.Bytes == 0)
+        if (topic.Settings.UntilConsumed || topic.Queues.Count > 0 || topic.Bytes == 0 || topic.Companion is not null)
             return [];
         // A limit for each partition never concerns the others, so there is nothing to even out.
         bool isShared = topic.Settings is { Bytes: > 0, HasPartitionBytes: false };

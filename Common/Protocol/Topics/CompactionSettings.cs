@@ -1,0 +1,47 @@
+using System.Globalization;
+
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// The times of a compacted topic. They are declared under Kafka's names, and only the leader's cleaner uses them.
+/// </summary>
+/// <param name="LagMsMin">How long every message stays.</param>
+/// <param name="LagMsMax">How soon a pass should cover a message, even if little would go; null: no limit.</param>
+/// <param name="TombstoneMs">How long a tombstone stays after the messages that it deletes are gone.</param>
+internal sealed record CompactionSettings(long LagMsMin, long? LagMsMax, long TombstoneMs)
+{
+    public const string MinLag = "min.compaction.lag.ms";
+    public const string MaxLag = "max.compaction.lag.ms";
+    public const string TombstoneAge = "delete.retention.ms";
+    public const string SegmentAge = "segment.ms";
+    public const long DefaultTombstoneMs = 86_400_000;
+
+    // Kafka compacts only closed segments, so its users shorten them to see compaction at work.
+    private const long ShortSegmentMs = 600_000;
+
+    /// <summary>Those of a topic.</summary>
+    public static CompactionSettings Of(TopicSettings settings)
+    {
+        long? segmentMs = Find(settings, SegmentAge);
+        long?[] limits = [Find(settings, MaxLag), segmentMs < ShortSegmentMs ? segmentMs : null];
+        return new(Find(settings, MinLag) ?? 0, limits.Min(), Find(settings, TombstoneAge) ?? DefaultTombstoneMs);
+    }
+
+    /// <summary>A declared time, up to 100 years; null if there is none, or it is no such number.</summary>
+    public static long? Find(TopicSettings settings, string name)
+    {
+        string? value = settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
+        return long.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out long ms)
+            ? Math.Min(ms, (long)TopicLimits.AgeMsMax)
+            : null;
+    }
+
+    /// <summary>Adds a time to the settings of a step; null removes it from the topic.</summary>
+    public static void Declare(TopicSettings settings, string name, long? ms)
+    {
+        var declared = new DeclaredSetting { Name = name };
+        if (ms is { } value)
+            declared.Value = value.ToString(CultureInfo.InvariantCulture);
+        settings.Declared.Add(declared);
+    }
+}

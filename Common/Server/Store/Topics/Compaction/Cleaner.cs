@@ -1,0 +1,178 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Raft;
+
+namespace Chorus.Common.Store;
+
+/// <summary>
+/// Compacts one partition at a time, on the leader. The thread of the files reads and encodes, and the loop appends
+/// each KEEP once the one before is applied. Needs the lock of the state.
+/// </summary>
+internal sealed class Cleaner(
+    ReplicaContext replica, TopicPort port, TopicState state, MessageStore store, TopicDisk disk)
+{
+    // It pauses this many times as long as it has worked, so that publishes keep most of the disk and the processor.
+    private const int PausesPerWork = 2;
+
+    // An idle loop sleeps longer than such a pause, so the cleaner may make up for this much.
+    private const long CatchUpMicrosMax = 100_000;
+
+    private readonly RaftNode _node = replica.Node;
+    private readonly ExtentReader _reader = new(port.Storage);
+
+    // For the loop, and for the thread of the files. Null while there is no work, because they grow to a page.
+    private (PageBuilder Loop, PageBuilder Files)? _scratch;
+    private CompactionSchedule? _schedule;
+    private CompactionRun? _run;
+    private Term _term;
+    private bool _isReading;
+    private long _readAtMicros = long.MinValue;
+
+    // The last KEEP of the run's partition, which may not be applied yet.
+    private LogIndex _lastStep;
+
+    /// <summary>Adds the route of its shard to a command; null if the group may not write it now.</summary>
+    public Func<byte[], byte[]?> Route { get; set; } = command => command;
+
+    /// <summary>Whether <see cref="Work"/> should be called again at once.</summary>
+    public bool HasWork { get; private set; }
+
+    /// <summary>Commands were applied.</summary>
+    public void NoteApplied() => HasWork |= _run is { IsPass: true } && !_isReading;
+
+    /// <summary>Once a round of the loop, where the core takes commands.</summary>
+    public void Work()
+    {
+        HasWork = false;
+        bool leads = _node.Role == Role.Leader && replica.Applier.AppliedTerm == _node.Term;
+        if (!leads || _term != _node.Term)
+            Reset();
+        if (!leads || _isReading)
+            return;
+        _run ??= Begin();
+        if (_run is not { } run)
+        {
+            _scratch = null;
+            return;
+        }
+        Partition partition = run.Plan.Partition;
+        bool awaitsStep = replica.Applier.AppliedIndex < _lastStep;
+        bool isRefused = !awaitsStep && LastStepOf(partition) != _lastStep && !CompactionMutants.FormerLeadersKeep;
+        if (partition.IsRemoved || !partition.Topic.Settings.Compact || isRefused)
+        {
+            GiveUp(run);
+            return;
+        }
+        if (!awaitsStep && run is { HasEnded: true, Steps.Count: 0 })
+        {
+            _schedule!.NoteEnd(run);
+            _run = null;
+            HasWork = true;
+            return;
+        }
+        if (!awaitsStep && run.Steps.TryPeek(out TopicStep? step) && TryAppend(partition, step))
+            run.Steps.Dequeue();
+        if (run is { HasEnded: false, Steps.Count: 0 } && replica.Clock.MonotonicMicros >= _readAtMicros)
+            Read(run);
+    }
+
+    private static LogIndex LastStepOf(Partition partition) => new(partition.Compaction?.LastIndex ?? 0);
+
+    private void Reset()
+    {
+        _term = _node.Term;
+        if (CompactionMutants.FormerLeadersKeep && _run is not null)
+            return;
+        _run = null;
+        _schedule = null;
+        _scratch = null;
+    }
+
+    private CompactionRun? Begin()
+    {
+        if (state.EnabledVersion < CommandVersions.Compaction)
+            return null;
+        _schedule ??= new CompactionSchedule(state, store, port.Compaction, replica.Clock);
+        if (_schedule.Next(replica.Time.NowMicros) is not { } plan)
+            return null;
+        _lastStep = LastStepOf(plan.Partition);
+        return new CompactionRun(plan, port.Compaction);
+    }
+
+    // The next run resumes at the cursor.
+    private void GiveUp(CompactionRun run)
+    {
+        _schedule!.NoteFailure(run.Plan.Partition);
+        _run = null;
+    }
+
+    // It may use half of the space that publishes leave, since it is what makes room for them.
+    private bool TryAppend(Partition partition, TopicStep step)
+    {
+        if (!_node.TransferTarget.IsNone || store.IsBehind || !store.HasFree(port.ReserveBytes / 2))
+            return false;
+        step.Topic = partition.Topic.Name;
+        step.TopicId = partition.Topic.Id;
+        step.Partition = (uint)partition.Number;
+        step.Keep.After = _lastStep.Value;
+        if (Route(TopicCommand.Write(step)) is not { } command
+            || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
+            return false;
+        _lastStep = replica.Proposals.Append(
+            RecordKind.Command, replica.Time.NowMicros, command, CommandVersions.Compaction);
+        return true;
+    }
+
+    private void Read(CompactionRun run)
+    {
+        Partition partition = run.Plan.Partition;
+        if (run.FindNext() is not var (block, offset))
+        {
+            RunOnDisk(run.Turn, done: () => { });
+            return;
+        }
+        (PageBuilder ofLoop, PageBuilder ofFiles) = _scratch ??= (new PageBuilder(), new PageBuilder());
+        StoredPage page = block is null
+            ? StoredPage.Of(store, partition, offset, port.Compaction.PageBytes, ofLoop)
+            : StoredPage.Of(store, partition, block, ofLoop);
+        bool isRead = false;
+        void Take()
+        {
+            IReadOnlyList<TopicBatch> batches = page.Read(_reader, ofFiles);
+            isRead = batches.Count > 0;
+            if (isRead)
+                run.Take(block, batches);
+        }
+        RunOnDisk(Take, () =>
+        {
+            if (page.IsDamaged)
+                store.NoteDamaged(page.File);
+            if (isRead || run != _run)
+                return;
+            replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, offset);
+            GiveUp(run);
+        });
+    }
+
+    private void RunOnDisk(Action work, Action done)
+    {
+        _isReading = true;
+        _readAtMicros = Math.Max(_readAtMicros, replica.Clock.MonotonicMicros - CatchUpMicrosMax);
+        long workMicros = 0;
+        void Measure()
+        {
+            long startMicros = replica.Clock.MonotonicMicros;
+            work();
+            workMicros = replica.Clock.MonotonicMicros - startMicros;
+        }
+        disk.Run(Measure, _ =>
+        {
+            _isReading = false;
+            _readAtMicros += (1 + PausesPerWork) * workMicros;
+            done();
+            HasWork = true;
+        });
+    }
+}
