@@ -66,7 +66,7 @@ internal sealed class SimulatedRun
             return Buckets.BucketScenario.Run(seed, options);
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
-        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Slow or RunKind.Topics))
+        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Slow or RunKind.Topics or RunKind.Compaction))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;

@@ -157,6 +157,18 @@ internal enum Situation : byte
     CommitOverEmptyRestart,
     CommitOverEviction,
     CommitOverPause,
+
+    // In runs with compacted topics.
+    PassEnded,
+    PassResumedByAnotherLeader,
+    PassSuspended,
+    TrimmedDuringPass,
+    BlocksTrimmed,
+    TombstoneExpired,
+    KeylessMessageRefused,
+    CompactedPageWithheld,
+    ReaderPassedItsEnd,
+    TableRestored,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -175,7 +187,8 @@ internal sealed class Situations
         < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
         < Situation.MemberLeft => RunKind.ShardedTopics,
         < Situation.ProducerResumed => RunKind.KafkaGroups,
-        _ => RunKind.KafkaClients,
+        < Situation.PassEnded => RunKind.KafkaClients,
+        _ => RunKind.Compaction,
     });
 
     /// <summary>It occurs.</summary>

@@ -22,6 +22,7 @@ internal sealed record Arguments
           slow                  900,000  a disk or a link that stays slow
           shards              1,000,000  a sharded store of three groups
           topics              2,000,000  a cluster with topics; above 2,200,000 each has work queues
+          compaction          2,800,000  a cluster with compacted topics
           sharded-topics      3,000,000  a sharded store with topics
           kafka-groups        4,000,000  Kafka's consumer groups in a sharded store
           kafka-clients       5,000,000  Kafka's clients over deletions and restores

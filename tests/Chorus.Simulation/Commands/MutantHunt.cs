@@ -55,6 +55,7 @@ internal static class MutantSwitch
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
         typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
+        typeof(CompactionMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -67,6 +68,7 @@ internal static class MutantSwitch
         RunKind.Slow => NamesIn(typeof(SlowMutants)),
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
+        RunKind.Compaction => NamesIn(typeof(CompactionMutants)),
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),
         RunKind.Bucket => NamesIn(typeof(BucketMutants)),

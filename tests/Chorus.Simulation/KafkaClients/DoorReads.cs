@@ -48,7 +48,7 @@ internal sealed class DoorReads(KafkaWorld world, Door door)
         if (_positions.Check(topic, asked.Partition, asked.Offset) != KafkaError.None || asked.Offset > stored.Count)
             return new(asked, KafkaError.OffsetOutOfRange, []);
         StoredMessage[] messages = [.. stored.Skip((int)asked.Offset).Take(MessagesMax)];
-        _positions.Note(topic, asked.Partition, asked.Offset, messages.Length);
+        _positions.Note(topic, asked.Partition, asked.Offset, asked.Offset + messages.Length);
         return new(asked, KafkaError.None, messages);
     }
 

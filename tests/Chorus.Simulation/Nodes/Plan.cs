@@ -5,6 +5,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Clients;
+using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -59,6 +60,9 @@ internal sealed class Plan
 
     /// <summary>Up to this one, every eighth seed with topics has work queues; after it, each has.</summary>
     public const ulong LastTopicSeedWithoutQueues = 2_200_000;
+
+    /// <summary>Seeds after this one have only compacted topics: see <see cref="CompactionWorkload"/>.</summary>
+    public const ulong LastSeedWithoutCompaction = 2_800_000;
 
     /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
     public const ulong LastUnshardedTopicSeed = 3_000_000;
@@ -219,7 +223,7 @@ internal sealed class Plan
     {
         if (KindOf(seed) == RunKind.Slow)
             return new Plan(random);
-        Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics)
+        Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
             ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
             : new Plan(random, seed);
         if (seed % LastUnshardedSeed > LastSeedWithoutRestartSnapshots && plan.State.KnowsEdits)
@@ -243,7 +247,8 @@ internal sealed class Plan
         <= LastSeedWithoutSlowParts => RunKind.Cluster,
         <= LastUnshardedSeed => RunKind.Slow,
         <= LastSeedWithoutTopics => RunKind.Sharded,
-        <= LastUnshardedTopicSeed => RunKind.Topics,
+        <= LastSeedWithoutCompaction => RunKind.Topics,
+        <= LastUnshardedTopicSeed => RunKind.Compaction,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
         <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
         <= LastSeedWithoutBucket => RunKind.KafkaClients,
@@ -388,6 +393,7 @@ internal enum RunKind
     Slow,
     Sharded,
     Topics,
+    Compaction,
     ShardedTopics,
     KafkaGroups,
     KafkaClients,

@@ -8,6 +8,7 @@ using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.World;
@@ -112,6 +113,7 @@ internal sealed class Process : IMachineProcess
         _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents) with
         {
             MakeState = _ => MakeState(),
+            Compaction = CompactionWorkload.OptionsOf(context.Seed),
         };
         context.Topics?.Files.Watch(node);
     }

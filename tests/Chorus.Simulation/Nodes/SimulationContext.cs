@@ -23,10 +23,10 @@ internal sealed class SimulationContext
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
         // The others were founded by an older release.
-        if (Plan.HasKafka(seed) && seed / 4 % 2 == 1)
+        if ((Plan.HasKafka(seed) || Plan.KindOf(seed) == RunKind.Compaction) && seed / 4 % 2 == 1)
             ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
-        if (Plan.KindOf(seed) == RunKind.Topics)
-            Topics = new TopicLedger(Applied, Invariants.Situations, ClusterIds.FoundingVersionOf(ClusterId));
+        if (Plan.KindOf(seed) is RunKind.Topics or RunKind.Compaction)
+            Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
     }
 
     /// <summary>A further cluster in the same world, with checks of its own.</summary>

@@ -5,10 +5,12 @@ using Google.Protobuf;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>Reads from the simulated replicas and the archives of their Loggers.</summary>
-internal sealed class ArchiveReader(TopicCaller caller, IReadOnlyList<SimulatedArchive> loggers)
+internal class ArchiveReader(TopicCaller caller, IReadOnlyList<SimulatedArchive> loggers)
     : HistoryReader(caller.Random)
 {
     public override long NowMs => caller.NowMicros / 1_000;
+
+    protected TopicCaller Caller => caller;
 
     /// <summary>Begins to read any partition, unless it is still in another.</summary>
     public void BeginAny()

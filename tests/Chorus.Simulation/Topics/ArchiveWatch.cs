@@ -112,7 +112,7 @@ internal sealed class ArchiveWatch
                     if (page.State == PageState.Ok && page.Next > offset)
                         continue;
                     lacking += (long)(next - offset);
-                    if (next > partition.First && !(Logger.HasLimit && page.State == PageState.Trimmed))
+                    if (next > partition.FirstOriginal && !(Logger.HasLimit && page.State == PageState.Trimmed))
                         return $"{Logger.Name} answers {page.State} at {offset} of partition {number} of {topic.Id:x}";
                 }
             }

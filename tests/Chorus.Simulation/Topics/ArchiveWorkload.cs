@@ -1,4 +1,5 @@
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
@@ -36,7 +37,9 @@ internal sealed class ArchiveWorkload
             if (_random.Chance(0.15))
                 Repeat(2_000_000, () => LoseIndex(watch));
         }
-        Repeat(100_000, new ArchiveReader(new TopicCaller(cluster, "history"), all).BeginAny);
+        var caller = new TopicCaller(cluster, "history");
+        bool hasTables = Plan.KindOf(_context.Seed) == RunKind.Compaction;
+        Repeat(100_000, (hasTables ? new TableReader(caller, all) : new ArchiveReader(caller, all)).BeginAny);
     }
 
     /// <summary>Ends the faults. Damage stays, for the archives to find and repair.</summary>

@@ -15,8 +15,8 @@ internal sealed record ReadTarget(string Topic, ulong Id, ulong Files, int Parti
 /// </summary>
 internal abstract class HistoryReader(SeededRandom random) : ITopicServers
 {
-    private const long PauseMs = 100;
-    private const int WaitsMax = 10;
+    protected const long PauseMs = 100;
+    protected const int WaitsMax = 10;
 
     private Task _running = Task.CompletedTask;
 
@@ -82,7 +82,7 @@ internal abstract class HistoryReader(SeededRandom random) : ITopicServers
     protected abstract ExtentPrefix[] FindHeld();
 
     // Without a context the reader goes on within this call, so the run stays repeatable.
-    private void Resume(Action step)
+    protected void Resume(Action step)
     {
         SynchronizationContext? context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
@@ -92,7 +92,8 @@ internal abstract class HistoryReader(SeededRandom random) : ITopicServers
             _running.GetAwaiter().GetResult();
     }
 
-    private async Task ReadAllAsync()
+    /// <summary>Reads the target.</summary>
+    protected virtual async Task ReadAllAsync()
     {
         var loggers = new LoggerTier(this);
         bool isPort = random.Chance(0.5);

@@ -29,6 +29,9 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
 
     public bool IsDeleted { get; set; }
 
+    /// <summary>Whether it is compacted, or has ever been.</summary>
+    public bool WasCompacted { get; private set; }
+
     /// <summary>Whether it keeps much more than its size limit allows.</summary>
     public bool IsTooLarge
     {
@@ -36,6 +39,9 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
         {
             // Leaders do not trim within the files of a topic that has jobs.
             if (settings is not { UntilConsumed: false, Bytes: > 0 } || Batches.Count == 0 || Queues.Count > 0)
+                return false;
+            // Their size is not that of their batches.
+            if (WasCompacted)
                 return false;
             long[] kept = [.. Partitions.Select(partition => BytesFrom(partition, partition.First))];
             int batchBytes = Batches.Max(batch => batch.Bytes);
@@ -56,6 +62,7 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
         if (some.HasBytes)
             settings.ClearPartitionBytes();
         settings.MergeFrom(some);
+        WasCompacted |= settings.Compact;
         if (settings.HasPartitionBytes)
             settings.Bytes = settings.PartitionBytes * settings.Partitions;
         _largestLimit = Math.Max(_largestLimit, settings.Bytes);
@@ -87,6 +94,9 @@ internal sealed class ModelPartition
 
     /// <summary>The first message that is kept.</summary>
     public ulong First { get; set; }
+
+    /// <summary>The first message that its own files keep.</summary>
+    public ulong FirstOriginal { get; set; }
 
     /// <summary>The operator has trimmed the messages before this offset.</summary>
     public ulong Released { get; set; }

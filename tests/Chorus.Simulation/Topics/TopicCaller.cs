@@ -84,14 +84,19 @@ internal sealed class TopicCaller : IEndpoint
     /// <param name="topic">The name of the topic.</param>
     /// <param name="fetch">Not changed afterwards.</param>
     /// <param name="done">Gets the page; null: none came.</param>
-    public void Fetch(string server, string topic, TopicFetch fetch, Action<TopicPage?> done) =>
+    public void Fetch(string server, string topic, TopicFetch fetch, Action<TopicPage?> done)
+    {
+        long sentMicros = NowMicros;
         Send(server, new Request { Read = ByteString.CopyFrom(TopicCommand.Fetch(topic, fetch)) }, response =>
         {
             TopicPage? page = response is { Code: Code.Ok } ? TopicPage.Parser.ParseFrom(response.Payload) : null;
             if (page is not null)
                 Ledger.CheckPage(server, fetch, page);
+            if (page is { Compacted: true })
+                Ledger.Compaction.CheckAge(server, fetch, page, sentMicros);
             done(page);
         });
+    }
 
     /// <summary>Describes a topic as a front door does: at any replica, in that replica's mode of reading.</summary>
     /// <param name="topic">Its name.</param>

@@ -2,6 +2,8 @@ using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Compaction;
+using Chorus.Simulation.Nodes;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -25,8 +27,10 @@ internal sealed class TopicLedger
     private readonly VersionLedger _versions;
     private readonly CrashLedger _crashes;
 
-    public TopicLedger(AppliedLog log, Situations seen, byte foundingVersion)
+    public TopicLedger(SimulationContext context, byte foundingVersion)
     {
+        (AppliedLog log, Situations seen) = (context.Applied, context.Invariants.Situations);
+        Compaction = new CompactionLedger(context);
         (_log, _seen) = (log, seen);
         _versions = new VersionLedger(foundingVersion, seen);
         _crashes = new CrashLedger(seen);
@@ -40,6 +44,9 @@ internal sealed class TopicLedger
 
     /// <summary>The jobs of shared consumers.</summary>
     public JobLedger Jobs { get; }
+
+    /// <summary>What compaction has removed.</summary>
+    public CompactionLedger Compaction { get; }
 
     /// <summary>The topics that exist, by name.</summary>
     public IReadOnlyCollection<ModelTopic> Topics => _byName.Values;
@@ -100,6 +107,11 @@ internal sealed class TopicLedger
     {
         ModelTopic topic = _byId[fetch.TopicId];
         ModelPartition partition = topic.Partitions[fetch.Partition];
+        if (page.Compacted)
+        {
+            Compaction.CheckPage(server, partition, fetch, page);
+            return;
+        }
         _seen.NoteIf(page.State == PageState.Unavailable, Situation.ReaderSentElsewhere);
         _seen.NoteIf(page.State == PageState.Trimmed, Situation.ReaderToldOfGap);
         _seen.NoteIf(page.State == PageState.Ok && page.End < fetch.Offset, Situation.ReaderAheadOfReplica);
@@ -108,7 +120,7 @@ internal sealed class TopicLedger
         {
             PageState.NoTopic => topic.IsDeleted || fetch.TopicId != topic.Id,
             _ when page.TopicId != 0 && _byId[page.TopicId] != topic => false,
-            PageState.Trimmed => fetch.Offset < page.First && page.First <= partition.First,
+            PageState.Trimmed => fetch.Offset < page.First && page.First <= partition.FirstOriginal,
             PageState.Ok => HasAllMessages(partition, fetch, page),
             _ => page.Batches.Count == 0,
         };
@@ -151,6 +163,7 @@ internal sealed class TopicLedger
             is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
+        _seen.NoteIf(reply.Failure == Failure.NoKey, Situation.KeylessMessageRefused);
         _seen.NoteIf(reply.Failure == Failure.Full, Situation.FullTopicRefused);
         _seen.NoteIf(reply.Failure == Failure.OutOfOrder, Situation.OvertakingBatchRefused);
         _seen.NoteIf(reply.Failure == Failure.Fenced, Situation.FormerOwnerFenced);
@@ -201,6 +214,13 @@ internal sealed class TopicLedger
             case Kind.Set or Kind.Configure or Kind.CreateConfigured:
                 topic.Configure(SettingsOf(step));
                 break;
+            case Kind.ConfigureCompaction or Kind.CreateCompacted:
+                topic.Configure(step.Settings.Clone());
+                Compaction.NoteSettings(topic, isNew: step.Kind == Kind.CreateCompacted);
+                break;
+            case Kind.Keep:
+                Compaction.Apply(topic, step, timeMicros);
+                break;
             case Kind.Trim when step.Member != TopicOperator.Signature:
                 _seen.Note(Situation.TrimmedByLeader);
                 break;
@@ -211,7 +231,7 @@ internal sealed class TopicLedger
                 break;
             case Kind.Delete:
                 topic.IsDeleted = _byName.Remove(topic.Name);
-                Array.ForEach(topic.Partitions, partition => partition.First = partition.End);
+                Array.ForEach(topic.Partitions, one => one.First = one.FirstOriginal = one.End);
                 break;
             case Kind.Join:
                 if (IsPaused(step) && result.Assigned.Count > 0)
@@ -254,6 +274,8 @@ internal sealed class TopicLedger
                 throw new Violation("exactly once", $"message {number} of {stream} is published again");
             if (step.Producer.Length > 0 && number > 1 && !Has(stream, number - 1))
                 throw new Violation("a producer keeps its order", $"message {number} of {stream} has overtaken");
+            if (topic.Settings.Compact && !message.HasKey)
+                throw new Violation("a compacted topic refuses keyless messages", $"{number} is published");
             partition.Messages.Add((message, timeMicros));
         }
         if (partition.End == before)
@@ -339,7 +361,10 @@ internal sealed class TopicLedger
                 _seen.Note(reason ?? throw new Violation(
                     "only retention removes messages", $"{topic.Name} drops {first}..{kept.First} at {index}"));
             }
+            if (kept.First > partition.First)
+                Compaction.NoteTrim(partition);
             partition.First = kept.First;
+            partition.FirstOriginal = kept.FirstOriginal;
         }
     }
 
@@ -356,7 +381,8 @@ internal sealed class TopicLedger
         long newestMicros = partition.Messages[(int)first - 1].TimeMicros;
         if (limits.HasPartitionBytes && topic.BytesFrom(partition, first) >= (long)limits.PartitionBytes)
             return Situation.TrimmedByPartitionSize;
-        if (!limits.HasPartitionBytes && topic.MayDrop(newestMicros, limits.Bytes))
+        // A block of one short message takes twice the space of its batch.
+        if (!limits.HasPartitionBytes && topic.MayDrop(newestMicros, limits.Bytes / (topic.WasCompacted ? 2u : 1)))
         {
             topic.DroppedMicros = Math.Max(topic.DroppedMicros, newestMicros);
             return Situation.TrimmedBySize;

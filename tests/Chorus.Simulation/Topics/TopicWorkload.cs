@@ -1,5 +1,6 @@
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Nodes;
 
@@ -17,11 +18,12 @@ internal sealed class TopicWorkload
     private readonly TopicLedger _ledger;
     private readonly Action _pass;
     private readonly MessageFaults _faults;
-    private readonly TopicProducer[] _producers;
-    private readonly KafkaProducer[] _kafka;
-    private readonly TopicMember[] _members;
+    private readonly TopicProducer[] _producers = [];
+    private readonly KafkaProducer[] _kafka = [];
+    private readonly TopicMember[] _members = [];
     private readonly TopicReader[] _readers;
-    private readonly MemberProgram[] _programs;
+    private readonly MemberProgram[] _programs = [];
+    private readonly CompactionWorkload? _compaction;
     private readonly List<WorkerProgram> _workers = [];
     private readonly HashSet<(string Stream, ulong Offset)> _handledWithoutEffects = [];
 
@@ -32,6 +34,13 @@ internal sealed class TopicWorkload
     {
         (_cluster, _ledger, _pass) = (cluster, cluster.Context.Topics!, pass);
         _faults = new MessageFaults(cluster, @operator);
+        if (Plan.KindOf(cluster.Context.Seed) == RunKind.Compaction)
+        {
+            _readers = [new(new(cluster, "r0"))];
+            _readers[0].Think();
+            _compaction = new CompactionWorkload(cluster);
+            return;
+        }
         string[] topics = [TopicOperator.Feed, TopicOperator.Jobs, TopicOperator.Archive];
         topics = [.. topics, cluster.Context.Random.Pick(topics)];
         string[] consumers = ["a", "a", cluster.Context.Random.Pick(["a", "b"])];
@@ -74,6 +83,7 @@ internal sealed class TopicWorkload
     public void Drain()
     {
         Await(Unfinished);
+        _compaction?.Drain(Await);
         StopWorkers();
         // A consumer may have joined for the first time meanwhile.
         Await(Lag);

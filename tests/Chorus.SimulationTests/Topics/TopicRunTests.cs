@@ -23,13 +23,17 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     };
 
     private static readonly RunKind[] Kinds =
-        [RunKind.Topics, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
+        [RunKind.Topics, RunKind.Compaction, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
 
     [Fact]
     public void Topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Topics, 10)[Situation.BatchAcknowledged]);
+
+    [Fact]
+    public void Compacted_topics_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Compaction, 8)[Situation.TableRestored]);
 
     [Fact]
     public void Kafka_groups_under_faults_keep_every_promise() =>
@@ -60,6 +64,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
 
     [Theory]
     [InlineData(RunKind.Topics)]
+    [InlineData(RunKind.Compaction)]
     [InlineData(RunKind.KafkaClients)]
     internal void A_seed_means_the_same_run(RunKind kind) =>
         Assert.Equal(Run(kind, 1).TraceHash, Run(kind, 1).TraceHash);
@@ -67,6 +72,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Theory]
     [Trait("Run", "long")]
     [InlineData(nameof(RunKind.Topics), 200)]
+    [InlineData(nameof(RunKind.Compaction), 100)]
     [InlineData(nameof(RunKind.ShardedTopics), 40)]
     [InlineData(nameof(RunKind.KafkaGroups), 60)]
     [InlineData(nameof(RunKind.KafkaClients), 200)]
@@ -120,6 +126,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         (ulong)number + kind switch
         {
             RunKind.Topics => Plan.LastSeedWithoutTopics,
+            RunKind.Compaction => Plan.LastSeedWithoutCompaction,
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
             RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
             _ => Plan.LastSeedWithoutKafkaClients,

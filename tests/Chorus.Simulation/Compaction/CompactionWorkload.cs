@@ -1,0 +1,80 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Store;
+using Chorus.Simulation.Topics;
+using Chorus.Simulation.World;
+
+namespace Chorus.Simulation.Compaction;
+
+/// <summary>The programs of a run with compacted topics, and its checks at rest.</summary>
+internal sealed class CompactionWorkload
+{
+    // Longer than every time after which the cleaner looks again.
+    private const long RestMicros = 3_000_000;
+
+    private readonly Cluster _cluster;
+
+    public CompactionWorkload(Cluster cluster)
+    {
+        _cluster = cluster;
+        var admin = new TableOperator(new(cluster, "admin"));
+        admin.Begin();
+        if (cluster.Context.Seed % 3 == 0)
+            admin.Interrupt();
+        foreach ((int number, string topic) in TableOperator.Names.Index())
+            new TableWriter(new(cluster, $"w{number}"), topic, number).Think();
+        foreach (string name in (string[])["t0", "t1"])
+        {
+            var caller = new TopicCaller(cluster, name);
+            Read(caller, new TableReader(caller, loggers: []));
+        }
+    }
+
+    /// <summary>Sizes and times with which a run has many passes, each of several blocks and rounds.</summary>
+    public static CompactionOptions OptionsOf(ulong seed)
+    {
+        var random = new SeededRandom(seed);
+        return new CompactionOptions
+        {
+            BlockBytes = random.Pick([100, 250, 900]),
+            PageBytes = random.Pick([1, 600, 20_000]),
+            KeysMax = random.Pick([4, 16, 1_000]),
+            LagMicros = random.Pick([0, 150_000]),
+            GrowthBytesMin = random.Pick([200, 3_000]),
+            PatienceMicros = 1_000_000,
+            SearchMicros = 30_000,
+            PauseMicros = 20_000,
+            ForcedBytesPerSecond = 50_000,
+            FreshMicros = 200_000,
+        };
+    }
+
+    /// <summary>Waits until each partition is as clean as its settings demand, and no more steps come.</summary>
+    public void Drain(Action<Func<string?>> wait)
+    {
+        TopicLedger ledger = _cluster.Context.Topics!;
+        wait(() => _cluster.Context.Events.Now - ledger.Compaction.LastStepMicros < RestMicros
+            ? "idle partitions are compacted again and again"
+            : ledger.Topics.Select(Garbage).FirstOrDefault(found => found is not null));
+
+        string? Garbage(ModelTopic topic)
+        {
+            bool isForced = CompactionSettings.Of(topic.Settings).LagMsMax is not null;
+            foreach ((int number, ModelPartition partition) in topic.Partitions.Index())
+            {
+                double share = topic.Settings.Compact ? ledger.Compaction.GarbageShareOf(partition) : 0;
+                // A trim changes the share, and is no reason to look again.
+                if (isForced ? share > 0 : share >= 0.5 && partition.First == 0)
+                    return $"{share:P0} of partition {number} of {topic.Name} could go";
+            }
+            return null;
+        }
+    }
+
+    private static void Read(TopicCaller caller, TableReader reader)
+    {
+        if (!caller.IsRunning)
+            return;
+        reader.BeginAny();
+        caller.After(50_000, () => Read(caller, reader));
+    }
+}
