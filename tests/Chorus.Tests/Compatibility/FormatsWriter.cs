@@ -63,7 +63,10 @@ internal static class FormatsWriter
         if (set >= 5)
             groups += WriteGroup(folder, SettingsFormats.Directory, SettingsFormats.Commands());
         if (set >= 6)
+        {
             groups += WriteGroup(folder, JobFormats.Directory, JobFormats.Commands());
+            groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
+        }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -85,7 +88,7 @@ internal static class FormatsWriter
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
-            or SettingsFormats.Directory or JobFormats.Directory)
+            or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

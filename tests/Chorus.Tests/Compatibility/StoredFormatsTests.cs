@@ -112,6 +112,27 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_pass_goes_on_and_its_blocks_can_be_read()
+    {
+        string data = StoredFormats.Copy(6, CompactionFormats.Directory, _folder.Path);
+        ReplayedState replayed = StateReplay.Run(data, null, withUncommitted: false, default);
+        var restored = new PosixStorage(Path.Combine(_folder.Path, "restored"));
+        replayed.Messages!.WriteTo(restored, Guid.NewGuid());
+
+        Assert.Equal(StoredFormats.Expected(6, CompactionFormats.Directory), $"{replayed.Store.Digest:x16}");
+        Topic topic = replayed.Store.Topics.Find(CompactionFormats.Topic)!;
+        Assert.True(topic.Partitions[0].Compaction is { HasCursor: false, Horizon: 6, Mark: 4 });
+        Extent file = Assert.Single(topic.Companion!.Partitions[0].Extents);
+        var page = new PageBuilder();
+        page.Begin(new TopicFetch { Offset = file.Key.First });
+        Assert.True(new ExtentReader(new TopicFolder(restored)).TryFill(file.Key, file.Bytes, page));
+        Assert.Equal(
+            Enumerable.Range(2, 4).Select(CompactionFormats.BatchAt),
+            topic.Partitions[0].Blocks.Zip(TopicPage.Parser.ParseFrom(page.Payload.Span).Batches)
+                .SelectMany(block => BlockBuilder.Decode(block.First.Info, block.Second.Messages)));
+    }
+
+    [Fact]
     public void Stored_consumers_have_their_turns_crashes_and_skipped_messages()
     {
         string data = StoredFormats.Copy(6, JobFormats.Directory, _folder.Path);

@@ -46,7 +46,7 @@ public sealed class KafkaAdminTests(KafkaServer server) : IDisposable
     }
 
     [Theory]
-    [InlineData(1, "cleanup.policy", "compact", ErrorCode.InvalidConfig)]
+    [InlineData(1, "cleanup.policy", "shrink", ErrorCode.InvalidConfig)]
     [InlineData(1, "no.such.setting", "1", ErrorCode.InvalidConfig)]
     [InlineData(257, "segment.ms", "1", ErrorCode.InvalidPartitions)]
     public async Task What_a_topic_cannot_have_is_refused(int partitions, string name, string value, ErrorCode code) =>

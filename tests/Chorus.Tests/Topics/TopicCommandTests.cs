@@ -41,6 +41,23 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
+    public void A_compacted_topic_takes_tombstones_and_a_copy_keeps_them()
+    {
+        string[] create = ["topic", "create", "prices", "-compact", "-tombstone-age", "2d"];
+        Assert.Matches(@"none +compacted[\s\S]*tombstone-age +2d", Store.Run(create));
+        Store.Run(create);
+        Store.Run("publish", "prices", "-key", "tea", "-tombstone");
+
+        Refused("needs a key", "publish", "prices", "3");
+        Refused("is or was compacted", "consumer", "set", "prices", "workers", "-shared");
+        Assert.Equal(ExitCodes.Usage, Store.TryRun("publish", "prices", "-tombstone"));
+        Assert.Equal(ExitCodes.Usage, Store.TryRun("topic", "create", "plain", "-compact-within", "1m"));
+        string line = Store.Run("subscribe", "prices", "-stop-at-end", "-o", "json");
+        Assert.Equal(0, WithInput(line, "publish", "prices", "-json"));
+        Assert.Equal([true, true], Json("subscribe", "prices", "-stop-at-end").Select(one => (bool)one["tombstone"]!));
+    }
+
+    [Fact]
     public void Lines_keep_their_order_and_a_rerun_with_the_producer_adds_only_the_new_ones()
     {
         Store.Run("topic", "create", "spread", "-partitions", "3");

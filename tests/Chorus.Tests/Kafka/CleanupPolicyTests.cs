@@ -1,0 +1,66 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>Which limits apply after each change of Kafka's settings, and what reads back.</summary>
+public sealed class CleanupPolicyTests
+{
+    private const ulong Week = TopicLimits.DefaultAgeMs;
+
+    // Requests are separated by semicolons, and a name without a value is reset.
+    [Theory]
+    [InlineData("cleanup.policy=compact", true, 0, 0)]
+    [InlineData("cleanup.policy=compact retention.ms=5 retention.bytes=2000000", true, 0, 0)]
+    [InlineData("cleanup.policy=compact; retention.ms=5", true, 0, 0)]
+    [InlineData("cleanup.policy=compact,delete", true, Week, 0)]
+    [InlineData("cleanup.policy=delete,compact retention.ms=5 retention.bytes=2000000", true, 5, 2_000_000)]
+    [InlineData("cleanup.policy=compact,delete retention.ms=-1; retention.ms=5", true, 5, 0)]
+    [InlineData("cleanup.policy=compact,delete retention.bytes=2000000; retention.bytes", true, Week, 0)]
+    [InlineData("retention.ms=5 retention.bytes=2000000; cleanup.policy=compact", true, 0, 0)]
+    [InlineData("retention.ms=5; cleanup.policy=compact; cleanup.policy=compact,delete", true, 5, 0)]
+    [InlineData("retention.bytes=2000000 cleanup.policy=compact; cleanup.policy=delete", false, Week, 2_000_000)]
+    [InlineData("cleanup.policy=compact; cleanup.policy", false, Week, 0)]
+    [InlineData("cleanup.policy=compact; segment.ms=100 no.such.setting", true, 0, 0)]
+    [InlineData("cleanup.policy=", false, 0, 0)]
+    public void Limits_apply_only_with_delete(string requests, bool compacts, ulong ageMs, ulong bytes)
+    {
+        TopicSettings settings = TopicState.Defaults;
+        Dictionary<string, string?> stated = [];
+
+        foreach (string request in requests.Split("; "))
+        {
+            IEnumerable<string[]> words = request.Split(' ').Select(word => word.Split('='));
+            (string Name, string? Value)[] configs = [.. words.Select(word => (word[0], word.ElementAtOrDefault(1)))];
+            Assert.Equal(default, KafkaConfigs.Read(configs, settings, out SettingsChange change));
+            settings = TopicState.MergeWithCompaction(settings, change.Full!);
+            Array.ForEach(configs, config => stated[config.Name] = config.Value);
+        }
+
+        Assert.Equal((compacts, ageMs, bytes), (settings.Compact, settings.AgeMs, settings.Bytes));
+        KafkaConfig[] shown = KafkaConfigs.Of(settings, replicas: 1);
+        Assert.All(
+            stated.Where(one => one.Value is not null),
+            one => Assert.Equal(one.Value, shown.Single(config => config.Name == one.Key).Value));
+    }
+
+    [Fact]
+    public void A_cluster_without_version_6_does_not_get_delete_instead()
+    {
+        KafkaConfigs.Read([("cleanup.policy", "compact")], TopicState.Defaults, out SettingsChange change);
+
+        Assert.Null(change.Plain);
+    }
+
+    [Theory]
+    [InlineData(0, "compact")]
+    [InlineData(5, "compact,delete")]
+    public void A_topic_of_the_own_tools_shows_what_applies(ulong ageMs, string policy)
+    {
+        var settings = new TopicSettings(TopicState.Defaults) { Compact = true, AgeMs = ageMs, Bytes = 0 };
+
+        Assert.Equal(policy, KafkaConfigs.Of(settings, 1).Single(one => one.Name == "cleanup.policy").Value);
+    }
+}

@@ -1,0 +1,257 @@
+using System.Buffers;
+using System.Text;
+using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Compaction with the sizes and times of production, which the simulator shortens.</summary>
+public sealed class CompactionTests : IDisposable
+{
+    private const string Topic = "prices";
+
+    private readonly MessageWorld _world = new(voters: 1);
+
+    private Node Leader => _world.Cluster.Leader;
+
+    public void Dispose() => _world.Dispose();
+
+    [Fact]
+    public void Each_key_keeps_its_newest_message_at_its_offset_and_an_idle_topic_writes_nothing()
+    {
+        Create(withinMs: 1);
+        Publish(("a", "1"), ("b", "1"), ("", "1"), ("a", "2"), ("", ""), ("b", null), ("c", "1"));
+
+        AwaitMessages(4);
+
+        Assert.Equal(["3 a=2", "4 =", "5 b deleted", "6 c=1"], ReadAll());
+        Assert.Equal(["5 b deleted", "6 c=1"], ReadAll(from: 5));
+        LogIndex last = Leader.Log.LastIndex;
+        _world.Cluster.Run(12_000);
+        Assert.Equal(last, Leader.Log.LastIndex);
+    }
+
+    [Fact]
+    public void A_tombstone_outlasts_its_age_by_a_minute()
+    {
+        Create(withinMs: 1, tombstoneMs: 100);
+        Publish(("a", "1"), ("a", null), ("b", null));
+        AwaitMessages(2);
+
+        _world.Cluster.Run(59_000);
+        Assert.Equal(["1 a deleted", "2 b deleted"], ReadAll());
+
+        AwaitMessages(1);
+        Assert.Equal(["2 b deleted"], ReadAll());
+    }
+
+    [Fact]
+    public void A_full_disk_does_not_wait_ten_minutes()
+    {
+        Create(withinMs: null);
+        for (int i = 0; i < 20; i++)
+            Publish(("a", new string('x', 7_000)));
+        _world.Cluster.Run(3_000);
+        Assert.Equal(0ul, Describe().Partitions[0].Holes);
+
+        // Another program takes what cutting the log frees.
+        _world.RunUntil(() =>
+        {
+            Leader.Storage.CapacityBytes -= Math.Max(0, Leader.Storage.FreeBytes - (MessageWorld.ReserveBytes - 1_000));
+            return Describe().Partitions[0].Holes == 19;
+        });
+
+        _world.RunUntil(() => !MessageWorld.SummaryOf(Leader).AtReserve);
+    }
+
+    [Fact]
+    public void A_search_for_a_time_finds_the_messages_of_blocks()
+    {
+        Create(withinMs: 1);
+        Publish(("a", "1"), ("a", "2"), ("b", "1"));
+        AwaitMessages(2);
+        Publish(("c", "1"));
+
+        Assert.Equal(new OffsetRange { Until = 3 }, Describe(new TimeSearch { TimeMs = 1 }).Found);
+        Assert.Equal(new OffsetRange { From = 3, Until = 4 }, Describe(new TimeSearch()).Found);
+    }
+
+    [Fact]
+    public void A_damaged_block_is_a_wait_and_not_a_hole()
+    {
+        Create(withinMs: 1);
+        for (int i = 0; i < 2; i++)
+            Publish(("a", "1"), ("b", "1"));
+        AwaitMessages(2);
+        // The cache must lose the block.
+        for (int i = 0; i < 20; i++)
+            _world.Do(MessageWorld.Publish("other", 7_000));
+        _world.Cluster.Run(200);
+        _world[Leader].BadSectors.Add(50);
+
+        ReadResult read = Read(0);
+
+        Assert.Equal((ReadOutcome.Wait, WaitCause.Damaged, false), (read.Outcome, read.Cause, read.AllowsLoggers));
+        Assert.Equal(TopicPage.Types.State.Ok, read.Page.State);
+    }
+
+    [Fact]
+    public void A_trim_among_blocks_is_a_gap()
+    {
+        Create(withinMs: 1);
+        Publish(("a", "1"), ("b", "1"), ("c", "1"), ("c", "2"));
+        AwaitMessages(3);
+
+        _world.Do(new TopicStep { Kind = Kind.Trim, Topic = Topic, Offset = 1 });
+
+        Assert.Equal((ReadOutcome.Gap, 1ul, false), (Read(0).Outcome, Read(0).Next, Read(0).AllowsLoggers));
+        Assert.Equal(["1 b=1", "3 c=2"], ReadAll(from: 1));
+    }
+
+    [Fact]
+    public void A_batch_with_a_keyless_message_and_a_queue_are_refused()
+    {
+        Create(withinMs: null);
+        TopicStep keyless = StepOf(new TopicMessage { Key = ByteString.Empty }, new TopicMessage());
+
+        Assert.Equal(Failure.NoKey, FailureOf(keyless));
+        Assert.Equal(Failure.Compacted, FailureOf(new TopicStep { Kind = Kind.Share, Consumer = "workers" }));
+        Assert.Equal(
+            Failure.Compacted, FailureOf(new TopicStep { Kind = Kind.Set, Settings = new() { UntilConsumed = true } }));
+        Assert.True(Describe() is { Partitions: [{ End: 0 }], Consumers: [], Settings.UntilConsumed: false });
+    }
+
+    [Fact]
+    public void A_queue_cannot_become_compacted()
+    {
+        Enable();
+        _world.Do(new TopicStep { Kind = Kind.Create, Topic = Topic });
+        _world.Do(new TopicStep { Kind = Kind.Share, Topic = Topic, Consumer = "workers" });
+
+        Assert.Equal(Failure.Compacted, FailureOf(TopicCommand.StepToSet(new() { Compact = true })));
+    }
+
+    [Fact]
+    public void Only_the_limits_that_nobody_has_chosen_are_lifted()
+    {
+        Enable();
+        _world.Do(new TopicStep { Kind = Kind.Create, Topic = Topic, Settings = new() { AgeMs = 5_000 } });
+
+        Assert.Equal(Failure.None, FailureOf(TopicCommand.StepToSet(new() { Compact = true })));
+
+        Assert.True(Describe().Settings is { Compact: true, AgeMs: 5_000, Bytes: 0 });
+    }
+
+    [Fact]
+    public void A_change_that_expects_other_settings_is_refused()
+    {
+        Create(withinMs: null);
+        var change = new TopicStep { Kind = Kind.Set, Settings = new() { AgeMs = 1 }, Expected = TopicState.Defaults };
+
+        Assert.Equal(Failure.Outdated, FailureOf(change));
+    }
+
+    [Fact]
+    public void A_client_cannot_write_a_step_of_a_pass()
+    {
+        Create(withinMs: null);
+        Publish(("a", "1"));
+        var keep = new TopicStep { Kind = Kind.Keep, Topic = Topic, Keep = new() { Horizon = 1, Until = 1 } };
+
+        Assert.Equal(Code.BadRequest, _world.Cluster.Ask(MessageWorld.Write(keep)).Code);
+        Assert.Equal(["0 a=1"], ReadAll());
+    }
+
+    [Fact]
+    public void The_largest_message_is_a_block_of_its_own()
+    {
+        byte[] value = new byte[TopicLimits.LargeMessageBytesMax - 16];
+        new Random(1).NextBytes(value);
+        var message = new TopicMessage { Key = ByteString.CopyFromUtf8("a"), Value = ByteString.CopyFrom(value) };
+        var builder = new BlockBuilder();
+        builder.Add(offset: 0, timeMicros: 7, message.ToByteArray());
+        (BlockInfo block, ByteString stored) = builder.Finish();
+        var keep = new KeepStep { Horizon = 1, Until = 1, Block = block };
+        var store = new KvStateMachine();
+        TopicStep[] steps =
+        [
+            new() { Kind = Kind.CreateCompacted, Topic = Topic, Settings = new() { Compact = true } }, StepOf(message),
+            new() { Kind = Kind.Keep, Topic = Topic, Messages = stored, Keep = keep },
+        ];
+
+        Assert.All(steps.Index(), step => Assert.Equal(Code.Ok, store.Apply(
+            new((ulong)step.Index + 1), 7, TopicCommand.Write(step.Item), new ArrayBufferWriter<byte>())));
+
+        Assert.Equal(
+            new TopicBatch { TimeMicros = 7, Messages = StepOf(message).Messages },
+            Assert.Single(BlockBuilder.Decode(block, stored)));
+    }
+
+    private static TopicStep StepOf(params TopicMessage[] messages) => new()
+    {
+        Kind = Kind.Publish,
+        Topic = Topic,
+        Messages = new TopicMessages { Messages = { messages } }.ToByteString(),
+    };
+
+    private void Enable()
+    {
+        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Compaction)) };
+        Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
+    }
+
+    private void Create(long? withinMs, long? tombstoneMs = null)
+    {
+        Enable();
+        var settings = new TopicSettings { Compact = true };
+        CompactionSettings.Declare(settings, CompactionSettings.MaxLag, withinMs);
+        CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, tombstoneMs);
+        _world.Do(new TopicStep { Kind = Kind.CreateCompacted, Topic = Topic, Settings = settings });
+    }
+
+    private void Publish(params (string Key, string? Value)[] messages)
+    {
+        TopicMessage MessageOf((string Key, string? Value) one) => new PublishOptions { Key = one.Key }
+            .ToMessage(one.Value is null ? null : Encoding.UTF8.GetBytes(one.Value));
+        _world.Do(StepOf([.. messages.Select(MessageOf)]));
+    }
+
+    private Failure FailureOf(TopicStep step) => TopicReply.Parser
+        .ParseFrom(_world.Cluster.Ask(MessageWorld.Write(new TopicStep(step) { Topic = Topic })).Payload).Failure;
+
+    private ByteString Query(byte[] query) => _world.Cluster.Ask(new() { Read = ByteString.CopyFrom(query) }).Payload;
+
+    private TopicInfo Describe(TimeSearch? search = null) => TopicList.Parser
+        .ParseFrom(Query(TopicCommand.Query(Topic, new TopicQuery { Consumers = true, Search = search }))).Topics[0];
+
+    private void AwaitMessages(ulong count) => _world.RunUntil(
+        () => Describe().Partitions[0] is var range && range.End - range.First - range.Holes == count);
+
+    private ReadResult Read(ulong offset)
+    {
+        var fetch = new TopicFetch { Offset = offset };
+        return ReadResult.Of(fetch, new FetchedPage(Query(FetchedPage.Query(Topic, fetch)).Memory));
+    }
+
+    private List<string> ReadAll(ulong from = 0)
+    {
+        List<string> lines = [];
+        for (ReadResult read = Read(from); read.Outcome != ReadOutcome.AtEnd; read = Read(read.Next))
+        {
+            Assert.Equal(ReadOutcome.Messages, read.Outcome);
+            foreach (StoredMessage stored in read.Messages())
+            {
+                TopicMessage message = TopicMessage.Parser.ParseFrom(stored.Bytes.Span);
+                string value = stored.IsTombstone ? " deleted" : $"={message.Value.ToStringUtf8()}";
+                lines.Add($"{stored.Offset} {message.Key.ToStringUtf8()}{value}");
+            }
+        }
+        return lines;
+    }
+}
