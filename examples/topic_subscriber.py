@@ -38,14 +38,16 @@ def read(cluster: Cluster, topic: str, partition: int, offset: int | None, follo
     if wanted > kept.get(2, 0):
         sys.exit(f"the partition ends at offset {kept.get(2, 0)}, before {wanted}")
     served = time.monotonic()
-    while follows or wanted < kept.get(2, 0):
+    end = kept.get(2, 0)
+    while follows or wanted < end:
         fetch = field(1, topic_id) + field(2, partition) + field(3, wanted) + field(6, WAIT_MS)
         data = cluster.ask(READ, [command(TOPIC_FETCH, topic, fetch)])[0].get(3, b"")
         page = parse(data)
-        if page.get(1) == TRIMMED:
+        if page.get(1) == TRIMMED or page.get(3, 0) > wanted:  # a compacted topic only says where it begins
             sys.exit(f"the messages {wanted} to {page[3] - 1} are no longer kept; continue with --offset {page[3]}")
         if page.get(1) == NO_TOPIC:
             sys.exit(f"topic {topic} was deleted or restored")
+        end = max(end, page.get(33, 0))  # compaction may have replaced a message by one before this horizon
         for number, value in messages(data):
             if number >= wanted:  # the first batch may begin earlier
                 print(number, value)

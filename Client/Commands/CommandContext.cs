@@ -22,7 +22,8 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         "servers", "LIST", "client addresses, as in :11000,:11001");
 
     public FlagOption<double> Timeout { get; } = Flag.Seconds(
-        "timeout", "deadline of one operation", TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
+        "timeout", "how long an operation may go without progress",
+        TimeoutSecDefault, TimeoutSecMin, TimeoutSecMax);
 
     public FlagOption<AnswerForm> Output { get; } = Flag.Value(
         "o", "table|json", "output format, also for errors", Answer.ParseForm, AnswerForm.Table, "table")

@@ -94,6 +94,8 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
         }
         if (TargetName == _source.Name)
             throw ChorusException.Usage($"the letters would go back to {TargetName}", "Name two different topics");
+        if (TargetName == topic && origin.Options.Compact == true)
+            throw ConsumerAdmin.RefuseCompactedReplay(topic);
         string[] others = ConsumerAdmin.OthersAmong(origin.Consumers.Select(one => one.Name), consumer);
         if (TargetName == topic && others.Length > 0 && !ReachesAllConsumers)
         {

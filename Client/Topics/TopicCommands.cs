@@ -45,7 +45,7 @@ internal sealed class TopicCommands(CommandContext context)
 
     private readonly FlagOption<TimeSpan?> _tombstoneAge = Flag.Value<TimeSpan?>(
         "tombstone-age", "DURATION",
-        "with -compact: keep tombstones this long, for readers that are under way (a new topic: 1d)",
+        "with -compact: keep tombstones this long, for readers that are under way; or none, for ever (a new topic: 1d)",
         text => TopicWords.Age(text, "-tombstone-age"), null, null).WithoutVariable();
 
     public Command Create() => new("topic", "Creates, shows, changes and deletes topics.")

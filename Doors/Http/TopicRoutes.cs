@@ -115,7 +115,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         {
             var times = CompactionSettings.Of(topic.Settings);
             json["compact_within_ms"] = times.LagMsMax ?? 0;
-            json["tombstone_age_ms"] = times.TombstoneMs;
+            json["tombstone_age_ms"] = CompactionSettings.ShownTombstoneMs(topic.Settings) ?? times.TombstoneMs;
         }
         json["partitions"] = new JsonArray([.. topic.Partitions.Select((range, number) => new JsonObject
         {
@@ -152,7 +152,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         if (fields.Integer("compact_within_ms", 0, (long)TopicLimits.AgeMsMax) is { } withinMs)
             CompactionSettings.Declare(settings, CompactionSettings.MaxLag, withinMs == 0 ? null : withinMs);
         if (fields.Integer("tombstone_age_ms", 0, (long)TopicLimits.AgeMsMax) is { } tombstoneMs)
-            CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, tombstoneMs);
+            CompactionSettings.DeclareShownTombstoneMs(settings, tombstoneMs);
         return settings;
     }
 

@@ -162,7 +162,7 @@ internal static class KafkaConfigs
     {
         foreach (KafkaConfig limit in Of(present, 1).Where(one => one.Name is Age or Size))
         {
-            if (before.Deletes != after.Deletes || (limit.IsDefault && before != after))
+            if (before != after)
                 values.TryAdd(limit.Name, limit.IsDefault ? null : limit.Value);
         }
     }

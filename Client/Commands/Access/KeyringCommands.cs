@@ -22,8 +22,9 @@ internal sealed class KeyringCommands
 
     /// <summary>Declares <c>access</c>.</summary>
     public static Command Create(CommandContext context) => Create(
-        context, "access", "Manages who may use a cluster: CURVE keys for nodes and ZeroMQ clients, tokens for HTTP "
-            + $"and memcached. All commands work on the keyring that -keyring names, or '{KeyringFolder.Default}'.");
+        context, "access", "Manages who may use a cluster: CURVE keys for nodes and ZeroMQ clients, tokens for HTTP, "
+            + "memcached and Kafka. All commands work on the keyring that -keyring names, or "
+            + $"'{KeyringFolder.Default}'.");
 
     /// <summary>Declares <c>keys</c>.</summary>
     public static Command CreateAlias(CommandContext context) =>

@@ -6,7 +6,7 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>access token</c>: creates a token for HTTP and memcached.</summary>
+/// <summary><c>access token</c>: creates a token for HTTP, memcached and Kafka.</summary>
 internal static class TokenCommand
 {
     /// <summary>Declares the command.</summary>
@@ -15,8 +15,8 @@ internal static class TokenCommand
         var name = new Argument<string>("NAME") { Description = "owner of the token, as the servers' logs name it" };
         var flags = new GrantFlags("client (data and administration), writer, reader, or monitor (status and metrics)");
         return new Command(
-            "token", "Creates a token for the HTTP and memcached ports of servers with -auth. It is printed once; the "
-                + $"folder '{Keyring.TrustFolder}' gets only its hash.")
+            "token", "Creates a token for the HTTP, memcached and Kafka ports of servers with -auth. It is printed "
+                + $"once; the folder '{Keyring.TrustFolder}' gets only its hash.")
         {
             name,
         }

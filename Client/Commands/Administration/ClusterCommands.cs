@@ -19,8 +19,8 @@ internal static class ClusterCommands
             .WithVariableUnlessGiven("-check", "-servers", "-only");
         FlagOption<bool> only = Flag.Switch("only", "query only the listed servers, not the other members");
         FlagOption<bool> check = Flag.Switch(
-            "check", "exit code 4 unless all members respond, there is a leader, all loggers are recording, and no "
-                + "disk is full or damaged");
+            "check", "exit code 4 unless all members respond, there is a leader, all loggers are recording, their "
+                + "buckets keep up, no messages are lost, and no disk is full or damaged");
         return new Command(
             "status", "Shows all members: role, term, indexes, lag, digest of the state. LAG is in entries, as the "
                 + "leader sees it. Members with the same APPLIED index must have the same DIGEST; if not, the "

@@ -130,9 +130,9 @@ internal sealed class BucketRestore : IDisposable
             }
         }
         StoredMessages stored = ListMessages();
-        bool HasOlder(Partition partition) => partition.FirstOriginal > 0
-            && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.FirstOriginal);
-        if (restored.Topics.SelectMany(topic => topic.Partitions).Any(HasOlder))
+        bool HasOlder(Partition partition) => partition.First > 0
+            && !(stored.FirstOf(partition.Topic.Files, partition.Number) >= partition.First);
+        if (restored.Topics.Where(topic => !topic.IsCompacted).SelectMany(topic => topic.Partitions).Any(HasOlder))
         {
             _terminal.Error.WriteLine(
                 "note: the bucket has older messages than this state. To read them in the new cluster, restore with "

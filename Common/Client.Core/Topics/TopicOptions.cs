@@ -51,7 +51,10 @@ public sealed record TopicOptions
     /// </summary>
     public TimeSpan? CompactWithin { get; init; }
 
-    /// <summary>How long compaction keeps a tombstone for readers that are under way. Default one day.</summary>
+    /// <summary>
+    /// How long compaction keeps a tombstone for readers that are under way; <see cref="TimeSpan.Zero"/> for no limit.
+    /// Default one day.
+    /// </summary>
     public TimeSpan? TombstoneAge { get; init; }
 
     internal static TopicOptions Of(TopicSettings settings) => new()
@@ -65,8 +68,8 @@ public sealed record TopicOptions
             ? (TopicCompression)settings.Compression
             : null,
         Compact = settings.Compact ? true : null,
-        CompactWithin = TimeOf(settings, CompactionSettings.MaxLag),
-        TombstoneAge = TimeOf(settings, CompactionSettings.TombstoneAge),
+        CompactWithin = TimeOf(settings, CompactionSettings.Find(settings, CompactionSettings.MaxLag)),
+        TombstoneAge = TimeOf(settings, CompactionSettings.ShownTombstoneMs(settings)),
     };
 
     internal TopicSettings ToSettings()
@@ -87,12 +90,12 @@ public sealed record TopicOptions
         if (CompactWithin is { } within)
             CompactionSettings.Declare(settings, CompactionSettings.MaxLag, within.Ticks == 0 ? null : MsOf(within));
         if (TombstoneAge is { } tombstoneAge)
-            CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, MsOf(tombstoneAge));
+            CompactionSettings.DeclareShownTombstoneMs(settings, MsOf(tombstoneAge));
         return settings;
     }
 
-    private static TimeSpan? TimeOf(TopicSettings settings, string name) =>
-        settings.Compact && CompactionSettings.Find(settings, name) is { } ms ? TimeSpan.FromMilliseconds(ms) : null;
+    private static TimeSpan? TimeOf(TopicSettings settings, long? ms) =>
+        settings.Compact && ms is not null ? TimeSpan.FromMilliseconds(ms.Value) : null;
 
     // A negative time, such as Timeout.InfiniteTimeSpan, means no end.
     private static long MsOf(TimeSpan time) =>

@@ -51,13 +51,17 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
         byte[] query = FetchedPage.Query(topic, new TopicFetch(fetch) { WaitMs = 0 });
         if (route is not null)
             query = RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset).AddTo(query);
+        ReadResult read = ReadResult.Silence(fetch);
         if (routed.Groups.ClientOf(route?.Group) is { } group
             && await group.FetchAtAsync(address, query, SilenceMs, cancellation).ConfigureAwait(false)
                 is { IsOk: true } result)
-            return ReadResult.Of(fetch, result);
-        cancellation.ThrowIfCancellationRequested();
-        _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
-        return ReadResult.Silence(fetch);
+            read = ReadResult.Of(fetch, result);
+        else
+            cancellation.ThrowIfCancellationRequested();
+        // Either would delay each page of a backlog.
+        if (read.Cause is WaitCause.Silent or WaitCause.Behind)
+            _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
+        return read;
     }
 
     public async ValueTask<string[]> FollowersAsync(CancellationToken cancellation)

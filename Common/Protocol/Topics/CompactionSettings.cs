@@ -16,6 +16,8 @@ internal sealed record CompactionSettings(long LagMsMin, long? LagMsMax, long To
     public const string SegmentAge = "segment.ms";
     public const long DefaultTombstoneMs = 86_400_000;
 
+    private const long Forever = (long)TopicLimits.AgeMsMax;
+
     // Kafka compacts only closed segments, so its users shorten them to see compaction at work.
     private const long ShortSegmentMs = 600_000;
 
@@ -24,15 +26,28 @@ internal sealed record CompactionSettings(long LagMsMin, long? LagMsMax, long To
     {
         long? segmentMs = Find(settings, SegmentAge);
         long?[] limits = [Find(settings, MaxLag), segmentMs < ShortSegmentMs ? segmentMs : null];
-        return new(Find(settings, MinLag) ?? 0, limits.Min(), Find(settings, TombstoneAge) ?? DefaultTombstoneMs);
+        return new(
+            Find(settings, MinLag) ?? 0, limits.Min() is < Forever and var lagMsMax ? lagMsMax : null,
+            FindTombstoneMs(settings) ?? DefaultTombstoneMs);
     }
+
+    /// <summary>The declared age of tombstones as Chorus' own tools show it, where 0 means no limit.</summary>
+    public static long? ShownTombstoneMs(TopicSettings settings) => FindTombstoneMs(settings) switch
+    {
+        Forever => 0,
+        0 => 1,
+        var other => other,
+    };
+
+    /// <summary>Adds such an age to the settings of a step.</summary>
+    public static void DeclareShownTombstoneMs(TopicSettings settings, long ms) =>
+        Declare(settings, TombstoneAge, ms == 0 ? Forever : ms);
 
     /// <summary>A declared time, up to 100 years; null if there is none, or it is no such number.</summary>
     public static long? Find(TopicSettings settings, string name)
     {
-        string? value = settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
-        return long.TryParse(value, NumberStyles.None, CultureInfo.InvariantCulture, out long ms)
-            ? Math.Min(ms, (long)TopicLimits.AgeMsMax)
+        return long.TryParse(ValueOf(settings, name), NumberStyles.None, CultureInfo.InvariantCulture, out long ms)
+            ? Math.Min(ms, Forever)
             : null;
     }
 
@@ -44,4 +59,10 @@ internal sealed record CompactionSettings(long LagMsMin, long? LagMsMax, long To
             declared.Value = value.ToString(CultureInfo.InvariantCulture);
         settings.Declared.Add(declared);
     }
+
+    private static long? FindTombstoneMs(TopicSettings settings) =>
+        ValueOf(settings, TombstoneAge) == "-1" ? Forever : Find(settings, TombstoneAge);
+
+    private static string? ValueOf(TopicSettings settings, string name) =>
+        settings.Declared.FirstOrDefault(setting => setting.Name == name)?.Value;
 }

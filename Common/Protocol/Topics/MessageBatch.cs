@@ -93,6 +93,17 @@ internal static class MessageBatch
         return positions;
     }
 
+    /// <summary>Whether a valid batch has such a message.</summary>
+    public static bool HasKeyless(ReadOnlySpan<byte> batch)
+    {
+        for (var messages = new WireReader(batch); messages.Read();)
+        {
+            if (!TryGetKey(messages.Bytes, out _, out _))
+                return true;
+        }
+        return false;
+    }
+
     /// <summary>The key of a valid message, which may be empty; false if it has none.</summary>
     /// <param name="message">The message.</param>
     /// <param name="key">Its key.</param>

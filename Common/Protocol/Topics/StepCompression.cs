@@ -132,7 +132,7 @@ internal static class StepCompression
             return;
         step.Kind = Kind.PublishCompressed;
         step.HasKeys = MessageBatch.HasKeys(messages);
-        step.HasKeyless = MessageBatch.FindKeyless(messages).Count > 0;
+        step.HasKeyless = MessageBatch.HasKeyless(messages);
         step.ClearFirstKey();
         if (!step.HasPartition && MessageBatch.TryGetFirstKey(messages, out ReadOnlySpan<byte> key))
             step.FirstKey = ByteString.CopyFrom(key);

@@ -118,8 +118,13 @@ internal sealed class CompactionLedger(SimulationContext context)
 
     /// <summary>A reader has read from one offset to another, and has the offset of each key's last message.</summary>
     public void CheckTable(
-        ModelPartition partition, ulong from, ulong until, Dictionary<ByteString, ulong> table, bool hasPassedEnd)
+        ModelTopic topic, ModelPartition partition, (ulong From, ulong Until) offsets,
+        Dictionary<ByteString, ulong> table, long tookMicros, bool hasPassedEnd)
     {
+        (ulong from, ulong until) = offsets;
+        // Only a reader that has outlasted a tombstone may keep the value before it.
+        bool isLate = tookMicros * (1 + (2 * context.Plan.DriftMax))
+            > (CompactionSettings.Of(topic.Settings).TombstoneMs * 1_000) + _options.FreshMicros;
         Seen.NoteIf(until - from > (ulong)table.Count, Situation.TableRestored);
         Seen.NoteIf(hasPassedEnd, Situation.ReaderPassedItsEnd);
         foreach ((ByteString key, ulong newest) in NewestOf(partition, Range(from, until)))
@@ -127,7 +132,7 @@ internal sealed class CompactionLedger(SimulationContext context)
             // The age of tombstones is checked where they are removed.
             bool hasExpired = !partition.Messages[(int)newest].Message.HasValue
                 && PassesOf(partition).Removed.ContainsKey(newest);
-            if (!hasExpired && !(table.TryGetValue(key, out ulong found) && found == newest))
+            if (table.TryGetValue(key, out ulong found) ? found != newest && !(hasExpired && isLate) : !hasExpired)
                 throw new Violation("a reader restores the whole table", $"{from}..{until} lacks offset {newest}");
         }
     }

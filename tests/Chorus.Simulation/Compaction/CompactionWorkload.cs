@@ -1,5 +1,8 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Faults;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -11,6 +14,8 @@ internal sealed class CompactionWorkload
     // Longer than every time after which the cleaner looks again.
     private const long RestMicros = 3_000_000;
 
+    private const int FirstRequest = 2_000_000;
+
     private readonly Cluster _cluster;
 
     public CompactionWorkload(Cluster cluster)
@@ -20,6 +25,8 @@ internal sealed class CompactionWorkload
         admin.Begin();
         if (cluster.Context.Seed % 3 == 0)
             admin.Interrupt();
+        if (cluster.Context.Seed % 3 == 1)
+            HandOverInPasses(new(cluster, "mover"), new(cluster, cluster.Context.Random.Fork(), FirstRequest));
         foreach ((int number, string topic) in TableOperator.Names.Index())
             new TableWriter(new(cluster, $"w{number}"), topic, number).Think();
         foreach (string name in (string[])["t0", "t1"])
@@ -55,6 +62,8 @@ internal sealed class CompactionWorkload
         wait(() => _cluster.Context.Events.Now - ledger.Compaction.LastStepMicros < RestMicros
             ? "idle partitions are compacted again and again"
             : ledger.Topics.Select(Garbage).FirstOrDefault(found => found is not null));
+        if (_cluster.Leader?.Process!.StateMachine.Topics is { } topics)
+            CheckCatalog(topics.State);
 
         string? Garbage(ModelTopic topic)
         {
@@ -70,11 +79,36 @@ internal sealed class CompactionWorkload
         }
     }
 
+    // A Logger waits for whatever a catalog offers.
+    private static void CheckCatalog(TopicState state)
+    {
+        var catalog = (TopicCatalog)TopicCatalogs.Answer(new() { Catalog = new() }, state, trimmed: [])!;
+        foreach (TopicInfo topic in catalog.Topics)
+        {
+            foreach ((int number, PartitionInfo range) in topic.Partitions.Index())
+            {
+                var first = new ExtentKey(topic.Files, number, range.First);
+                if (range.First < range.End && state.Extents.All(extent => extent.Key != first))
+                    throw new Violation("a catalog offers only files", $"there is no {first.FileName}");
+            }
+        }
+    }
+
     private static void Read(TopicCaller caller, TableReader reader)
     {
         if (!caller.IsRunning)
             return;
         reader.BeginAny();
         caller.After(50_000, () => Read(caller, reader));
+    }
+
+    // So that a node leads again while the pass that it has begun is still under way.
+    private void HandOverInPasses(TopicCaller caller, AdminClient admin)
+    {
+        if (!caller.IsRunning)
+            return;
+        if (caller.Ledger.Topics.Any(caller.Ledger.Compaction.IsInPass))
+            admin.HandOver(caller.Random.Pick(_cluster.Nodes).Name, () => { });
+        caller.After(15_000, () => HandOverInPasses(caller, admin));
     }
 }

@@ -28,6 +28,7 @@ internal sealed class TableReader(TopicCaller caller, IReadOnlyList<SimulatedArc
         long pauseMs = Random.Pick([1, 15]);
         Dictionary<ByteString, ulong> table = [];
         ulong until = Target.End;
+        long startMicros = Caller.NowMicros;
         for (int waits = 0; fetch.Offset < until;)
         {
             long sentMicros = Caller.NowMicros;
@@ -50,7 +51,9 @@ internal sealed class TableReader(TopicCaller caller, IReadOnlyList<SimulatedArc
             fetch.Offset = advances ? read.Next : fetch.Offset;
             await DelayAsync(advances ? pauseMs : PauseMs, default).ConfigureAwait(false);
         }
-        Ledger.CheckTable(partition, from, fetch.Offset, table, hasPassedEnd: until > Target.End);
+        Ledger.CheckTable(
+            topic, partition, (from, fetch.Offset), table, Caller.NowMicros - startMicros,
+            hasPassedEnd: until > Target.End);
     }
 
     // At the start that the topic's description names, or before it.

@@ -24,6 +24,7 @@ public sealed class CleanupPolicyTests
     [InlineData("retention.bytes=2000000 cleanup.policy=compact; cleanup.policy=delete", false, Week, 2_000_000)]
     [InlineData("cleanup.policy=compact; cleanup.policy", false, Week, 0)]
     [InlineData("cleanup.policy=compact; segment.ms=100 no.such.setting", true, 0, 0)]
+    [InlineData("retention.ms=604800000; cleanup.policy=compact,delete", true, Week, 0)]
     [InlineData("cleanup.policy=", false, 0, 0)]
     public void Limits_apply_only_with_delete(string requests, bool compacts, ulong ageMs, ulong bytes)
     {
@@ -52,6 +53,19 @@ public sealed class CleanupPolicyTests
         KafkaConfigs.Read([("cleanup.policy", "compact")], TopicState.Defaults, out SettingsChange change);
 
         Assert.Null(change.Plain);
+    }
+
+    [Fact]
+    public void Values_that_mean_no_limit_set_none()
+    {
+        (string, string?)[] configs =
+        [
+            ("cleanup.policy", "compact"), ("delete.retention.ms", "-1"), ("max.compaction.lag.ms", $"{long.MaxValue}"),
+        ];
+
+        KafkaConfigs.Read(configs, TopicState.Defaults, out SettingsChange change);
+
+        Assert.Equal(new(0, null, (long)TopicLimits.AgeMsMax), CompactionSettings.Of(change.Full!));
     }
 
     [Theory]

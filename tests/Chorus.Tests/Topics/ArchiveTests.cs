@@ -608,6 +608,28 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void Erasing_finds_the_blocks_of_a_deleted_topic_that_is_forgotten()
+    {
+        static TopicInfo Companion(ulong owner) => new()
+        {
+            Name = Companions.NameOf("prices", owner),
+            Id = owner + 1,
+            Files = owner + 1,
+            Settings = new() { Partitions = 1 },
+            Partitions = { new PartitionInfo { End = 1 } },
+        };
+        TopicArchive archive = Open("a").State;
+        archive.Take(new TopicCatalog { LastId = 11, Topics = { Companion(10) } });
+        archive.Take(new TopicCatalog { LastId = 21, Topics = { Companion(20) } });
+
+        ArchiveActionResult result = new ArchiveActions(archive, null)
+            .Run("prices", new TopicFetch { Action = ArchiveAction.EraseDeleted, TopicId = 20 });
+
+        Assert.Equal([11ul], archive.Erased);
+        Assert.Equal(1ul, result.Count);
+    }
+
+    [Fact]
     public void A_loss_that_the_bucket_has_taken_as_accepted_excuses_no_other()
     {
         Archive logger = Open("a");

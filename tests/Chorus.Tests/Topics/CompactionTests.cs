@@ -71,6 +71,25 @@ public sealed class CompactionTests : IDisposable
     }
 
     [Fact]
+    public void Tombstones_without_an_age_stay()
+    {
+        TopicSettings settings = new TopicOptions { Compact = true, TombstoneAge = TimeSpan.Zero }.ToSettings();
+
+        Assert.Equal((long)TopicLimits.AgeMsMax, CompactionSettings.Of(settings).TombstoneMs);
+        Assert.Equal(TimeSpan.Zero, TopicOptions.Of(settings).TombstoneAge);
+    }
+
+    [Fact]
+    public void A_missing_file_behind_a_hole_is_a_wait()
+    {
+        var page = new TopicPage { Compacted = true, Next = 7, End = 9, Lagging = true, Damaged = true };
+
+        ReadResult read = ReadResult.Of(new TopicFetch { Offset = 3 }, new FetchedPage(page.ToByteArray()));
+
+        Assert.Equal((ReadOutcome.Wait, WaitCause.Damaged), (read.Outcome, read.Cause));
+    }
+
+    [Fact]
     public void A_search_for_a_time_finds_the_messages_of_blocks()
     {
         Create(withinMs: 1);

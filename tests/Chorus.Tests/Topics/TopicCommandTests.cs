@@ -55,6 +55,10 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         string line = Store.Run("subscribe", "prices", "-stop-at-end", "-o", "json");
         Assert.Equal(0, WithInput(line, "publish", "prices", "-json"));
         Assert.Equal([true, true], Json("subscribe", "prices", "-stop-at-end").Select(one => (bool)one["tombstone"]!));
+
+        Store.Run("subscribe", "prices", "-consumer", "shop", "-count", "1");
+        Refused("would replace newer values", "consumer", "replay", "prices", "shop");
+        Assert.Matches("tombstone-age +none", Store.Run("topic", "set", "prices", "-tombstone-age", "none"));
     }
 
     [Fact]

@@ -20,6 +20,12 @@ internal sealed class ConsumerAdmin(
     public static string[] OthersAmong(IEnumerable<string> consumers, string own) =>
         [.. consumers.Where(name => name != own && !JobRules.IsReplayer(name))];
 
+    /// <summary>The error for a replay into the compacted topic that the letters came from.</summary>
+    public static TopicException RefuseCompactedReplay(string topic) => new(
+        TopicError.Compacted,
+        $"topic {topic} is compacted, so a replayed message would replace newer values of its key. Publish the "
+            + "letters to another topic, with Client consumer replay -to");
+
     /// <summary>The topic of a shared consumer's last dead letter, or else the default.</summary>
     public async Task<string> FindDeadLettersAsync() =>
         ConsumerIn(await DescribeAsync().ConfigureAwait(false)).Shared is { DeadLetters.Length: > 0 } shared
@@ -84,6 +90,8 @@ internal sealed class ConsumerAdmin(
     public async Task<TopicResult> ReplayAsync(uint? partition, ulong offset, string deadLetters, string target)
     {
         TopicInfo found = await DescribeAsync().ConfigureAwait(false);
+        if (target == topic && found.Settings.Compact)
+            throw RefuseCompactedReplay(topic);
         TopicStep place = StepOf(Kind.Unknown, found, partition, offset);
         DeadLetterTopic letters = LettersIn(deadLetters);
         DeadLetter letter = await letters.ReadAsync(cancellation)
@@ -201,11 +209,16 @@ internal sealed class ConsumerAdmin(
         StoredMessage message = await ReadAsync(place).ConfigureAwait(false);
         TopicStep[] publishes = [];
         // Compaction may have removed the message, and the next one has done nothing wrong.
-        if ((ulong)message.Offset == place.Offset)
+        bool isHole = (ulong)message.Offset != place.Offset;
+        if (isHole)
+            commit.Offset = (ulong)message.Offset;
+        else
             publishes = await letters.PrepareAsync(message, Cause, attempts: null, cancellation).ConfigureAwait(false);
         await ApplyAsync([commit, .. publishes]).ConfigureAwait(false);
         // The owner would go on retrying the message.
         await RetryAsync(place.Partition, offset: null).ConfigureAwait(false);
+        if (isHole)
+            throw NoJob(place, $"was removed by compaction; consumer {consumer} now stands at {message.Offset}");
     }
 
     private async Task<StoredMessage> ReadAsync(TopicStep place)

@@ -94,6 +94,7 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         (ReadOutcome outcome, ulong next) = page.State switch
         {
             PageState.Ok when isWithheld && page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
+            PageState.Ok when isWithheld && page.IsDamaged => (ReadOutcome.Wait, fetch.Offset),
             PageState.Ok when page.Next > fetch.Offset => (ReadOutcome.Messages, page.Next),
             PageState.Ok when isWithheld && page.IsLagging && page.End > fetch.Offset =>
                 (ReadOutcome.Wait, fetch.Offset),

@@ -23,6 +23,9 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         return result;
     }
 
+    private static bool BelongsTo(TopicInfo topic, string name) =>
+        (Companions.IsName(topic.Name) ? Companions.OwnerOf(topic.Name) : topic.Name) == name;
+
     private ulong AcceptLoss(string name)
     {
         // A partition whose topic has no name any more could not be given up otherwise.
@@ -40,23 +43,22 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
 
     private void Erase(string name, ulong livingId, ArchiveActionResult result)
     {
+        // A companion may outlast the last file of its topic, so it is found by its own name.
+        List<TopicInfo> erased = [];
         foreach (TopicInfo topic in archive.Topics.Concat(remote?.OldMessages.Topics ?? [])
-            .DistinctBy(topic => topic.Files).Where(topic => topic.Name == name && topic.Id != livingId))
+            .DistinctBy(topic => topic.Files).Where(topic => BelongsTo(topic, name) && topic.Id != livingId))
         {
             // Only the cluster's word counts, so that no request can erase a topic that exists.
             if (archive.Find(topic.Files, 0)?.IsDeleted ?? topic.Files <= archive.SourceLastId)
-            {
-                archive.Erased.Add(topic.Files);
-                result.Count++;
-            }
-            else
-            {
+                erased.Add(topic);
+            else if (topic.Name == name)
                 result.Pending = "it has not seen the deletion yet";
-            }
         }
         if (remote is not null)
-            EraseEarlier(name, remote.FindEarlierTopics(), result);
-        EraseCompanions(name);
+            erased.AddRange(FindEarlier(name, remote.FindEarlierTopics(), result));
+        archive.Erased.UnionWith(erased.Select(topic => topic.Files));
+        result.Count = (ulong)erased
+            .DistinctBy(topic => topic.Name == name ? Companions.NameOf(name, topic.Files) : topic.Name).Count();
         if (archive.ErasedCount < archive.Erased.Count)
             result.Pending = "it is deleting its files";
         result.Remains.Add(archive.HasLimit
@@ -66,31 +68,22 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         remote?.DescribeErasure(archive.Erased, result);
     }
 
-    private void EraseCompanions(string name)
-    {
-        HashSet<string> companions = [.. archive.Erased.Select(files => Companions.NameOf(name, files))];
-        IEnumerable<TopicInfo> known =
-            archive.Topics.Concat(remote?.OldMessages.Topics ?? []).Concat(remote?.FindEarlierTopics() ?? []);
-        archive.Erased.UnionWith(known.Where(topic => companions.Contains(topic.Name)).Select(topic => topic.Files));
-    }
-
     // Those that were deleted before a restore. The first catalog has named all that the cluster was restored with.
-    private void EraseEarlier(string name, TopicInfo[]? earlier, ArchiveActionResult result)
+    private TopicInfo[] FindEarlier(string name, TopicInfo[]? earlier, ArchiveActionResult result)
     {
         if (result.Pending.Length > 0)
-            return;
+            return [];
         if (earlier is null)
         {
             result.Pending = "it is reading the topics of earlier clusters";
-            return;
+            return [];
         }
-        IEnumerable<ulong> known = archive.Topics.Concat(remote!.OldMessages.Topics).Select(topic => topic.Files);
-        foreach (ulong files in earlier.Where(topic => topic.Name == name).Select(topic => topic.Files).Except(known))
-        {
-            if (archive.SourceLastId == 0)
-                result.Pending = "it has not heard of any topic of this cluster yet";
-            else if (archive.Erased.Add(files))
-                result.Count++;
-        }
+        IEnumerable<ulong> known =
+            archive.Topics.Concat(remote!.OldMessages.Topics).Select(topic => topic.Files).Concat(archive.Erased);
+        TopicInfo[] found = [.. earlier.Where(topic => BelongsTo(topic, name)).ExceptBy(known, topic => topic.Files)];
+        if (found.Length == 0 || archive.SourceLastId > 0)
+            return found;
+        result.Pending = "it has not heard of any topic of this cluster yet";
+        return [];
     }
 }

@@ -43,11 +43,9 @@ internal static partial class TopicLog
     [LoggerMessage(4408, LogLevel.Information, "asks the remaining voters to verify their messages before a removal")]
     public static partial void VerifiesBeforeRemoval(this ILogger logger, NodeId node);
 
-    [LoggerMessage(4409, LogLevel.Warning,
-        "cannot compact partition {Partition} of topic {Topic}, because its messages at offset {Offset} are damaged or "
-            + "missing here; it tries again after their repair")]
+    [LoggerMessage(4409, LogLevel.Warning, "cannot compact partition {Partition} of topic {Topic}, because {Cause}")]
     public static partial void CompactionWaits(
-        this ILogger logger, NodeId node, int partition, string topic, ulong offset);
+        this ILogger logger, NodeId node, int partition, string topic, string cause);
 
     [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
     public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);

@@ -24,9 +24,7 @@ internal static class CrashWatches
                 continue;
             CrashWatch watch = position.Watch ??= new CrashWatch();
             watch.Lapses++;
-            // Among holes, the next message may be any number of offsets away.
-            ulong dense = Math.Max(position.Offset, consumer.Topic.IsCompacted ? partition.FirstOriginal : 0);
-            watch.Until = Math.Min(partition.End, dense + WatchedMessagesMax);
+            watch.Until = EndOfWatch(partition, position.Offset);
             if (!crashed.Contains(watch.Member))
                 continue;
             watch.Crashes++;
@@ -46,5 +44,19 @@ internal static class CrashWatches
             watch.Crashes = 0;
         watch.Offset = step.Offset;
         watch.Member = step.Member;
+    }
+
+    // Among holes, the next message may be any number of offsets away, so blocks count by their messages.
+    private static ulong EndOfWatch(Partition partition, ulong offset)
+    {
+        ulong count = 0;
+        for (int next = partition.CountBlocksUpTo(offset) + 1; next < partition.Blocks.Count; next++)
+        {
+            count += partition.Blocks[next].Info.Count;
+            if (count >= WatchedMessagesMax)
+                return partition.Blocks[next].End;
+        }
+        ulong dense = Math.Max(offset, partition.Topic.IsCompacted ? partition.FirstOriginal : 0);
+        return Math.Min(partition.End, dense + WatchedMessagesMax);
     }
 }

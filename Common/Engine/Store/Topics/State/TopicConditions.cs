@@ -87,8 +87,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     {
         if (!topic.Settings.Compact)
             return null;
-        bool hasKeyless =
-            step.Kind == Kind.Publish ? MessageBatch.FindKeyless(step.Messages.Span).Count > 0 : step.HasKeyless;
+        bool hasKeyless = step.Kind == Kind.Publish ? MessageBatch.HasKeyless(step.Messages.Span) : step.HasKeyless;
         return hasKeyless ? Fail(Failure.NoKey, TopicRules.NoKeyText(topic.Name)) : null;
     }
 

@@ -19,6 +19,8 @@ internal sealed class Cleaner(
     // An idle loop sleeps longer than such a pause, so the cleaner may make up for this much.
     private const long CatchUpMicrosMax = 100_000;
 
+    private const int SmallPassFactor = 8;
+
     private readonly RaftNode _node = replica.Node;
     private readonly ExtentReader _reader = new(port.Storage);
 
@@ -72,9 +74,9 @@ internal sealed class Cleaner(
             HasWork = true;
             return;
         }
-        if (!awaitsStep && run.Steps.TryPeek(out TopicStep? step) && TryAppend(partition, step))
-            run.Steps.Dequeue();
-        if (run is { HasEnded: false, Steps.Count: 0 } && replica.Clock.MonotonicMicros >= _readAtMicros)
+        if (!awaitsStep && run.Steps.Count > 0)
+            AppendNext(run);
+        if (_run is { HasEnded: false, Steps.Count: 0 } && replica.Clock.MonotonicMicros >= _readAtMicros)
             Read(run);
     }
 
@@ -108,31 +110,56 @@ internal sealed class Cleaner(
         _run = null;
     }
 
-    // It may use half of the space that publishes leave, since it is what makes room for them.
-    private bool TryAppend(Partition partition, TopicStep step)
+    private void GiveUp(CompactionRun run, string cause)
     {
-        if (!_node.TransferTarget.IsNone || store.IsBehind || !store.HasFree(port.ReserveBytes / 2))
-            return false;
+        Partition partition = run.Plan.Partition;
+        replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, cause);
+        GiveUp(run);
+    }
+
+    // A pass may use half of the space that publishes leave, since it is what makes room for them. A small one may
+    // use a share of whatever is left, for the log and the files.
+    private bool HasSpaceFor(CompactionRun run) =>
+        store.HasFree(Math.Min(port.ReserveBytes / 2, SmallPassFactor * run.Survey.KeptBytes));
+
+    private void AppendNext(CompactionRun run)
+    {
+        if (!HasSpaceFor(run) && !store.IsFreeingSpace)
+        {
+            GiveUp(run, "the disk has no room for the messages that stay. Make room, and it tries again");
+            return;
+        }
+        if (!_node.TransferTarget.IsNone || store.IsBehind || !HasSpaceFor(run))
+            return;
+        Partition partition = run.Plan.Partition;
+        TopicStep step = run.Steps.Peek();
         step.Topic = partition.Topic.Name;
         step.TopicId = partition.Topic.Id;
         step.Partition = (uint)partition.Number;
         step.Keep.After = _lastStep.Value;
-        if (Route(TopicCommand.Write(step)) is not { } command
-            || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
-            return false;
+        if (Route(TopicCommand.Write(step)) is not { } command)
+            return;
+        if (command.Length > replica.Log.PayloadBytesMax)
+        {
+            GiveUp(run, $"a message before offset {step.Keep.Until} exceeds this log's records. Replace it or trim it");
+            return;
+        }
+        if (!replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
+            return;
         _lastStep = replica.Proposals.Append(
             RecordKind.Command, replica.Time.NowMicros, command, CommandVersions.Compaction);
-        return true;
+        run.Steps.Dequeue();
     }
 
     private void Read(CompactionRun run)
     {
         Partition partition = run.Plan.Partition;
-        if (run.FindNext() is not var (block, offset))
+        if (run.FindNext() is not { } next)
         {
             RunOnDisk(run.Turn, done: () => { });
             return;
         }
+        (Block? block, ulong offset) = next;
         (PageBuilder ofLoop, PageBuilder ofFiles) = _scratch ??= (new PageBuilder(), new PageBuilder());
         StoredPage page = block is null
             ? StoredPage.Of(store, partition, offset, port.Compaction.PageBytes, ofLoop)
@@ -149,10 +176,8 @@ internal sealed class Cleaner(
         {
             if (page.IsDamaged)
                 store.NoteDamaged(page.File);
-            if (isRead || run != _run)
-                return;
-            replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, offset);
-            GiveUp(run);
+            if (!isRead && run == _run)
+                GiveUp(run, $"its messages at offset {offset} are damaged or missing here; it waits for their repair");
         });
     }
 

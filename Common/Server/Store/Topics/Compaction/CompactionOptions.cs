@@ -5,7 +5,7 @@ namespace Chorus.Common.Store;
 /// <summary>The sizes and times of compaction that no topic chooses.</summary>
 internal sealed record CompactionOptions
 {
-    // In a dictionary.
+    // What a key costs in the dictionary of a survey.
     private const int KeyBytes = 44;
 
     /// <summary>A block takes no further message beyond this length, before compression.</summary>
@@ -34,6 +34,12 @@ internal sealed record CompactionOptions
 
     /// <summary>On average, forced passes copy no more of a partition than this.</summary>
     public long ForcedBytesPerSecond { get; init; } = 16 << 10;
+
+    /// <summary>On average, a partition has one forced pass in this time, because each gives Loggers a file.</summary>
+    public long ForcedPassMicros => 60 * PauseMicros;
+
+    /// <summary>How many forced passes may come sooner than that.</summary>
+    public int ForcedPassesBurst { get; init; } = 60;
 
     /// <summary>How old the state may be from which a replica serves a compacted topic.</summary>
     public long FreshMicros { get; init; } = 20_000_000;

@@ -5,7 +5,8 @@ namespace Chorus.Common.Store;
 
 /// <summary>
 /// One look at a partition, and the pass that may follow: it surveys the keys, and then makes the KEEP steps that copy
-/// the messages which stay. Only <see cref="Take"/> runs without the lock of the state, and nothing else meanwhile.
+/// the messages which stay. <see cref="Take"/> and <see cref="Turn"/> run without the lock of the state, and nothing
+/// else meanwhile.
 /// </summary>
 internal sealed class CompactionRun
 {
@@ -89,7 +90,7 @@ internal sealed class CompactionRun
         _position = Math.Max(_position, partition.First);
         while (_position < Horizon && partition.FindBlock(_position) is { } block)
         {
-            long number = _firstNumbers.GetValueOrDefault(block);
+            long number = NumberOf(block);
             if (!_isCopying || _survey.NextKept(number) < number + block.Info.Count)
                 return (block, _position);
             _position = block.End;
@@ -105,7 +106,7 @@ internal sealed class CompactionRun
     /// <param name="batches">Its plain batches; the first may begin before the offset.</param>
     public void Take(Block? block, IReadOnlyList<TopicBatch> batches)
     {
-        long number = block is null ? NumberOf(batches[0].Offset) : _firstNumbers.GetValueOrDefault(block);
+        long number = block is null ? NumberOf(batches[0].Offset) : NumberOf(block);
         foreach (TopicBatch batch in batches)
         {
             if (block is null && batch.TimeMicros > _cutoffMicros && _position < Horizon)
@@ -148,6 +149,9 @@ internal sealed class CompactionRun
     }
 
     private long NumberOf(ulong offset) => _firstOriginal.Number + (long)(offset - _firstOriginal.Offset);
+
+    private long NumberOf(Block block) =>
+        CompactionMutants.FormerLeadersKeep ? _firstNumbers.GetValueOrDefault(block) : _firstNumbers[block];
 
     private void Keep(ulong offset, long timeMicros, ReadOnlySpan<byte> message)
     {

@@ -64,9 +64,7 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
             .TakeWhile(extent => !run.IsPass && extent.Key.First < run.Horizon).Sum(extent => (long)extent.Bytes);
         double goingShare = run.IsPass ? 0 : run.GoingBytes / Math.Max(1.0, run.Survey.TotalBytes);
         history.GrowthBytes = (long)(bytes * Math.Max(GrowthShareMin, 1 - (goingShare / UsualShare)));
-        long pauseMicros = (long)(1e6 * run.Survey.KeptBytes / options.ForcedBytesPerSecond);
-        history.ForceAtMicros =
-            clock.MonotonicMicros + Math.Min(Math.Max(pauseMicros, options.PauseMicros), options.PatienceMicros);
+        PauseForcing(history, run);
     }
 
     /// <summary>A look or a pass could not go on.</summary>
@@ -82,6 +80,17 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
     private static bool HasOlder(Partition partition, Place place, long timeMicros) =>
         partition.Find(Math.Max(place.Offset, partition.FirstOriginal)) is { } extent
         && Math.Max(extent.FirstMicros, place.Micros) <= timeMicros;
+
+    private void PauseForcing(History history, CompactionRun run)
+    {
+        long now = clock.MonotonicMicros;
+        long burstMicros = options.ForcedPassesBurst * options.ForcedPassMicros;
+        if (run.IsPass && run.Plan.GoingShareMin == ForcedShare)
+            history.CreditMicros = Math.Max(history.CreditMicros, now - burstMicros) + options.ForcedPassMicros;
+        long pauseMicros = (long)(1e6 * run.Survey.KeptBytes / options.ForcedBytesPerSecond);
+        pauseMicros = Math.Min(Math.Max(pauseMicros, options.PauseMicros), options.PatienceMicros);
+        history.ForceAtMicros = Math.Max(now + pauseMicros, history.CreditMicros);
+    }
 
     private void BeginSearch()
     {
@@ -126,19 +135,19 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         bool isMarkDue = markAgeMicros >= (times.TombstoneMs * 1_000) + options.TombstoneMarginMicros;
         ulong tombstonesUntil = isMarkDue ? progress.Mark : 0;
         bool hasExpired = tombstonesUntil > history.UsedMark;
-        double share = isShortOfSpace ? ShortageShare : UsualShare;
-        if (times.LagMsMax is { } lagMsMax && clock.MonotonicMicros >= history.ForceAtMicros
-            && (hasExpired
-                || HasOlder(partition, history.Clean, Math.Min(cutoffMicros, timeMicros - (lagMsMax * 1_000)))))
-            share = ForcedShare;
-        bool isDue = share == ForcedShare || (hasExpired && times.LagMsMax is null)
-            || CompactionMutants.IdlePartitionsNeverRest
-            || (isShortOfSpace && HasOlder(partition, history.WasShort ? history.Looked : history.Clean, cutoffMicros))
-            || HasOlder(partition, history.Looked, Math.Min(cutoffMicros, timeMicros - options.PatienceMicros))
-            || HasGrown(partition, history, cutoffMicros);
+        bool HasWaited(Place from, long micros) =>
+            HasOlder(partition, from, Math.Min(cutoffMicros, timeMicros - micros));
+        bool isForced = times.LagMsMax is { } lagMsMax && clock.MonotonicMicros >= history.ForceAtMicros
+            && (hasExpired || HasWaited(history.Clean, lagMsMax * 1_000));
+        bool mayDropTombstones = hasExpired && times.LagMsMax is null;
+        bool mayMakeRoom = isShortOfSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
+        bool isOverdue = HasWaited(history.Looked, options.PatienceMicros);
+        bool isDue = isForced || mayDropTombstones || mayMakeRoom || isOverdue
+            || HasGrown(partition, history, cutoffMicros) || CompactionMutants.IdlePartitionsNeverRest;
         if (!isDue || partition.First == partition.End)
             return null;
-        return new(partition, timeMicros, cutoffMicros, share)
+        double share = isShortOfSpace ? ShortageShare : UsualShare;
+        return new(partition, timeMicros, cutoffMicros, isForced ? ForcedShare : share)
         {
             TombstonesUntil = tombstonesUntil,
             SetsMark = tombstonesUntil == progress.Mark,
@@ -180,6 +189,9 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         public long? GrowthBytes { get; set; }
 
         public long ForceAtMicros { get; set; } = long.MinValue;
+
+        /// <summary>The time up to which forced passes have used their allowance.</summary>
+        public long CreditMicros { get; set; } = long.MinValue;
 
         public long RetryAtMicros { get; set; } = long.MinValue;
 
