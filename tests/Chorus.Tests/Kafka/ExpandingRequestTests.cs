@@ -1,0 +1,76 @@
+using System.Buffers;
+using System.IO.Compression;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+using Google.Protobuf;
+using static System.Buffers.Binary.BinaryPrimitives;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>The limit of the work that one small Produce request can cause.</summary>
+[Collection(KafkaServer.Collection)]
+public sealed class ExpandingRequestTests(KafkaServer server)
+{
+    private const int ExpandingMax = 16;
+    private const int ValueBytes = 100_000;
+    private const int ExpandingCount = (TopicLimits.AppendBytesMax / ValueBytes) + 1;
+
+    private readonly string _topic = KafkaServer.NewName();
+
+    [Fact]
+    public async Task A_request_stores_sixteen_expanding_batches_and_the_others_can_be_sent_again()
+    {
+        using var store = new KeyValueStore(server.ClientAddress);
+        await store.Topic(_topic).CreateAsync(new TopicOptions { Compression = TopicCompression.Producer });
+        using var wire = new KafkaWire(server.Clients.Servers);
+        byte[] ordinary = GzipBatch(count: 1);
+        byte[] expanding = GzipBatch(ExpandingCount);
+
+        var results = Produce(wire, [ordinary, .. Enumerable.Repeat(expanding, ExpandingMax + 1)]);
+
+        Assert.Equal(
+            [.. Enumerable.Repeat(KafkaError.None, 1 + ExpandingMax), KafkaError.NotEnoughReplicas],
+            results.Select(result => result.Error));
+        Assert.Equal([(KafkaError.None, 1L + (ExpandingMax * ExpandingCount))], Produce(wire, [expanding]));
+    }
+
+    private static byte[] GzipBatch(int count)
+    {
+        byte[] message = new TopicMessage { Value = ByteString.CopyFrom(new byte[ValueBytes]) }.ToByteArray();
+        var records = new ArrayBufferWriter<byte>();
+        for (int i = 0; i < count; i++)
+            new RecordEncoder(message).Write(records, 0, i);
+        using var output = new MemoryStream();
+        // -1 stands for no producer and no time.
+        output.Write([.. Enumerable.Repeat((byte)0xFF, RecordBatch.HeaderBytes)]);
+        using (var gzip = new GZipStream(output, CompressionLevel.Optimal))
+            gzip.Write(records.WrittenSpan);
+        byte[] batch = output.ToArray();
+        WriteInt64BigEndian(batch.AsSpan(RecordBatch.BaseOffsetAt), 0);
+        WriteInt32BigEndian(batch.AsSpan(RecordBatch.LengthAt), batch.Length - RecordBatch.LeaderEpochAt);
+        batch[RecordBatch.MagicAt] = RecordBatch.Magic;
+        WriteInt16BigEndian(batch.AsSpan(RecordBatch.AttributesAt), (short)BatchCodec.Gzip);
+        WriteInt32BigEndian(batch.AsSpan(RecordBatch.LastOffsetDeltaAt), count - 1);
+        WriteInt32BigEndian(batch.AsSpan(RecordBatch.CountAt), count);
+        WriteUInt32BigEndian(batch.AsSpan(RecordBatch.ChecksumAt), RecordBatch.ChecksumOf(batch));
+        return batch;
+    }
+
+    // All go to the first partition.
+    private (KafkaError Error, long Offset)[] Produce(KafkaWire wire, byte[][] batches)
+    {
+        KafkaReader response = wire.Ask(KafkaApi.Produce, 3, request => request
+            .String(null).Int16(-1).Int32(30_000).Length(1).String(_topic)
+            .Array(batches, batch => request.Int32(0).Bytes(batch)));
+        Assert.Equal((1, _topic, batches.Length), (response.Int32(), response.String(), response.Int32()));
+        return [.. batches.Select(_ => ReadPartition(response))];
+    }
+
+    private static (KafkaError, long) ReadPartition(KafkaReader response)
+    {
+        // Between the index and the time of the log.
+        (_, short error, long offset, _) = (response.Int32(), response.Int16(), response.Int64(), response.Int64());
+        return ((KafkaError)error, offset);
+    }
+}
