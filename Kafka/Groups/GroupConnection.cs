@@ -36,6 +36,9 @@ internal sealed class GroupConnection(
     /// <summary>Whether the client has the rights to commit in a topic.</summary>
     public Func<string, bool> MayUse { private get; init; } = _ => true;
 
+    /// <summary>Asks the socket whether the client has closed it, however many requests are still unread.</summary>
+    public Func<bool> IsSocketClosed { private get; init; } = () => false;
+
     /// <summary>See <see cref="KafkaMembership.JoinAsync"/>.</summary>
     public async Task<KafkaGroupReply> JoinAsync(string group, KafkaGroupStep step)
     {
@@ -114,14 +117,18 @@ internal sealed class GroupConnection(
             return session;
         if (_sessions.Count >= SessionsMax)
             _sessions.Clear();
-        return _sessions[group] = new KafkaSession(group, caller, closed);
+        return _sessions[group] = new KafkaSession(group, caller, HasClientClosed);
     }
 
-    // A fence is a position in the log. If the log were idle, a member's new connection would get the same one as its
+    // Reading stops at a commit that waits behind a heartbeat, so the end of the stream may be read much later.
+    private bool HasClientClosed() =>
+        closed.IsCancellationRequested || (IsSocketClosed() && !KafkaClientMutants.UnreadRequestsHideCloses);
+
+    // A fence is a position in the log. If the log were idle, a client's new connection would get the same one as its
     // last, whose late commits could then set an offset back. So it first writes a step that removes nobody.
     private async ValueTask<bool> TryPassEarlierFencesAsync(KafkaSession session)
     {
-        if (session.HasWritten || !session.IsMember || KafkaClientMutants.IdleLogsRepeatFences)
+        if (session.HasWritten || KafkaClientMutants.IdleLogsRepeatFences)
             return true;
         KafkaGroupReply reply = await _membership.LeaveAsync(session.Group, [], stop).ConfigureAwait(false);
         session.HasWritten = reply.Error != Error.CoordinatorNotAvailable;

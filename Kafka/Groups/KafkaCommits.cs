@@ -77,8 +77,9 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
                 Fence = fence,
             };
             ulong groupFence = KafkaGroupMutants.FencesNotRaised ? 0 : Math.Min(reply.Groups[0].Fence, fence);
+            ulong leastFence = Math.Max(groupFence, session.FirstFence);
             bool isChecked =
-                await ForEachTopicAsync(partitions, one => StoreAsync(commit, groupFence, session, one, cancellation))
+                await ForEachTopicAsync(partitions, one => StoreAsync(commit, leastFence, session, one, cancellation))
                     .ConfigureAwait(false);
             if (isChecked || KafkaGroupMutants.RemoteCommitsCheckedOnce)
                 return;
@@ -97,7 +98,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     {
         var commit = new KafkaCommit { Kind = Kind.Forget, Group = group, Fence = fence };
         return ForEachTopicAsync(
-            partitions, topic => StoreAsync(commit, groupFence: 0, session: null, topic, cancellation));
+            partitions, topic => StoreAsync(commit, leastFence: 0, session: null, topic, cancellation));
     }
 
     /// <summary>Sets the offset of each partition that has one, or its error.</summary>
@@ -132,16 +133,16 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     private static bool SetsBack(KafkaCommit commit, ConsumerInfo? consumer) => consumer is not null
         && commit.Offsets.Any(offset => offset.Offset < OffsetOf(consumer.Positions[(int)offset.Partition]).Offset);
 
-    // An offset is written once more after the group's fence has risen, or a delayed commit of its former owner could
-    // replace it.
-    private bool IsStored(KafkaCommit commit, ConsumerInfo? consumer, ulong groupFence) =>
+    // An offset is written once more after the group's fence has risen, and on a new connection. Otherwise a delayed
+    // commit of its former owner or connection could replace it.
+    private bool IsStored(KafkaCommit commit, ConsumerInfo? consumer, ulong leastFence) =>
         consumer is not null && _idleGroups.IsFresh(consumer) && !KafkaGroupMutants.UnchangedCommitsWritten
         && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
-            && position.Kafka?.Fence >= groupFence && OffsetOf(position).Equals(offset));
+            && position.Kafka?.Fence >= leastFence && OffsetOf(position).Equals(offset));
 
     // False if a write was applied without a check of the caller.
     private async Task<bool> StoreAsync(
-        KafkaCommit template, ulong groupFence, KafkaSession? session, IGrouping<string, KafkaPartition> partitions,
+        KafkaCommit template, ulong leastFence, KafkaSession? session, IGrouping<string, KafkaPartition> partitions,
         CancellationToken cancellation)
     {
         (TopicInfo? topic, Error error) =
@@ -164,9 +165,9 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         }
         var commit = new KafkaCommit(template) { Offsets = { LatestOffsets(partitions) } };
         ConsumerInfo? consumer = ConsumerOf(topic, commit.Group);
-        if (commit.Offsets.Count == 0 || IsStored(commit, consumer, groupFence))
+        if (commit.Offsets.Count == 0 || IsStored(commit, consumer, leastFence))
             return true;
-        if (session is { IsAbandoned: true } && SetsBack(commit, consumer))
+        if (SetsBack(commit, consumer) && session is { IsAbandoned: true })
         {
             Fail(partitions, Error.CoordinatorNotAvailable);
             return true;

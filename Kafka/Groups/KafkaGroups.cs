@@ -28,6 +28,8 @@ internal sealed class KafkaGroups : IKafkaGroupStore
             new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop)
             {
                 MayUse = topic => call.Has(Rights.Write, topic),
+                // Elsewhere the answer is wrong if the connection's reader takes a request meanwhile.
+                IsSocketClosed = () => OperatingSystem.IsLinux() && call.Connection.Abandonment.HasClientClosed(),
             });
         var members = new KafkaMemberRequests(ConnectionOf);
         var offsets = new KafkaOffsetRequests(store, topics, ConnectionOf);

@@ -5,8 +5,8 @@ namespace Chorus.Kafka.Groups;
 /// <summary>What one connection knows of one caller of a group, in one generation.</summary>
 /// <param name="group">A valid name.</param>
 /// <param name="caller">A member, or a client that commits without being one.</param>
-/// <param name="closed">Cancelled when the client has closed the connection.</param>
-internal sealed class KafkaSession(string group, KafkaCaller caller, CancellationToken closed = default)
+/// <param name="hasClosed">Asks whether the client has closed the connection.</param>
+internal sealed class KafkaSession(string group, KafkaCaller caller, Func<bool>? hasClosed = null)
 {
     private ulong? _fence;
 
@@ -17,10 +17,13 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     public bool IsMember => caller.Id.Length > 0;
 
     /// <summary>Whether the client has gone, and may have sent later commits elsewhere.</summary>
-    public bool IsAbandoned => closed.IsCancellationRequested && !KafkaClientMutants.AbandonedCommitsStored;
+    public bool IsAbandoned => hasClosed?.Invoke() == true && !KafkaClientMutants.AbandonedCommitsStored;
 
     /// <summary>Whether this connection has written to the log for the caller, as a join does.</summary>
     public bool HasWritten { get; set; }
+
+    /// <summary>A fence above those of the caller's earlier connections; 0 if none is known.</summary>
+    public ulong FirstFence => HasWritten ? _fence ?? 0 : 0;
 
     /// <summary>The fence of the caller's generation, if it has joined that on this connection.</summary>
     public ulong? JoinFence { get; set; }
@@ -39,17 +42,15 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Cancellatio
     /// <returns>Null if the client has gone before its first check, so that the commit's order is unknown.</returns>
     public ulong? FenceAt(ulong version)
     {
-        if (!IsMember || KafkaClientMutants.FencesFollowChecks)
-            return version;
         NoteCheck(version);
-        return _fence ?? JoinFence;
+        return !IsMember || KafkaClientMutants.FencesFollowChecks ? version : _fence ?? JoinFence;
     }
 
     /// <summary>The state at a version has accepted the caller.</summary>
     public void NoteCheck(ulong version)
     {
         // If the client has gone, its next connection may have been checked already.
-        if (!IsAbandoned || KafkaClientMutants.AbandonedFencesRise)
-            _fence ??= version;
+        if (_fence is null && (!IsAbandoned || KafkaClientMutants.AbandonedFencesRise))
+            _fence = version;
     }
 }

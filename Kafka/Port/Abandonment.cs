@@ -34,14 +34,22 @@ internal sealed class Abandonment(Socket socket, PauseWatch pauses) : IDisposabl
             _abandoned.CancelAfter(PauseWatch.PauseMs);
     }
 
-    public void Dispose() => _abandoned.Dispose();
-
-    // Only Linux tells this while further requests are unread.
-    private bool HasClientClosed()
+    /// <summary>Whether the client has gone. Only Linux tells this while further requests are unread.</summary>
+    public bool HasClientClosed()
     {
-        if (!OperatingSystem.IsLinux())
-            return socket.Poll(0, SelectMode.SelectRead) && socket.Available == 0;
-        Span<byte> info = stackalloc byte[sizeof(long)];
-        return socket.GetRawSocketOption(TcpLevel, InfoOption, info) > 0 && info[0] != Established;
+        try
+        {
+            if (!OperatingSystem.IsLinux())
+                return socket.Poll(0, SelectMode.SelectRead) && socket.Available == 0;
+            Span<byte> info = stackalloc byte[sizeof(long)];
+            return socket.GetRawSocketOption(TcpLevel, InfoOption, info) > 0 && info[0] != Established;
+        }
+        // The port closes the socket of a client that does not read its responses.
+        catch (ObjectDisposedException)
+        {
+            return true;
+        }
     }
+
+    public void Dispose() => _abandoned.Dispose();
 }

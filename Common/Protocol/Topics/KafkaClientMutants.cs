@@ -46,6 +46,8 @@ internal static class KafkaClientMutants
         AbandonedCommitsStored = false,
         // A connection that its client has closed takes its fence from a late check.
         AbandonedFencesRise = false,
+        // A door notices that a client has gone only when it has read all its requests.
+        UnreadRequestsHideCloses = false,
         // A connection goes on after a commit whose outcome is unknown.
         ConnectionsOutliveFailures = false,
         // A member keeps its positions when its topic is created again.

@@ -244,6 +244,17 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
         SimulatedNode node = world.Cluster.Leader ?? world.Cluster.Nodes[0];
         node.Pause(_random.Between(800_000, 2_000_000));
         world.Events.After(50_000, () => world.Changed?.Invoke(Change.Pause, node));
-        return _process.DelayAsync(_random.Pick([100, 800]));
+        return world.HasRaces && _random.Chance(0.3)
+            ? RecreateBeforeAsync(node.PausedUntil)
+            : _process.DelayAsync(_random.Pick([100, 800]));
+    }
+
+    // The batches that have waited in the paused replica are then the first that the new topic gets.
+    private async Task RecreateBeforeAsync(long wakeMicros)
+    {
+        // This changes nothing, but finds the new leader in time.
+        await CreateAsync();
+        await world.DelayAsync(Math.Max(0, wakeMicros - world.Events.Now - 40_000));
+        await RecreateAsync();
     }
 }

@@ -30,7 +30,10 @@ internal sealed class DoorConnection
         var closed = new CancellationTokenSource();
         _noticeClose = closed.Cancel;
         Door = door;
-        Groups = new GroupConnection(door, FirstDelayMs, closed.Token, stop: default);
+        Groups = new GroupConnection(door, FirstDelayMs, closed.Token, stop: default)
+        {
+            IsSocketClosed = () => _hasEnded,
+        };
         Reads = new DoorReads(world, door);
         door.Progressed += Work;
     }

@@ -94,8 +94,7 @@ internal sealed class GroupMember
             case Error.UnknownTopicOrPartition:
                 break;
             case Error.CoordinatorNotAvailable:
-                Coordinator.Break();
-                Coordinator.Refresh();
+                LeaveCoordinator();
                 break;
             case Error.RebalanceInProgress:
                 _mustJoin = true;
@@ -108,6 +107,13 @@ internal sealed class GroupMember
             default:
                 throw new Violation("no consumer dies", $"{_name} gets {error}");
         }
+    }
+
+    // Kafka's clients close their connection to a coordinator before they use the next.
+    private void LeaveCoordinator()
+    {
+        Coordinator.Refresh();
+        Coordinator.Break();
     }
 
     private async Task<Error> JoinAsync(DoorConnection connection)
@@ -193,17 +199,32 @@ internal sealed class GroupMember
 
     private async Task PollAsync()
     {
+        Position[] before = [.. _fetcher.Positions];
         await _fetcher.PollAsync();
-        Commit();
+        if (_world.HasRaces && _world.IsRunning && _random.Chance(0.1))
+            CommitAndLeave(before);
+        Commit(_fetcher.Positions);
     }
 
-    private void Commit()
+    // A commit that has waited for the coordinator goes out on a new connection, which breaks at once.
+    private void CommitAndLeave(Position[] positions)
     {
-        if (_mustJoin || _commits >= CommitsMax || _fetcher.Positions.Count == 0
-            || Coordinator.Find() is not { } connection)
+        Coordinator.Break();
+        Commit(positions);
+        if (_random.Chance(0.5) && Coordinator.Find() is { } connection)
+        {
+            _world.Store.Watch(BeatAsync(connection));
+            Commit(positions);
+        }
+        Coordinator.Break();
+    }
+
+    private void Commit(IReadOnlyCollection<Position> positions)
+    {
+        if (_mustJoin || _commits >= CommitsMax || positions.Count == 0 || Coordinator.Find() is not { } connection)
             return;
         KafkaCaller caller = _caller;
-        KafkaPartition[] partitions = [.. _fetcher.Positions.Select(position => _ledger.Ask(caller, position))];
+        KafkaPartition[] partitions = [.. positions.Select(position => _ledger.Ask(caller, position))];
         TopicContents? topic = _world.Messages.Partitions > 0 ? _world.Messages.Contents : null;
         _world.Seen.NoteIf(++_commits > 1, Situation.CommitsPipelined);
         connection.Send(() => CommitAtDoorAsync(connection, caller, partitions), error =>
@@ -218,7 +239,7 @@ internal sealed class GroupMember
             if (error is not null && caller == _caller && !_mustJoin)
                 React(error.Value);
             else if (error is null)
-                Coordinator.Refresh();
+                LeaveCoordinator();
         });
     }
 
@@ -234,7 +255,7 @@ internal sealed class GroupMember
         if (!_random.Chance(0.4))
             return;
         Coordinator.Find()?.IsMute |= _random.Chance(0.5);
-        Commit();
+        Commit(_fetcher.Positions);
     }
 
     private void Meet(Change change, SimulatedNode? paused)

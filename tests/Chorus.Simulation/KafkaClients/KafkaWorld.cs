@@ -23,6 +23,7 @@ internal sealed class KafkaWorld
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
         HasEpochs = seed / 2 % 2 == 0;
+        HasRaces = seed / 4 % 2 == 0;
         Messages = new MessageLedger(this);
     }
 
@@ -32,6 +33,9 @@ internal sealed class KafkaWorld
 
     /// <summary>Whether consumers know leader epochs.</summary>
     public bool HasEpochs { get; }
+
+    /// <summary>Whether clients and the operator aim at races that are otherwise rare.</summary>
+    public bool HasRaces { get; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
     public Action? Changing { get; set; }

@@ -278,6 +278,12 @@ internal abstract class Producer
         if (_nextSequence == 0 || !Connections.IsAffected(paused))
             return;
         _holdings.Hold(sent.Length > 0 ? Holding.Batch : Holding.Sequence, change);
+        // A topic that is created later accepts the late copy of an epoch's first batch.
+        if (paused is not null && _world.HasRaces && IsIdle && _random.Chance(0.5))
+        {
+            BeginEpoch();
+            Publish();
+        }
         // The two repeats that the manual admits.
         foreach (OpenBatch batch in sent)
         {

@@ -28,6 +28,27 @@ public sealed class AbandonmentTests
         Assert.True(abandonment.Watch().IsCancellationRequested);
     }
 
+    [Fact]
+    public void A_close_shows_behind_unread_requests()
+    {
+        using var listener = new TcpListener(IPAddress.Loopback, 0);
+        listener.Start();
+        using var client = new TcpClient();
+        client.Connect((IPEndPoint)listener.LocalEndpoint);
+        using Socket accepted = listener.AcceptSocket();
+        using var pauses = new PauseWatch();
+        using var abandonment = new Abandonment(accepted, pauses);
+        client.Client.Send("a request"u8);
+        Assert.False(abandonment.HasClientClosed());
+
+        client.Close();
+
+        if (OperatingSystem.IsLinux())
+            Assert.True(SpinWait.SpinUntil(abandonment.HasClientClosed, Waiting.Patience));
+        accepted.Close();
+        Assert.True(abandonment.HasClientClosed());
+    }
+
     [Theory]
     [InlineData(0, false)]
     [InlineData(PauseWatch.PauseMs, true)]

@@ -101,6 +101,54 @@ public sealed class GroupConnectionTests : IDisposable
         Assert.Equal(before, OffsetOf("g"));
     }
 
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_slow_first_commit_does_not_set_the_offset_back_while_the_close_is_unread(bool isMember)
+    {
+        if (isMember)
+            Form();
+        string member = isMember ? "a" : "";
+        bool isClosed = false;
+        GroupConnection earlier = new(_world, 0, default, default) { IsSocketClosed = () => isClosed };
+        var gate = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = gate.Task;
+        Task pending = earlier.CommitAsync("g", _world.Caller(member), [PartitionAt(2)]);
+        isClosed = true;
+        Assert.Equal(Error.None, Commit(Connect(), 4, member));
+
+        gate.SetResult(true);
+        await pending;
+
+        Assert.Equal(4, OffsetOf("g"));
+    }
+
+    [Theory]
+    [InlineData(true, 5)]
+    [InlineData(true, 9)]
+    [InlineData(false, 5)]
+    [InlineData(false, 9)]
+    public async Task A_commit_under_way_does_not_replace_that_of_the_next_connection_even_if_that_changes_nothing(
+        bool isMember, long offset)
+    {
+        if (isMember)
+            Form();
+        string member = isMember ? "a" : "";
+        Commit(_connection, 5, member);
+        var gate = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = gate.Task;
+        Task pending = _connection.CommitAsync("g", _world.Caller(member), [PartitionAt(7)]);
+        GroupConnection next = Connect();
+        Assert.Equal(Error.None, Commit(next, offset, member));
+        ulong written = _world.Index;
+        Assert.Equal((Error.None, written), (Commit(next, offset, member), _world.Index));
+
+        gate.SetResult(true);
+        await pending;
+
+        Assert.Equal(offset, OffsetOf("g"));
+    }
+
     [Fact]
     public void The_last_commit_of_a_member_is_stored_if_it_has_left_before_its_first_heartbeat()
     {
