@@ -12,7 +12,11 @@ namespace Chorus.Kafka.Topics;
 internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : ICommandClient
 {
     /// <summary>So many bytes wait for no other round, since the disks should write while more is sent.</summary>
+#if CHORUS_SIMULATION
+    public const int RoundBytes = 256;
+#else
     public const int RoundBytes = 256 << 10;
+#endif
 
     /// <summary>How long commands and results wait for a round, whose replicas may be distant or down.</summary>
     public static readonly TimeSpan WaitMax = TimeSpan.FromMilliseconds(10);

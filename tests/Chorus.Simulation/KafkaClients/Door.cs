@@ -24,12 +24,16 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
         _client = new ClientProcess(world.Store, node.Name, world.Cluster) { ReadsAnywhere = 0.3 };
         _random = world.Store.World.Random.Fork();
         Node = node;
-        Appends = new AppendStore(this, Budget, new SimulatedTime(() => world.WallMicros));
+        var time = new SimulatedTime(() => world.WallMicros, RunLater);
+        Rounds = new AppendRounds(this, time);
+        Appends = new AppendStore(world.HasRounds ? Rounds : this, Budget, time);
     }
 
     public SimulatedNode Node { get; }
 
     public MemoryBudget Budget { get; } = new(long.MaxValue);
+
+    public AppendRounds Rounds { get; }
 
     public AppendStore Appends { get; }
 
@@ -92,11 +96,13 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     private Task WakeAsync(long afterMicros)
     {
         var awake = new TaskCompletionSource();
-        _world.Events.After(afterMicros, () => WhenAwake(() =>
-        {
-            awake.SetResult();
-            Progressed?.Invoke();
-        }));
+        RunLater(afterMicros, awake.SetResult);
         return awake.Task;
     }
+
+    private void RunLater(long afterMicros, Action action) => _world.Events.After(afterMicros, () => WhenAwake(() =>
+    {
+        action();
+        Progressed?.Invoke();
+    }));
 }

@@ -23,6 +23,7 @@ internal sealed class KafkaWorld
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
         HasEpochs = seed / 2 % 2 == 0;
+        HasRounds = seed / 4 % 2 == 0;
         Messages = new MessageLedger(this);
     }
 
@@ -32,6 +33,9 @@ internal sealed class KafkaWorld
 
     /// <summary>Whether consumers know leader epochs.</summary>
     public bool HasEpochs { get; }
+
+    /// <summary>Whether appends go to the store in rounds. If not, each goes at once, as large ones do.</summary>
+    public bool HasRounds { get; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
     public Action? Changing { get; set; }

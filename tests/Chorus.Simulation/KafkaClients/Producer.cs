@@ -249,7 +249,9 @@ internal abstract class Producer
         {
             Compressed = sent.Sequence % 3 == 0 ? null : Compress(batch.Messages),
         };
-        return connection.Lanes.AppendAsync(connection.Door.Appends, new Lane(KafkaWorld.Topic, _partition), produced);
+        var lane = new Lane(KafkaWorld.Topic, _partition);
+        Door door = connection.Door;
+        return door.Rounds.Gather(() => connection.Lanes.AppendAsync(door.Appends, lane, produced));
     }
 
     private void Receive(DoorConnection connection, OpenBatch batch, KafkaBatch sent, Appended? result)
