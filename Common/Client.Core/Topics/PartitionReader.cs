@@ -18,14 +18,14 @@ internal sealed class PartitionReader(
     // A server counts as distant if no page has come faster.
     private const long DistantMs = 40;
 
-    // A link that carries a large page at this rate has room for more. On a slower one they would delay the first.
-    private const int LargePageBytes = 512 << 10;
-    private const int FastBytesPerMs = 2_000;
+    // A link that carries a large page at this rate may have room for more, which TCP finds only without pauses.
+    private const int LargePageBytes = 128 << 10;
+    private const int FastBytesPerMs = 600;
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly TieredPartition _partition = sources.Open();
-    private readonly PagesAhead _ahead = new(sources.Open, TopicLimits.PageBytesMax);
+    private readonly PagesAhead _ahead = new(sources.OpenBacklog, TopicLimits.PageBytesMax);
     private bool _beginsAnywhere = beginsAnywhere;
     private bool _isAtEnd;
     private long? _fastestMs;

@@ -30,6 +30,9 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     /// <summary>A partition as clients read it: from all servers.</summary>
     public TieredPartition Open() => new(this) { Loggers = Loggers, Others = this };
 
+    /// <summary>The same for a range of a backlog.</summary>
+    public TieredPartition OpenBacklog() => new(this) { Loggers = Loggers, Others = this, IsForBacklog = true };
+
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
         Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
 

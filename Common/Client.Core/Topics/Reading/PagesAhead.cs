@@ -12,12 +12,11 @@ namespace Chorus.Common.Client;
 internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
 {
     /// <summary>Most ranges under way or unused.</summary>
-    public const int RangesMax = 3;
+    public const int RangesMax = 4;
+
+    private const int SlowRangesMax = 2;
 
     private readonly Queue<Range> _ranges = [];
-
-    // They know where a backlog is served.
-    private readonly Stack<TieredPartition> _spare = [];
     private ulong _until;
 
     /// <summary>Begins ranges after a page with messages, as far as there is room and a backlog.</summary>
@@ -27,13 +26,16 @@ internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
             return;
         double messageBytes = (double)read.Page.Bytes / (read.Next - first.Offset);
         ulong messages = (ulong)Math.Max(1, rangeBytes / messageBytes);
+        int batchBytes = read.Page.Batches.Max(batch => batch.Stored.Length);
         if (_ranges.Count == 0)
             _until = read.Next;
-        while (_ranges.Count < RangesMax && _until < read.End)
+        // Pages are small while the link has not proved fast, and there more ranges would only delay the first.
+        int rangesMax = read.Page.Bytes < rangeBytes / 4 ? SlowRangesMax : RangesMax;
+        while (_ranges.Count < rangesMax && _until < read.End)
         {
             var from = new TopicFetch(fetch) { Offset = _until, WaitMs = 0 };
             _until = Math.Min(read.End, _until + messages);
-            var range = new Range(_spare.TryPop(out TieredPartition? used) ? used : open(), _until, messageBytes);
+            var range = new Range(open(), _until, messageBytes, batchBytes);
             range.Next = ReadAsync(range, from, bytesLeft: 2L * rangeBytes, cancellation);
             _ranges.Enqueue(range);
         }
@@ -51,7 +53,7 @@ internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
             }
             range.Next = link.Next;
             if (link.Next is null)
-                _spare.Push(_ranges.Dequeue().Partition);
+                _ranges.Dequeue();
             if (link.Read.Next > offset)
                 return link.Read with { Offset = offset };
         }
@@ -62,7 +64,9 @@ internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
     private static async Task<Link?> ReadAsync(
         Range range, TopicFetch fetch, long bytesLeft, CancellationToken cancellation)
     {
-        fetch.BytesMax = (uint)Math.Min((range.Until - fetch.Offset) * range.MessageBytes, TopicLimits.PageBytesMax);
+        // The last batch reaches into the next range, and would take a round trip of its own if it did not fit.
+        double bytes = ((range.Until - fetch.Offset) * range.MessageBytes) + range.BatchBytes;
+        fetch.BytesMax = (uint)Math.Min(bytes, TopicLimits.PageBytesMax);
         ReadResult read;
         try
         {
@@ -84,7 +88,7 @@ internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
 
     private sealed record Link(ReadResult Read, Task<Link?>? Next);
 
-    private sealed record Range(TieredPartition Partition, ulong Until, double MessageBytes)
+    private sealed record Range(TieredPartition Partition, ulong Until, double MessageBytes, int BatchBytes)
     {
         public Task<Link?>? Next { get; set; }
     }

@@ -25,6 +25,9 @@ internal sealed class TieredPartition(IPageSource nearest)
     /// </summary>
     public ITopicServers? Others { get; init; }
 
+    /// <summary>Whether all that it reads is part of a backlog, also its first and its last page.</summary>
+    public bool IsForBacklog { get; init; }
+
     /// <summary>Reads one page.</summary>
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
@@ -137,7 +140,8 @@ internal sealed class TieredPartition(IPageSource nearest)
     {
         if (Others is null)
             return await nearest.ReadAsync(fetch, cancellation).ConfigureAwait(false);
-        if (_hasBacklog && await Others.FollowersAsync(cancellation).ConfigureAwait(false) is [var follower, ..]
+        if ((_hasBacklog || IsForBacklog)
+            && await Others.FollowersAsync(cancellation).ConfigureAwait(false) is [var follower, ..]
             && await TryReadAtAsync([follower], fetch, cancellation).ConfigureAwait(false) is { } backlog)
             return backlog;
 
