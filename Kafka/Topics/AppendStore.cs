@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
@@ -18,6 +19,12 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public static readonly Appended StaleEpoch =
         new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch"));
 
+    // A change of settings at another replica takes effect here within this time.
+    private static readonly TimeSpan RulesLifetime = TimeSpan.FromSeconds(1);
+    private const int RulesMax = 16_384;
+
+    private readonly ConcurrentDictionary<string, (ProduceRules Rules, long Timestamp)> _rules = [];
+
     // Clients report the batch as failed, and go on in a new epoch. UNKNOWN_PRODUCER_ID would stop librdkafka for good
     // if it has retried the batch, and Java's producer would repeat the batch unnoticed.
     private static KafkaError CannotGoOn =>
@@ -25,9 +32,6 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
 
     /// <summary>Whether there is memory to keep batches beside the commands that copy them.</summary>
     public bool HasSpareMemory => budget.UsedBytes <= budget.BytesMax / 2;
-
-    private KnownRules Rules =>
-        field ?? LazyInitializer.EnsureInitialized(ref field, () => new(FindRulesAsync, time));
 
     /// <summary>What a producer is told of a verdict.</summary>
     public static Appended ResultOf(KafkaBatchResult result) => result.Verdict switch
@@ -46,13 +50,29 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     };
 
     /// <summary>What the settings of a topic demand of its batches; or null, and why they are not known.</summary>
-    public ValueTask<FoundRules> RulesOfAsync(string topic) => Rules.FindAsync(topic);
+    public async ValueTask<(ProduceRules? Rules, KafkaOutcome Failure)> RulesOfAsync(string topic)
+    {
+        if (KnownRulesOf(topic) is { } known)
+            return (known, default);
+        long now = time.GetTimestamp();
+        (TopicInfo? info, KafkaOutcome failure) = await FindAsync(topic, new TopicQuery()).ConfigureAwait(false);
+        if (info is null)
+            return (null, failure);
+        if (_rules.Count >= RulesMax)
+            _rules.Clear();
+        var rules = new ProduceRules(info.Settings, time);
+        _rules[topic] = (rules, now);
+        return (rules, default);
+    }
 
     /// <summary>The same without asking the store; null if that would be needed.</summary>
-    public ProduceRules? KnownRulesOf(string topic) => Rules.Peek(topic);
+    public ProduceRules? KnownRulesOf(string topic) =>
+        _rules.TryGetValue(topic, out var known) && time.GetElapsedTime(known.Timestamp) < RulesLifetime
+            ? known.Rules
+            : null;
 
     /// <summary>The settings of a topic have changed.</summary>
-    public void ForgetRules(string topic) => Rules.Forget(topic);
+    public void ForgetRules(string topic) => _rules.TryRemove(topic, out _);
 
     /// <summary>How a batch fits the earlier ones of its producer; or null, and why that is not known.</summary>
     public async Task<(KafkaBatchResult? Result, KafkaOutcome Failure)> CheckAsync(Lane lane, ProducedBatch batch)
@@ -164,12 +184,6 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
                 newestMs = Math.Max(newestMs, MessageBatch.TimeMsOf(messages.Bytes, recordMicros: 0));
         }
         return KafkaProducers.MayBeLateRetry(batch.Header.Producer, Math.Min(newestMs, nowMs) * 1_000, nowMs * 1_000);
-    }
-
-    private async Task<FoundRules> FindRulesAsync(string topic)
-    {
-        (TopicInfo? info, KafkaOutcome failure) = await FindAsync(topic, new TopicQuery()).ConfigureAwait(false);
-        return new(info is null ? null : new ProduceRules(info.Settings, time), failure);
     }
 
     private async Task<(TopicInfo? Info, KafkaOutcome Failure)> FindAsync(string topic, TopicQuery query)
