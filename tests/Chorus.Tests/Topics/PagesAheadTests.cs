@@ -5,7 +5,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Topics;
 
 /// <summary>A partition whose source answers at once. As at a replica, a page ends with its file.</summary>
-public sealed class PagesAheadTests : IPageSource
+public sealed class PagesAheadTests : ITopicServers
 {
     private const int RangeBytes = 20_000;
     private const int BatchesPerFile = 17;
@@ -15,8 +15,15 @@ public sealed class PagesAheadTests : IPageSource
     private Func<bool> _fails = () => false;
     private ulong _end;
     private long _servedBytes;
+    private int _leaderFetches;
+    private int _followerFetches;
 
-    public PagesAheadTests() => _ahead = new PagesAhead(() => new TieredPartition(this), RangeBytes);
+    public PagesAheadTests() =>
+        _ahead = new PagesAhead(() => new TieredPartition(this) { Others = this, IsForBacklog = true }, RangeBytes);
+
+    long ITopicServers.NowMs => 0;
+
+    bool ITopicServers.ExpectsLogger => false;
 
     [Fact]
     public async Task Messages_of_one_size_all_come_from_ranges_that_overlap_little()
@@ -28,6 +35,18 @@ public sealed class PagesAheadTests : IPageSource
         Assert.Equal(AllOffsets(), offsets);
         Assert.Equal(1, ownFetches);
         Assert.InRange(_servedBytes, 0, 1.15 * _batches.Sum(batch => batch.CalculateSize()));
+    }
+
+    [Fact]
+    public async Task A_follower_serves_each_range_with_one_fetch_for_each_of_its_files()
+    {
+        Fill(batches: 500, messages: () => 10, messageBytes: () => 100);
+        int ranges = (_batches.Sum(batch => batch.CalculateSize()) / RangeBytes) + 1;
+
+        await ReadAllAsync();
+
+        Assert.Equal(0, _leaderFetches);
+        Assert.InRange(_followerFetches, ranges, ranges + (_batches.Count / BatchesPerFile));
     }
 
     [Theory]
@@ -61,7 +80,25 @@ public sealed class PagesAheadTests : IPageSource
         Assert.InRange(_servedBytes, RangeBytes, PagesAhead.RangesMax * 3 * RangeBytes);
     }
 
-    ValueTask<ReadResult> IPageSource.ReadAsync(TopicFetch fetch, CancellationToken cancellation) => new(Read(fetch));
+    ValueTask<ReadResult> IPageSource.ReadAsync(TopicFetch fetch, CancellationToken cancellation)
+    {
+        _leaderFetches++;
+        return new(Read(fetch));
+    }
+
+    ValueTask<ReadResult> ITopicServers.ReadAtAsync(string address, TopicFetch fetch, CancellationToken cancellation)
+    {
+        _followerFetches++;
+        return new(Read(fetch));
+    }
+
+    ValueTask<string[]> ITopicServers.FollowersAsync(CancellationToken cancellation) => new(["follower"]);
+
+    ValueTask<string[]?> ITopicServers.LoggersAsync(CancellationToken cancellation) => new([]);
+
+    ValueTask ITopicServers.FindLeaderAsync(CancellationToken cancellation) => default;
+
+    Task ITopicServers.DelayAsync(long ms, CancellationToken cancellation) => Task.CompletedTask;
 
     private ReadResult Read(TopicFetch fetch)
     {
