@@ -22,8 +22,8 @@ internal sealed class KafkaWorld
         byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : CommandVersions.Newest;
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
+        HasRounds = seed / 8 % 2 == 1;
         HasEpochs = seed / 2 % 2 == 0;
-        HasRounds = seed / 4 % 2 == 0;
         Messages = new MessageLedger(this);
     }
 
@@ -31,11 +31,11 @@ internal sealed class KafkaWorld
 
     public MessageLedger Messages { get; }
 
-    /// <summary>Whether consumers know leader epochs.</summary>
-    public bool HasEpochs { get; }
-
     /// <summary>Whether appends go to the store in rounds. If not, each goes at once, as large ones do.</summary>
     public bool HasRounds { get; }
+
+    /// <summary>Whether consumers know leader epochs.</summary>
+    public bool HasEpochs { get; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
     public Action? Changing { get; set; }
