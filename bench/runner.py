@@ -163,11 +163,14 @@ def print_table(head: Sequence[str], rows: Iterable[Iterable[object]]) -> None:
 
 
 def print_versions(*parts: Mapping[str, Results]) -> None:
-    """One table with a row for each field, a column for each version, and their ratio if there are two."""
+    """One table with a row for each field, a column for each version, and the ratios of the first to the others."""
     rows = []
     for found in parts:
         new, *old = found.values()
         for field in (field for field in new[0] if field not in ("variant", "rep")):
             digits = 2 if new.median(field) < 10 else 1 if new.median(field) < 100 else 0
-            rows.append([field, *(one.spread(field, digits) for one in found.values()), *(new.ratio(one, field) for one in old)])
-    print_table(["", *(f"{name}:" for name in parts[0]), *["ratio:"] * (len(parts[0]) - 1)], rows)
+            rows.append([field, *(one.spread(field, digits) if field in one[0] else "" for one in found.values()),
+                         *(new.ratio(one, field) if field in one[0] else "" for one in old)])
+    _, *others = parts[0]
+    ratios = ["ratio:"] if len(others) == 1 else [f"ratio to {name}:" for name in others]
+    print_table(["", *(f"{name}:" for name in parts[0]), *ratios], rows)

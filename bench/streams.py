@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import harness
+import kafka_peer
 import peers
 import runner
 from replicas import ROOT, Replicas
@@ -19,6 +20,8 @@ LOADS = {"128": (128, "none", 1, 0), "1024": (1024, "none", 1, 0), "lz4": (1024,
          "64-partitions": (1024, "none", 64, 0), "small-batches": (1024, "none", 16, 16 << 10)}
 KEY_SECONDS = 2
 FLUSH_BYTES = 4 << 20
+# With small batches, Kafka gets a part of the payload; all of it would take longer than stream.c allows.
+KAFKA_SMALL_BATCHES_DIVISOR = 16
 
 
 def compile_client(name: str = "stream") -> str | None:
@@ -85,42 +88,62 @@ def key_delay(cluster: Replicas, replay: list[str]) -> float:
             client.kill()
 
 
-def measure(programs: str, load: str, total_bytes: int) -> Result:
+def client_arguments(topic: str, load: str, total_bytes: int) -> list[str]:
     size, codec, partitions, batch_bytes = LOADS[load]
-    arguments = ["events", f"{total_bytes // size}", f"{size}", codec, f"{partitions}", f"{batch_bytes}"]
-    gigabytes = total_bytes / 1e9
+    return [topic, f"{total_bytes // size}", f"{size}", codec, f"{partitions}", f"{batch_bytes}"]
+
+
+def publish_and_replay(cluster: harness.Cluster, command: list[str], total_bytes: int) -> Result:
+    cpu_at_start = cluster.cpu()
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
+        publish_rate, _ = read_phase(client)
+        cpu_between = cluster.cpu()
+        replay_rate, client_cpu = read_phase(client)
+        replay_cpu = cluster.cpu() - cpu_between
+    return {
+        "publish, MB/s": publish_rate,
+        "publish, servers' CPU s/GB": (cpu_between - cpu_at_start) / (total_bytes / 1e9),
+        "replay, MB/s": replay_rate,
+        "replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),
+    }
+
+
+def measure(programs: str, load: str, total_bytes: int) -> Result:
+    _, _, partitions, _ = LOADS[load]
+    arguments = client_arguments("events", load, total_bytes)
     with subprocess.Popen([PROGRAM, "mock", *arguments], stdout=subprocess.PIPE, text=True) as client:
         client_rate, _ = read_phase(client)
     with Replicas("stream", programs=programs) as cluster:
         limit = min(client_rate, disk_rate(Path(cluster.dir), total_bytes))
         cluster.start(doors=["-kafka"])
         cluster.run("topic", "create", "events", "-size", "none", "-partitions", f"{partitions}", *compression_flags(programs))
-
-        def servers_cpu() -> float:
-            return float(sum(harness.cpu(process.pid) for process in cluster.procs))
-
         broker = peers.loopback(cluster.door("-kafka"))
-        cpu_at_start = servers_cpu()
-        with subprocess.Popen([PROGRAM, broker, *arguments], stdout=subprocess.PIPE, text=True) as client:
-            publish_rate, _ = read_phase(client)
-            cpu_between = servers_cpu()
-            replay_rate, client_cpu = read_phase(client)
-            replay_cpu = servers_cpu() - cpu_between
+        found = publish_and_replay(cluster, [PROGRAM, broker, *arguments], total_bytes)
         leader_mib = harness.peak_rss_mb(cluster.leader)
         stored = sum(path.stat().st_size for path in Path(cluster.dir, "node0", "topics").rglob("*"))
         keys = {"p99 of key writes during a replay, against none": key_delay(cluster, [PROGRAM, broker, *arguments])} \
             if load == "1024" else {}
     return {
         f"{load}: limit, MB/s": limit,
-        f"{load}: publish, MB/s": publish_rate,
-        f"{load}: publish, share of the limit": publish_rate / limit,
-        f"{load}: publish, servers' CPU s/GB": (cpu_between - cpu_at_start) / gigabytes,
+        f"{load}: publish, share of the limit": found["publish, MB/s"] / limit,
+        **{f"{load}: {figure}": value for figure, value in found.items()},
         f"{load}: bytes stored per byte": stored / total_bytes,
-        f"{load}: replay, MB/s": replay_rate,
-        f"{load}: replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),
         f"{load}: the leader's largest resident size, MiB": leader_mib,
         **keys,
     }
+
+
+def measure_kafka(variant: str, load: str, total_bytes: int) -> Result:
+    _, _, partitions, batch_bytes = LOADS[load]
+    if batch_bytes:
+        total_bytes //= KAFKA_SMALL_BATCHES_DIVISOR
+    kafka = kafka_peer.cluster()
+    with kafka.topics(variant, partitions) as (topic,):
+        command = [PROGRAM, kafka.address, *client_arguments(topic, load, total_bytes)]
+        found = publish_and_replay(kafka, command, total_bytes)
+    # The replay of so little is too short to be timed.
+    return {f"{load}: {figure}": value for figure, value in found.items()
+            if not (batch_bytes and figure.startswith("replay"))}
 
 
 def measure_all(options: Options) -> None:
@@ -132,9 +155,13 @@ def measure_all(options: Options) -> None:
     def measure_loads(name: str) -> Result:
         result: Result = {}
         for load in options.loads:
-            result |= measure(versions[name], load, options.mib << 20)
+            if name in versions:
+                result |= measure(versions[name], load, options.mib << 20)
+            else:
+                result |= measure_kafka(name, load, options.mib << 20)
         if {"small-batches", "1024"} <= set(options.loads):
             result["publish: small-batches against 1024"] = result["small-batches: publish, MB/s"] / result["1024: publish, MB/s"]
         return result
 
-    runner.print_versions(runner.repeat(options, versions, measure_loads))
+    names = [*versions, *kafka_peer.warm_variants(measure_loads)]
+    runner.print_versions(runner.repeat(options, names, measure_loads))
