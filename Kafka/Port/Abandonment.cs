@@ -49,6 +49,11 @@ internal sealed class Abandonment(Socket socket, PauseWatch pauses) : IDisposabl
         {
             return true;
         }
+        // Some emulations of Linux lack the option.
+        catch (SocketException)
+        {
+            return false;
+        }
     }
 
     public void Dispose() => _abandoned.Dispose();

@@ -24,6 +24,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     private const int RulesMax = 16_384;
 
     private readonly ConcurrentDictionary<string, (ProduceRules Rules, long Timestamp)> _rules = [];
+    private long _changes;
 
     // Clients report the batch as failed, and go on in a new epoch. UNKNOWN_PRODUCER_ID would stop librdkafka for good
     // if it has retried the batch, and Java's producer would repeat the batch unnoticed.
@@ -55,6 +56,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         if (KnownRulesOf(topic) is { } known)
             return (known, default);
         long now = time.GetTimestamp();
+        long changes = Interlocked.Read(ref _changes);
         (TopicInfo? info, KafkaOutcome failure) = await FindAsync(topic, new TopicQuery()).ConfigureAwait(false);
         if (info is null)
             return (null, failure);
@@ -62,6 +64,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             _rules.Clear();
         var rules = new ProduceRules(info.Settings, time);
         _rules[topic] = (rules, now);
+        // The lookup may have been answered before a change.
+        if (Interlocked.Read(ref _changes) != changes)
+            _rules.TryRemove(topic, out _);
         return (rules, default);
     }
 
@@ -72,7 +77,11 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
             : null;
 
     /// <summary>The settings of a topic have changed.</summary>
-    public void ForgetRules(string topic) => _rules.TryRemove(topic, out _);
+    public void ForgetRules(string topic)
+    {
+        Interlocked.Increment(ref _changes);
+        _rules.TryRemove(topic, out _);
+    }
 
     /// <summary>How a batch fits the earlier ones of its producer; or null, and why that is not known.</summary>
     public async Task<(KafkaBatchResult? Result, KafkaOutcome Failure)> CheckAsync(Lane lane, ProducedBatch batch)

@@ -162,7 +162,9 @@ internal static class KafkaConfigs
     {
         foreach (KafkaConfig limit in Of(present, 1).Where(one => one.Name is Age or Size))
         {
-            if (before != after)
+            // A size that goes on applying stays as it is: restated, one for all partitions would count for each.
+            bool staysApplied = before.Deletes == after.Deletes && limit is { Name: Size, IsDefault: false };
+            if (before != after && !staysApplied)
                 values.TryAdd(limit.Name, limit.IsDefault ? null : limit.Value);
         }
     }

@@ -56,6 +56,17 @@ public sealed class CleanupPolicyTests
     }
 
     [Fact]
+    public void A_size_for_all_partitions_stays_one_when_compaction_is_added()
+    {
+        var settings = new TopicSettings(TopicState.Defaults) { Partitions = 10, Bytes = 100 << 20 };
+
+        KafkaConfigs.Read([("cleanup.policy", "compact,delete")], settings, out SettingsChange change);
+
+        Assert.True(
+            TopicState.MergeWithCompaction(settings, change.Full!) is { Bytes: 100 << 20, HasPartitionBytes: false });
+    }
+
+    [Fact]
     public void Values_that_mean_no_limit_set_none()
     {
         (string, string?)[] configs =

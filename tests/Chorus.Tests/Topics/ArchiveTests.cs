@@ -619,8 +619,9 @@ public sealed class ArchiveTests : IMessageSink, IClock
             Partitions = { new PartitionInfo { End = 1 } },
         };
         TopicArchive archive = Open("a").State;
-        archive.Take(new TopicCatalog { LastId = 11, Topics = { Companion(10) } });
-        archive.Take(new TopicCatalog { LastId = 21, Topics = { Companion(20) } });
+        var living = new TopicInfo(Companion(20)) { Name = "prices", Id = 20, Files = 20 };
+        archive.Take(new TopicCatalog { LastId = 21, Topics = { Companion(10), Companion(20) } });
+        archive.Take(new TopicCatalog { LastId = 21, Topics = { living } });
 
         ArchiveActionResult result = new ArchiveActions(archive, null)
             .Run("prices", new TopicFetch { Action = ArchiveAction.EraseDeleted, TopicId = 20 });

@@ -53,12 +53,14 @@ public sealed class PagesAheadTests : ITopicServers
     [InlineData(1)]
     [InlineData(2)]
     [InlineData(3)]
-    public async Task Each_message_comes_once_and_in_order_whatever_the_sizes_and_failures(int seed)
+    public async Task Each_message_comes_once_and_in_order_whatever_the_sizes_holes_and_failures(int seed)
     {
         var random = new Random(seed);
         for (int i = 0; i < 20; i++)
         {
             int bytesMax = 1 << random.Next(12);
+            // Compaction leaves holes of any length.
+            _end += i > 0 && random.Next(3) == 0 ? 1ul << random.Next(24) : 0;
             Fill(batches: random.Next(1, 60), () => random.Next(1, 20), () => random.Next(bytesMax));
         }
         _fails = () => random.Next(20) == 0;
@@ -106,6 +108,8 @@ public sealed class PagesAheadTests : ITopicServers
             return ReadResult.Silence(fetch);
         var page = new TopicPage { TopicId = 1, End = _end };
         int next = _batches.FindLastIndex(batch => batch.Offset <= fetch.Offset);
+        if (OffsetsOf(_batches[next]).Last() < (long)fetch.Offset)
+            next++;
         do
             page.Batches.Add(_batches[next++]);
         while (next < _batches.Count && next % BatchesPerFile != 0
@@ -115,7 +119,11 @@ public sealed class PagesAheadTests : ITopicServers
         return ReadResult.Of(fetch, new FetchedPage(page.ToByteArray()));
     }
 
-    private IEnumerable<long> AllOffsets() => Enumerable.Range(0, (int)_end).Select(offset => (long)offset);
+    private static IEnumerable<long> OffsetsOf(TopicBatch batch) => Enumerable
+        .Range((int)batch.Offset, TopicMessages.Parser.ParseFrom(batch.Messages).Messages.Count)
+        .Select(offset => (long)offset);
+
+    private IEnumerable<long> AllOffsets() => _batches.SelectMany(OffsetsOf);
 
     private void Fill(int batches, Func<int> messages, Func<int> messageBytes)
     {

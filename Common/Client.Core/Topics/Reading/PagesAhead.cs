@@ -27,7 +27,8 @@ internal sealed class PagesAhead(Func<TieredPartition> open, int rangeBytes)
         double messageBytes = (double)read.Page.Bytes / (read.Next - first.Offset);
         ulong messages = (ulong)Math.Max(1, rangeBytes / messageBytes);
         int batchBytes = read.Page.Batches.Max(batch => batch.Stored.Length);
-        if (_ranges.Count == 0)
+        // A page passes all ranges if they lie in a hole.
+        if (_ranges.Count == 0 || read.Next > _until)
             _until = read.Next;
         // Pages are small while the link has not proved fast, and there more ranges would only delay the first.
         int rangesMax = read.Page.Bytes < rangeBytes / 4 ? SlowRangesMax : RangesMax;

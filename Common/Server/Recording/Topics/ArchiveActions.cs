@@ -23,8 +23,15 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         return result;
     }
 
-    private static bool BelongsTo(TopicInfo topic, string name) =>
-        (Companions.IsName(topic.Name) ? Companions.OwnerOf(topic.Name) : topic.Name) == name;
+    // A restored topic that still exists may have had another companion in the earlier cluster.
+    private bool MayBeErased(TopicInfo topic, string name)
+    {
+        if (!Companions.IsName(topic.Name))
+            return topic.Name == name;
+        return Companions.OwnerOf(topic.Name) == name && !archive.Topics.Any(
+            owner => Companions.NameOf(owner.Name, owner.Files) == topic.Name
+                && archive.Find(owner.Files, 0) is { IsDeleted: false });
+    }
 
     private ulong AcceptLoss(string name)
     {
@@ -46,7 +53,7 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         // A companion may outlast the last file of its topic, so it is found by its own name.
         List<TopicInfo> erased = [];
         foreach (TopicInfo topic in archive.Topics.Concat(remote?.OldMessages.Topics ?? [])
-            .DistinctBy(topic => topic.Files).Where(topic => BelongsTo(topic, name) && topic.Id != livingId))
+            .DistinctBy(topic => topic.Files).Where(topic => MayBeErased(topic, name) && topic.Id != livingId))
         {
             // Only the cluster's word counts, so that no request can erase a topic that exists.
             if (archive.Find(topic.Files, 0)?.IsDeleted ?? topic.Files <= archive.SourceLastId)
@@ -80,7 +87,7 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         }
         IEnumerable<ulong> known =
             archive.Topics.Concat(remote!.OldMessages.Topics).Select(topic => topic.Files).Concat(archive.Erased);
-        TopicInfo[] found = [.. earlier.Where(topic => BelongsTo(topic, name)).ExceptBy(known, topic => topic.Files)];
+        TopicInfo[] found = [.. earlier.Where(one => MayBeErased(one, name)).ExceptBy(known, one => one.Files)];
         if (found.Length == 0 || archive.SourceLastId > 0)
             return found;
         result.Pending = "it has not heard of any topic of this cluster yet";

@@ -1,0 +1,36 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+using Chorus.Kafka.Topics;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>A store that answers its one query when the test says so.</summary>
+public sealed class AppendStoreTests : ICommandClient
+{
+    private readonly TaskCompletionSource<ClientResult> _answer = new();
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task Settings_are_remembered_unless_they_have_changed_during_their_lookup(bool changes)
+    {
+        var store = new AppendStore(this, new MemoryBudget(1 << 20), new ManualTime());
+        Task lookup = store.RulesOfAsync("t").AsTask();
+
+        if (changes)
+            store.ForgetRules("t");
+        var found = new TopicList { Topics = { new TopicInfo { Settings = new TopicSettings() } } };
+        _answer.SetResult(new ClientResult(Code.Ok, found.ToByteArray(), 0, "", ""));
+        await lookup;
+
+        Assert.Equal(changes, store.KnownRulesOf("t") is null);
+    }
+
+    ValueTask<ClientResult> ICommandClient.ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
+        new(_answer.Task);
+
+    ValueTask<ClientResult> ICommandClient.WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
+        throw new NotSupportedException();
+}
