@@ -5,6 +5,9 @@ namespace Chorus.SystemTest;
 /// <summary>Disks and links that stay slow. The cluster must commit, name the cause, and survive a fail-over.</summary>
 internal sealed class SlowFaults(Run run, Cluster cluster)
 {
+    /// <summary>Further work that must succeed, before and after the fail-over.</summary>
+    public Func<Task> Meanwhile { get; init; } = () => Task.CompletedTask;
+
     public async Task SlowDisksAsync()
     {
         // The followers first: a leader whose disk alone is slow may leave.
@@ -44,5 +47,6 @@ internal sealed class SlowFaults(Run run, Cluster cluster)
                 $"{cluster.Name} commits although it is slow",
                 async () => (await cluster.LeaderStatusAsync()).CommitIndex > last);
         }
+        await Meanwhile();
     }
 }

@@ -12,6 +12,9 @@ internal sealed class BucketPrefix(Run run, Programs programs, SeaweedServer ser
 
     public string[] LoggerFlags => ["-bucket", .. Arguments, "-bucket-every", "200ms", "-bucket-base", "3s"];
 
+    /// <summary>The names of the objects in one of its folders.</summary>
+    public Task<string[]> ListAsync(string folder) => server.ListAsync($"{name}/{folder}");
+
     /// <summary>Waits until what a cluster has committed so far can be restored.</summary>
     public async Task UploadedAsync(Cluster cluster, Server logger)
     {

@@ -7,6 +7,7 @@ namespace Chorus.SystemTest;
 /// <summary>
 /// A Logger and its bucket are killed and frozen under load, and then all data directories are deleted. The restored
 /// cluster must have the old digest, and all messages, also for readers that meet a frozen bucket or no Logger.
+/// A compacted topic goes through all of it.
 /// </summary>
 internal sealed class BucketScenario(Run run, World world)
 {
@@ -21,7 +22,9 @@ internal sealed class BucketScenario(Run run, World world)
     private readonly Server _logger = new(run, world.Programs, "logger", "Logger", Node.HeapBytes);
     private readonly string[] _ports = [.. Enumerable.Range(0, 5).Select(_ => world.Programs.NewAddress())];
     private readonly List<string> _published = [];
+    private readonly TableLoad _table = new(run, world.Kv);
     private SeaweedServer _bucket = null!;
+    private ulong _topicId;
 
     private Cluster Kv => world.Kv;
 
@@ -38,23 +41,30 @@ internal sealed class BucketScenario(Run run, World world)
         int[] ports = [.. Enumerable.Range(0, 8).Select(_ => int.Parse(world.Programs.NewAddress().Split(':')[1]))];
         using SeaweedServer bucket = _bucket = new SeaweedServer(run.Root, Path.Combine(run.Folder, "bucket"), ports);
         await run.AllAsync(StartBucketAsync(), Kv.StartAsync());
+        await Kv.ClientAsync("command-version", "6", "-yes");
         StartLogger();
-        await Kv.ClientAsync("topic", "create", Topic, "-size", "64M", "-compression", "zstd");
+        await _table.CreateAsync();
+        TableFiles tableFiles = await TableFiles.FindAsync(run, Kv);
+        await CreateTopicAsync();
         await BreakUnderLoadAsync();
         // The restore goes back to here, so the new cluster uses offsets again that the bucket has other messages for.
         await TrimAsync();
         Status restored = await Kv.LeaderStatusAsync();
-        int kept = _published.Count;
+        (int kept, int keptRows) = (_published.Count, _table.Count);
         await PublishAsync("abandoned", () => _published.Count < kept + 700);
+        await _table.CompactedAsync();
         await TrimAsync();
         _published.RemoveRange(kept, _published.Count - kept);
+        _table.Rewind(keptRows);
         await RestoreAsync(restored);
+        await _table.VerifyAsync(Kv);
         await ReadWithoutLoggerAsync("readers meet a restored cluster that has no Logger yet");
         await PublishAsync("new", () => _published.Count < kept + 700);
         await TrimAsync();
         await _logger.KillAsync();
         await ReadWithoutLoggerAsync("readers meet a dead Logger");
         await ReadThroughOutagesAsync();
+        await CheckTableAsync(new TableInBucket(run, world.Programs, Kv, Prefix, _table, tableFiles));
         await run.AllAsync([_logger.KillAsync(), .. Kv.Nodes.Select(node => node.Server.KillAsync())]);
         using var sharded = new ShardedBucketScenario(run, world.Programs, new(run, world.Programs, bucket, "shards"));
         await sharded.PlayAsync();
@@ -66,12 +76,36 @@ internal sealed class BucketScenario(Run run, World world)
         return run.UntilAsync("the bucket runs", _bucket.TryPrepareAsync);
     }
 
-    private void StartLogger() => _logger.Start(
+    private async Task CreateTopicAsync()
+    {
+        await Kv.ClientAsync("topic", "create", Topic, "-size", "64M", "-compression", "zstd");
+        await using var store = new KeyValueStore(Kv.Options);
+        _topicId = (await store.Topic(Topic).DescribeAsync())!.Id;
+    }
+
+    private void StartLogger(params string[] more) => _logger.Start(
     [
         "-id", "log", "-logfolder", LoggerFolder, "-join", Kv.Nodes[0].Join, "-raft", _ports[0], "-hrecov", _ports[1],
         "-feed", _ports[2], "-http", _ports[3], "-kafka", _ports[4], "-keep", $"{KeepBytes}", .. Prefix.LoggerFlags,
-        "-bucket-cache", "16M",
+        "-bucket-cache", "16M", .. more,
     ]);
+
+    private async Task RestartLoggerAsync(params string[] more)
+    {
+        await _logger.StopAsync();
+        StartLogger(more);
+        await run.UntilClearAsync("the Logger is ready", () => Web.ObstacleAsync($"http://{_ports[3]}/readyz"));
+    }
+
+    private async Task CheckTableAsync(TableInBucket table)
+    {
+        await table.PruneAsync(() => RestartLoggerAsync("-bucket-keep", "1s"));
+        // That retention would soon delete the log that the restore needs.
+        await RestartLoggerAsync();
+        await table.VerifyLoggerAsync(http: _ports[3], kafka: _ports[4]);
+        await table.RestoreWithinPassAsync(_logger);
+        await table.EraseAsync(Path.Combine(LoggerFolder, "log"));
+    }
 
     private async Task BreakUnderLoadAsync()
     {
@@ -135,6 +169,7 @@ internal sealed class BucketScenario(Run run, World world)
     {
         await using var client = new ChorusClient(Kv.Options with { Timeout = Run.Deadline });
         var store = new KeyValueStore(client);
+        _table.Start();
         while (goesOn())
         {
             string[] values = [.. Enumerable.Range(_published.Count, 10).Select(number => $"{era} {number}")];
@@ -143,6 +178,7 @@ internal sealed class BucketScenario(Run run, World world)
             _published.AddRange(values);
             await run.PauseAsync(era == "old" ? 100 : 1);
         }
+        await _table.StopAsync();
     }
 
     private static string Padded(string value) => Padding.Add(value, MessageBytes);
@@ -158,7 +194,7 @@ internal sealed class BucketScenario(Run run, World world)
         await UploadedAsync();
         await run.UntilAsync(
             "the Logger has removed its old messages",
-            () => Directory.GetFiles(Path.Combine(LoggerFolder, "log", "topics"), "*.messages").Length == 1);
+            () => Directory.GetFiles(Path.Combine(LoggerFolder, "log", "topics"), $"{_topicId:x16}-*").Length == 1);
     }
 
     private Task UploadedAsync() => Prefix.UploadedAsync(Kv, _logger);

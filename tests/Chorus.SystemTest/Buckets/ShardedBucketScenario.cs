@@ -5,7 +5,7 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// The uploads of two groups end at different moments, around the move of a slot. The store must refuse to serve
-/// without that slot, and a restore of both groups to an earlier time must have every key.
+/// without that slot, and a restore of both groups to an earlier time must have every key and a compacted topic.
 /// </summary>
 internal sealed class ShardedBucketScenario(Run run, Programs programs, BucketPrefix bucket) : IDisposable
 {
@@ -19,6 +19,7 @@ internal sealed class ShardedBucketScenario(Run run, Programs programs, BucketPr
     {
         run.Say("a sharded store uploads its groups");
         await run.AllAsync(_home.StartAsync(), _other.StartAsync());
+        await run.AllAsync(((Cluster[])[_home, _other]).Select(one => one.ClientAsync("command-version", "6", "-yes")));
         await _home.ClientAsync("shards", "init", _home.Name);
         await _home.ClientAsync("shards", "join", _other.Name, _other.Servers);
         await _home.ClientAsync("shards", "wait", "-timeout", "50");
@@ -33,6 +34,8 @@ internal sealed class ShardedBucketScenario(Run run, Programs programs, BucketPr
             await Task.WhenAll(Enumerable.Range(0, Keys).Select(i => store.SetAsync($"key{i}", $"{i}").AsTask()));
             await ReadHistoryOfOtherGroupAsync(store);
         }
+        var table = new TableLoad(run, _home, (await FindNameAsync("table", _other)).Name);
+        await table.CreateAsync();
         (string key, int slot) = await FindNameAsync("key", _home);
         string beforeMove = $"{DateTimeOffset.UtcNow:O}";
         await _home.ClientAsync("shards", "move", $"{slot}", _other.Name);
@@ -54,6 +57,8 @@ internal sealed class ShardedBucketScenario(Run run, Programs programs, BucketPr
         await using var restored = new KeyValueStore(_home.Options with { Timeout = Run.Deadline });
         for (int i = 0; i < Keys; i++)
             Run.Expect(await restored.GetAsync<string>($"key{i}") == $"{i}", $"key{i} is lost");
+        await table.PublishAsync(["restored", "restored"], valueBytes: 100);
+        await table.CompactedAsync();
     }
 
     public void Dispose()

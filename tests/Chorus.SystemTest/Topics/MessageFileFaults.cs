@@ -25,6 +25,14 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         return bytes.ToArray();
     }
 
+    public static void Change(string path, int position)
+    {
+        byte changed = (byte)(Read(path)[position] ^ 0x10);
+        using var file = new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
+        file.Position = position;
+        file.WriteByte(changed);
+    }
+
     // The node is down meanwhile, so that it has the messages in no cache. Reading them must repair the damage.
     private async Task DamageAsync()
     {
@@ -216,12 +224,4 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         File.Exists(PathOf(node, name)) && Read(PathOf(node, name)).AsSpan().StartsWith(whole);
 
     private static string PathOf(Node node, string name) => Path.Combine(node.Data, "topics", name);
-
-    private static void Change(string path, int position)
-    {
-        byte changed = (byte)(Read(path)[position] ^ 0x10);
-        using var file = new FileStream(path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite);
-        file.Position = position;
-        file.WriteByte(changed);
-    }
 }

@@ -10,7 +10,7 @@ internal sealed class TopicFaults(Run run, Programs programs, Cluster cluster, P
     private readonly Random _random = run.RandomFor("faults");
 
     /// <summary>Rounds of all faults, each round in a new order; at least one.</summary>
-    public IEnumerable<(string Name, Func<Task> Play)> Schedule()
+    public IEnumerable<(string Name, Func<Task> Play)> Schedule(params (string, Func<Task>)[] more)
     {
         (string, Func<Task>)[] faults =
         [
@@ -18,6 +18,7 @@ internal sealed class TopicFaults(Run run, Programs programs, Cluster cluster, P
             ("freeze a consumer", FreezeConsumerAsync), ("kill the leader", KillLeaderAsync),
             ("kill all servers", KillAllAsync), ("partition", PartitionAsync), ("replace all members", ReplaceAllAsync),
             ("damage the Logger's archive", DamageArchiveAsync), .. new MessageFileFaults(run, programs, cluster).All,
+            .. more,
         ];
         for (int i = 0; i < faults.Length || run.Now < run.Time; i++)
         {

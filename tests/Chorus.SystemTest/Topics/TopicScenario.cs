@@ -4,8 +4,8 @@ using Chorus.Examples.Orders;
 namespace Chorus.SystemTest;
 
 /// <summary>
-/// The order pipeline under faults, beside a small topic whose history only the Logger keeps. Then backup and restore.
-/// Both topics are compressed; the invoices are not.
+/// The order pipeline under faults, beside a compacted topic and a small one whose history only the Logger keeps. Then
+/// backup and restore. The orders and the small topic are compressed; the invoices are not.
 /// </summary>
 internal sealed class TopicScenario(Run run, World world)
 {
@@ -13,6 +13,7 @@ internal sealed class TopicScenario(Run run, World world)
     private const int ReadingBytes = 20_000;
 
     private readonly Cluster _cluster = world.Kv;
+    private readonly TableLoad _table = new(run, world.Kv);
     private volatile bool _isEnding;
 
     public async Task PlayAsync()
@@ -20,7 +21,11 @@ internal sealed class TopicScenario(Run run, World world)
         var logger = new LateLogger(run, world.Programs, [_cluster]);
         var pipeline = new Pipeline(run, world.Programs, _cluster);
         await _cluster.StartAsync();
+        await _cluster.ClientAsync("command-version", "6", "-yes");
         logger.Start();
+        await _table.CreateAsync();
+        var tableFaults = new TableFaults(run, _cluster, _table, await TableFiles.FindAsync(run, _cluster));
+        _table.Start();
         await using var store = new KeyValueStore(_cluster.Options);
         await _cluster.ClientAsync(
             "topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M", "-compression", "zstd");
@@ -32,20 +37,24 @@ internal sealed class TopicScenario(Run run, World world)
         run.Say("the log is cut");
 
         var faults = new TopicFaults(run, world.Programs, _cluster, pipeline, logger);
-        foreach ((string name, Func<Task> play) in faults.Schedule())
+        foreach ((string name, Func<Task> play) in faults.Schedule(tableFaults.All))
         {
             run.Say(name);
             await play();
             await _cluster.HealthyAsync();
+            await _table.VerifyAsync(_cluster);
             run.Count(name);
         }
         pipeline.EndPlacing();
         _isEnding = true;
-        await run.AllAsync(placing, readings);
+        await run.AllAsync(placing, readings, _table.StopAsync());
         run.Say("verifying");
         await pipeline.VerifyAsync(store);
         await VerifyReadingsAsync(store, await readings, hasLogger: true);
+        await _table.CompactedAsync();
+        await _table.TombstoneExpiredAsync();
         await logger.VerifyAsync();
+        await _cluster.ClientAsync("status", "-check");
 
         run.Say("backup and restore");
         await Task.WhenAll(pipeline.Billers.Select(biller => biller.KillAsync()).Append(logger.Server.StopAsync()));
@@ -109,5 +118,8 @@ internal sealed class TopicScenario(Run run, World world)
             (await store.Topic(Shop.Orders).DescribeAsync())!.Id != idBefore, "a restored topic has kept its id");
         await pipeline.VerifyAsync(store);
         await VerifyReadingsAsync(store, readings, hasLogger: false);
+        await _table.VerifyAsync(_cluster);
+        await _table.PublishAsync(["restored", "restored"], valueBytes: 100);
+        await _table.CompactedAsync();
     }
 }

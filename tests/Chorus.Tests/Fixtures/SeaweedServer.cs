@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text.Json.Nodes;
 
 namespace Chorus.Tests.Fixtures;
 
@@ -72,6 +73,17 @@ internal sealed class SeaweedServer(string root, string folder, int[] ports) : I
         {
             return false;
         }
+    }
+
+    /// <summary>The names of the objects in a folder of the bucket.</summary>
+    public async Task<string[]> ListAsync(string folder)
+    {
+        using var request = new HttpRequestMessage(
+            HttpMethod.Get, $"http://127.0.0.1:{ports[2]}/buckets/{BucketName}/{folder}/?limit=100000");
+        request.Headers.Accept.Add(new("application/json"));
+        using HttpResponseMessage response = (await _http.SendAsync(request)).EnsureSuccessStatusCode();
+        JsonArray entries = JsonNode.Parse(await response.Content.ReadAsStringAsync())!["Entries"]?.AsArray() ?? [];
+        return [.. entries.Select(entry => Path.GetFileName((string)entry!["FullPath"]!))];
     }
 
     /// <summary>SIGKILL.</summary>
