@@ -24,7 +24,8 @@ var run = new Run(
     onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5])
 {
     IsSharded = args[6] is "sharded" or "kafka-sharded",
-    HasKafka = args[6] is "kafka" or "kafka-sharded",
+    HasKafka = args[6] is "kafka" or "kafka-sharded" or "streamiz",
+    HasStreamiz = args[6] == "streamiz",
     HasTopics = args[6] == "topics",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",

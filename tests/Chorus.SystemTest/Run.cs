@@ -47,6 +47,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="KafkaScenario"/> runs.</summary>
     public bool HasKafka { get; init; }
 
+    /// <summary>Whether <see cref="StreamizScenario"/> runs in its place.</summary>
+    public bool HasStreamiz { get; init; }
+
     /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
     public bool HasQueues { get; init; }
 
@@ -57,7 +60,7 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     public bool IsUnattended { get; init; }
 
     /// <summary>Whether the ports do without TLS and tokens.</summary>
-    public bool HasPlainPorts => HasBucket || (HasKafka && seed % 2 == 0);
+    public bool HasPlainPorts => HasBucket || HasStreamiz || (HasKafka && seed % 2 == 0);
 
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }

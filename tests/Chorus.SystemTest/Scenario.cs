@@ -30,6 +30,7 @@ internal sealed class Scenario(Run run, World world)
             await run.Spawn(
                 "the scenario",
                 run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
+                : run.HasStreamiz ? new StreamizScenario(run, world).PlayAsync
                 : run.HasKafka ? new KafkaScenario(run, world).PlayAsync
                 : run.IsUnattended ? () => UnattendedScenario.PlayAsync(run, world)
                 : run.HasBucket ? new BucketScenario(run, world).PlayAsync

@@ -1,0 +1,79 @@
+// Counts the words of the topic "lines" with Streamiz, for scripts/system-test --streamiz. It is a file-based program
+// outside the solution, because Streamiz brings RocksDB and its own version of Confluent.Kafka.
+//
+//     WordCount BROKERS STATE-FOLDER COUNTS-FILE
+//
+// While it runs, it keeps writing its table to COUNTS-FILE as JSON. SIGTERM stops it.
+#:package Streamiz.Kafka.Net@1.8.2
+#:property ManagePackageVersionsCentrally=false
+#:property PublishAot=false
+#:property RunAnalyzers=false
+// A feed may lack the lowest version of RocksDB that Streamiz accepts.
+#:property NoWarn=NU1603
+
+using System.Runtime.InteropServices;
+using System.Text.Json;
+using Confluent.Kafka;
+using Microsoft.Extensions.Logging;
+using Streamiz.Kafka.Net;
+using Streamiz.Kafka.Net.Errors;
+using Streamiz.Kafka.Net.SerDes;
+using Streamiz.Kafka.Net.State;
+using Streamiz.Kafka.Net.Table;
+
+const string StoreName = "counts";
+(string brokers, string stateFolder, string countsFile) = (args[0], args[1], args[2]);
+
+var config = new StreamConfig<StringSerDes, StringSerDes>
+{
+    ApplicationId = "wordcount",
+    BootstrapServers = brokers,
+    StateDir = stateFolder,
+    AutoOffsetReset = AutoOffsetReset.Earliest,
+    // Otherwise a fail-over may repeat words in the repartition topic, as it may on Kafka.
+    EnableIdempotence = true,
+    // The default of 30 s would leave most fail-overs without a commit.
+    CommitIntervalMs = 500,
+    Logger = LoggerFactory.Create(logging => logging
+        .AddConsole(console => console.LogToStandardErrorThreshold = LogLevel.Trace)
+        .AddSimpleConsole(format => (format.TimestampFormat, format.UseUtcTimestamp) = ("HH:mm:ss.fff ", true))),
+};
+var changelogSettings = new Dictionary<string, string> { ["max.compaction.lag.ms"] = "1000" };
+var builder = new StreamBuilder();
+builder.Stream<string, string>("lines")
+    .FlatMapValues((line, _) => line.Split(' '))
+    .GroupBy((_, word, _) => word)
+    .Count(RocksDb.As<string, long, StringSerDes, Int64SerDes>(StoreName).WithLoggingEnabled(changelogSettings));
+
+using var stream = new KafkaStream(builder.Build(), config);
+using var isStopping = new ManualResetEventSlim();
+using var termination = PosixSignalRegistration.Create(PosixSignal.SIGTERM, signal =>
+{
+    signal.Cancel = true;
+    isStopping.Set();
+});
+KafkaStream.State state = KafkaStream.State.CREATED;
+stream.StateChanged += (_, next) => state = next;
+await stream.StartAsync();
+while (!isStopping.Wait(300))
+{
+    if (state.Equals(KafkaStream.State.ERROR))
+        return 1;
+    if (state.Equals(KafkaStream.State.RUNNING))
+        WriteCounts();
+}
+return 0;
+
+void WriteCounts()
+{
+    try
+    {
+        var query = StoreQueryParameters.FromNameAndType(StoreName, QueryableStoreTypes.KeyValueStore<string, long>());
+        File.WriteAllText($"{countsFile}.new", JsonSerializer.Serialize(stream.Store(query).All().ToDictionary()));
+        File.Move($"{countsFile}.new", countsFile, overwrite: true);
+    }
+    catch (InvalidStateStoreException)
+    {
+        // It is restoring the store.
+    }
+}
