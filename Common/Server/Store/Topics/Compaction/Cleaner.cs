@@ -195,7 +195,8 @@ internal sealed class Cleaner(
         disk.Run(Measure, _ =>
         {
             _isReading = false;
-            _readAtMicros += (1 + PausesPerWork) * workMicros;
+            // At a full disk, publishes are refused until it has made room.
+            _readAtMicros += store.IsShortOfSpace ? 0 : (1 + PausesPerWork) * workMicros;
             done();
             HasWork = true;
         });
