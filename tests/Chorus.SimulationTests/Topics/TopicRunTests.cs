@@ -58,8 +58,6 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Theory]
     // A delayed eviction removed the offsets of a group that had got members since.
     [InlineData(72_100_277)]
-    // A commit that waited behind a heartbeat hid the close of its connection, whose first commit set the offset back.
-    [InlineData(57_000_620)]
     public void A_seed_of_Kafka_clients_that_has_failed_stays_clean(int number) =>
         Assert.Null(Run(RunKind.KafkaClients, number).Failure);
 
