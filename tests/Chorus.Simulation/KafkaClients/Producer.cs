@@ -249,7 +249,9 @@ internal abstract class Producer
         {
             Compressed = sent.Sequence % 3 == 0 ? null : Compress(batch.Messages),
         };
-        return connection.Lanes.AppendAsync(connection.Door.Appends, new Lane(KafkaWorld.Topic, _partition), produced);
+        var lane = new Lane(KafkaWorld.Topic, _partition);
+        Door door = connection.Door;
+        return door.Rounds.Gather(() => connection.Lanes.AppendAsync(door.Appends, lane, produced));
     }
 
     private void Receive(DoorConnection connection, OpenBatch batch, KafkaBatch sent, Appended? result)
@@ -278,6 +280,12 @@ internal abstract class Producer
         if (_nextSequence == 0 || !Connections.IsAffected(paused))
             return;
         _holdings.Hold(sent.Length > 0 ? Holding.Batch : Holding.Sequence, change);
+        // A topic that is created later accepts the late copy of an epoch's first batch.
+        if (paused is not null && _world.HasRaces && IsIdle && _random.Chance(0.5))
+        {
+            BeginEpoch();
+            Publish();
+        }
         // The two repeats that the manual admits.
         foreach (OpenBatch batch in sent)
         {
