@@ -152,7 +152,8 @@ def memory(_: Options, keys: int) -> Result:
 
 
 def logger(_: Options, __: int) -> Result:
-    """The table is the largest that is copied after each shortest pause, which is the most that forced passes cost."""
+    """The table is the largest that is copied after each shortest pause, so this is the most that forced passes cost, until their
+    allowance is used up."""
     with running() as cluster:
         def stored_bytes() -> int:
             # Segments of the log are allocated ahead.
