@@ -39,22 +39,32 @@ internal sealed class Abandonment(Socket socket, PauseWatch pauses) : IDisposabl
     {
         try
         {
-            if (!OperatingSystem.IsLinux())
-                return socket.Poll(0, SelectMode.SelectRead) && socket.Available == 0;
-            Span<byte> info = stackalloc byte[sizeof(long)];
-            return socket.GetRawSocketOption(TcpLevel, InfoOption, info) > 0 && info[0] != Established;
+            return ReadState() is { } state
+                ? state != Established
+                : socket.Poll(0, SelectMode.SelectRead) && socket.Available == 0;
         }
         // The port closes the socket of a client that does not read its responses.
         catch (ObjectDisposedException)
         {
             return true;
         }
-        // Some emulations of Linux lack the option.
-        catch (SocketException)
-        {
-            return false;
-        }
     }
 
     public void Dispose() => _abandoned.Dispose();
+
+    private byte? ReadState()
+    {
+        if (!OperatingSystem.IsLinux())
+            return null;
+        try
+        {
+            Span<byte> info = stackalloc byte[sizeof(long)];
+            return socket.GetRawSocketOption(TcpLevel, InfoOption, info) > 0 ? info[0] : null;
+        }
+        // Some emulations of Linux lack the option.
+        catch (SocketException)
+        {
+            return null;
+        }
+    }
 }

@@ -49,8 +49,11 @@ internal static class TopicResponses
         : error is not null && IsFull(error.InnerException, topic);
 
     // Older servers, and DiskStorage, only say that they do not know the operation.
-    private static ClientResult Explain(in ClientResult result) =>
-        result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation }
-            ? result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" }
-            : result;
+    private static ClientResult Explain(in ClientResult result) => result switch
+    {
+        { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation } =>
+            result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" },
+        { Code: Code.BadRequest, Message: TopicRules.UnknownStep } => result with { Cure = "Upgrade the servers" },
+        _ => result,
+    };
 }

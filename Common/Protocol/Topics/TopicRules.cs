@@ -8,6 +8,9 @@ namespace Chorus.Common.Protocol;
 /// <summary>What makes a command of topics valid, whatever the state. Each check returns the error, or null.</summary>
 internal static class TopicRules
 {
+    /// <summary>What every release says of a step of a later one.</summary>
+    public const string UnknownStep = "the command has a topic step that this version does not know";
+
     /// <summary>The advice while a change of members waits for the voters to verify their messages.</summary>
     public const string VerifyingCure = "Repeat the request; the verification goes on meanwhile";
 
@@ -142,7 +145,7 @@ internal static class TopicRules
         _ when step.Kind.IsControl() => JobRules.Check(step),
         Kind.Join when CheckLease(step.LeaseMs) is { } error => error,
         Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),
-        _ => "the command has a topic step that this version does not know",
+        _ => UnknownStep,
     };
 
     private static string? CheckPublish(TopicStep step, Queue<BatchSummary> batches)

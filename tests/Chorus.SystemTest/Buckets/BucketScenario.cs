@@ -47,8 +47,7 @@ internal sealed class BucketScenario(Run run, World world)
         TableFiles tableFiles = await TableFiles.FindAsync(run, Kv);
         await CreateTopicAsync();
         await BreakUnderLoadAsync();
-        // A long run has used up the allowance of forced passes, which another setting renews.
-        await Kv.ClientAsync("topic", "set", _table.Topic, "-compact-within", "900ms");
+        await _table.RenewPassesAsync();
         // The restore goes back to here, so the new cluster uses offsets again that the bucket has other messages for.
         await TrimAsync();
         Status restored = await Kv.LeaderStatusAsync();

@@ -12,15 +12,20 @@ internal sealed class TableFaults(Run run, Cluster cluster, TableLoad table, Tab
         ("damage a block that a reader needs", () => DamageAsync(node => table.VerifyAsync(cluster, node))),
         ("damage a block that a pass needs", () => DamageAsync(CompactAtAsync)),
         ("lose all blocks", LoseAsync),
-        ("compact on slow disks", new SlowFaults(run, cluster) { Meanwhile = () => table.CompactedAsync() }
-            .SlowDisksAsync),
+        ("compact on slow disks", new SlowFaults(run, cluster) { Meanwhile = CompactAsync }.SlowDisksAsync),
     ];
+
+    private async Task CompactAsync()
+    {
+        await table.RenewPassesAsync();
+        await table.CompactedAsync();
+    }
 
     // The load stops, or the next pass would replace the file. The node is down, so that no cache has the block.
     private async Task DamageAsync(Func<Node, Task> meet)
     {
         await table.StopAsync();
-        await table.CompactedAsync();
+        await CompactAsync();
         Node node = cluster.Nodes[_random.Next(3)];
         string file = await SameBlocksAsync(node);
         await node.Server.StopAsync();
@@ -46,7 +51,7 @@ internal sealed class TableFaults(Run run, Cluster cluster, TableLoad table, Tab
         Node node = await (_random.Next(2) == 0 ? cluster.LeaderAsync() : cluster.FollowerAsync(_random));
         Array.ForEach(TableFiles.In(node.Data, files.Blocks), File.Delete);
         await table.VerifyAsync(cluster, node);
-        await table.CompactedAsync();
+        await CompactAsync();
         await SameBlocksAsync(node);
     }
 

@@ -49,7 +49,9 @@ internal sealed class TableInBucket(
     public async Task RestoreWithinPassAsync(Server logger)
     {
         ulong before = (await cluster.LeaderStatusAsync()).CommitIndex;
-        await table.PublishAsync(["large0", "large1", "large2", "large3", "large3"], LargeBytes);
+        await table.PublishAsync(["large0", "large1", "large2", "large3"], LargeBytes);
+        // The last step removes the first of these, so only a resumed pass can.
+        await table.PublishAsync(["twice", "twice"], valueBytes: 100);
         await table.CompactedAsync();
         await prefix.UploadedAsync(cluster, logger);
         ulong index = await FindStepWithinPassAsync(before);

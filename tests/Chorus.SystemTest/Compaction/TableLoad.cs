@@ -19,6 +19,7 @@ internal sealed class TableLoad(Run run, Cluster cluster, string topic = "prices
     private volatile int _acknowledged;
     private volatile bool _isStopping;
     private Task _running = Task.CompletedTask;
+    private int _renewals;
 
     public string Topic => topic;
 
@@ -87,6 +88,10 @@ internal sealed class TableLoad(Run run, Cluster cluster, string topic = "prices
         HashSet<Row> replaced = [.. rows.GroupBy(row => row.Key).SelectMany(same => same.SkipLast(1))];
         return UntilNoneAsync(at ?? cluster, $"{topic} is compacted", replaced.Contains);
     }
+
+    /// <summary>A long run uses up the allowance of forced passes, which another setting renews.</summary>
+    public Task RenewPassesAsync() =>
+        cluster.ClientAsync("topic", "set", topic, "-compact-within", $"{1_000 - (++_renewals % 100)}ms");
 
     /// <summary>Waits until the tombstone of the start is gone, which takes a minute from then.</summary>
     public Task TombstoneExpiredAsync() =>

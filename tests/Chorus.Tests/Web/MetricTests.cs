@@ -149,7 +149,8 @@ public sealed partial class MetricTests
         var status = new Status { Id = "a", Role = "leader", Leader = "a", CommitIndex = 7, LastIndex = 9 };
         status.Shards = new ShardSummary { Group = "a" }.ToByteString();
         var queue = new ConsumerLag { Jobs = new(), Progress = new() };
-        status.Topics = new TopicSummary { Largest = { new TopicUsage() }, Lags = { queue } }.ToByteString();
+        var compacted = new TopicUsage { UncompactedBytes = 1 };
+        status.Topics = new TopicSummary { Largest = { compacted }, Lags = { queue } }.ToByteString();
         foreach (Member.Types.Kind kind in (Member.Types.Kind[])[Member.Types.Kind.Voter, Member.Types.Kind.Observer])
         {
             status.Members.Add(new MemberStatus
