@@ -133,7 +133,12 @@ internal sealed class CompactionLedger(SimulationContext context)
             bool hasExpired = !partition.Messages[(int)newest].Message.HasValue
                 && PassesOf(partition).Removed.ContainsKey(newest);
             if (table.TryGetValue(key, out ulong found) ? found != newest && !(hasExpired && isLate) : !hasExpired)
-                throw new Violation("a reader restores the whole table", $"{from}..{until} lacks offset {newest}");
+            {
+                throw new Violation(
+                    "a reader restores the whole table",
+                    $"{from}..{until} has {(table.ContainsKey(key) ? found : "nothing")} for {newest} after "
+                        + $"{tookMicros} us; expired: {hasExpired}");
+            }
         }
     }
 

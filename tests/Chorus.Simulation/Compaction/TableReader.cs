@@ -45,7 +45,9 @@ internal sealed class TableReader(TopicCaller caller, IReadOnlyList<SimulatedArc
             {
                 if (read.Logger is not null)
                     Ledger.CheckAge(read.Logger, partition, offset, sentMicros);
-                table[partition.Messages[(int)offset].Message.Key] = offset;
+                // The policy may have ended since the reader began.
+                if (partition.Messages[(int)offset].Message is { HasKey: true } message)
+                    table[message.Key] = offset;
             }
             until = read.Extend(until);
             fetch.Offset = advances ? read.Next : fetch.Offset;
