@@ -99,10 +99,14 @@ internal static class KafkaConfigs
         new("offsets.topic.replication.factor", $"{replicas}"),
     ];
 
-    /// <summary>The settings that AlterConfigs resets by not naming them. Those of retention could remove messages.
+    /// <summary>
+    /// The settings that AlterConfigs resets by not naming them. Resetting retention, or another policy than the
+    /// default, could remove messages.
     /// </summary>
     public static IEnumerable<string> Resettable(TopicSettings settings) =>
-        settings.Declared.Select(one => one.Name).Where(name => name is not (Age or Size or Cleanup));
+        from name in settings.Declared.Select(one => one.Name)
+        where name is not (Age or Size) && (name != Cleanup || CleanupPolicy.Of(settings) == CleanupPolicy.Default)
+        select name;
 
     /// <summary>Checks values, and translates them.</summary>
     /// <param name="configs">A null value stands for the default.</param>

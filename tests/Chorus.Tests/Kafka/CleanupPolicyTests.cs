@@ -66,6 +66,19 @@ public sealed class CleanupPolicyTests
             TopicState.MergeWithCompaction(settings, change.Full!) is { Bytes: 100 << 20, HasPartitionBytes: false });
     }
 
+    [Theory]
+    [InlineData("delete", true)]
+    [InlineData("compact", false)]
+    public void AlterConfigs_resets_only_the_policy_that_is_the_default(string policy, bool isReset)
+    {
+        (string, string?)[] configs = [("cleanup.policy", policy), ("segment.ms", "1")];
+        KafkaConfigs.Read(configs, TopicState.Defaults, out SettingsChange change);
+
+        TopicSettings settings = TopicState.MergeWithCompaction(TopicState.Defaults, change.Full!);
+
+        Assert.Equal(isReset, KafkaConfigs.Resettable(settings).Contains("cleanup.policy"));
+    }
+
     [Fact]
     public void Values_that_mean_no_limit_set_none()
     {
