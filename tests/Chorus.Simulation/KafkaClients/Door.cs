@@ -21,7 +21,11 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     {
         _world = world;
         _process = node.Process;
-        _client = new ClientProcess(world.Store, node.Name, world.Cluster) { ReadsAnywhere = 0.3 };
+        _client = new ClientProcess(world.Store, node.Name, world.Cluster)
+        {
+            ReadsAnywhere = 0.3,
+            HasHostEnded = () => !IsUp,
+        };
         _random = world.Store.World.Random.Fork();
         Node = node;
         var time = new SimulatedTime(() => world.WallMicros, RunLater);
@@ -77,7 +81,6 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     /// <summary>Does something as soon as the process runs, and never if it has ended.</summary>
     public void WhenAwake(Action action)
     {
-        _client.HasEnded = !IsUp;
         if (!IsUp)
             return;
         if (Node.IsPaused)

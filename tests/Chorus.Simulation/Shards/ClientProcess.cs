@@ -35,7 +35,14 @@ internal sealed class ClientProcess(SimulatedStore store, string machine, Simula
     public double StrayShare { get; init; }
 
     /// <summary>Whether it was killed. What it awaits then never ends, and what it has sent may still arrive.</summary>
-    public bool HasEnded { get; set; }
+    public bool HasEnded
+    {
+        get => field || HasHostEnded?.Invoke() == true;
+        set;
+    }
+
+    /// <summary>For a client within a server, which ends with that.</summary>
+    public Func<bool>? HasHostEnded { get; init; }
 
     public long NowMs => store.World.Events.Now / 1_000;
 

@@ -58,6 +58,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Theory]
     // A delayed eviction removed the offsets of a group that had got members since.
     [InlineData(72_100_277)]
+    // A simulated port went on repeating an append after its process had ended.
+    [InlineData(59_007_474)]
     public void A_seed_of_Kafka_clients_that_has_failed_stays_clean(int number) =>
         Assert.Null(Run(RunKind.KafkaClients, number).Failure);
 
