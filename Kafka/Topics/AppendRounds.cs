@@ -18,6 +18,13 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
     public const int RoundBytes = 256 << 10;
 #endif
 
+    /// <summary>A command of this length joins no round: its producer fills its batches, so it has a backlog.</summary>
+#if CHORUS_SIMULATION
+    public const int LargeBytes = 192;
+#else
+    public const int LargeBytes = 12 << 10;
+#endif
+
     /// <summary>How long commands and results wait for a round, whose replicas may be distant or down.</summary>
     public static readonly TimeSpan WaitMax = TimeSpan.FromMilliseconds(10);
 
@@ -34,6 +41,8 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
 
     public ValueTask<ClientResult> WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
     {
+        if (command.Length >= LargeBytes)
+            return WriteLargeAsync(command, cancellation);
         var waiting = new Command(command, cancellation);
         List<Command>? round = null;
         lock (_lock)
@@ -81,6 +90,16 @@ internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : IC
         {
             command.Done.SetException(error);
         }
+    }
+
+    // The commands that wait go first, since the store refuses a batch that has overtaken another.
+    private ValueTask<ClientResult> WriteLargeAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation)
+    {
+        List<Command>? round;
+        lock (_lock)
+            round = _waiting.Count > 0 ? SendWaiting() : null;
+        _ = RunAsync(round);
+        return store.WriteAsync(command, cancellation);
     }
 
     // Needs the lock. Null if nothing waits.

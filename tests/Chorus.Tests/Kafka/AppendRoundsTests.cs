@@ -81,12 +81,26 @@ public sealed class AppendRoundsTests : ICommandClient
     [Fact]
     public Task A_large_command_waits_for_no_round_and_overtakes_no_small_one() => Task.Run(() =>
     {
-        Task<ClientResult>[] writes = [Write(1), Write(2), Write(AppendRounds.RoundBytes)];
-        Assert.Equal([1, 2, AppendRounds.RoundBytes], _sent);
+        Task<ClientResult>[] writes = [Write(1), Write(2), Write(AppendRounds.LargeBytes)];
+        Assert.Equal([1, 2, AppendRounds.LargeBytes], _sent);
 
-        _sent.ForEach(Answer);
+        Answer(AppendRounds.LargeBytes);
 
-        Assert.Equal([1ul, 2, AppendRounds.RoundBytes], writes.Select(IndexOf));
+        Assert.Equal([0ul, 0, AppendRounds.LargeBytes], writes.Select(IndexOf));
+    });
+
+    [Fact]
+    public Task Small_commands_wait_for_no_round_once_they_fill_one() => Task.Run(() =>
+    {
+        int[] lengths = [.. Enumerable.Range(AppendRounds.RoundBytes / 32, 32)];
+        _ = Write(1);
+
+        foreach (int length in lengths[..^1])
+            _ = Write(length);
+        Assert.Equal([1], _sent);
+        _ = Write(lengths[^1]);
+
+        Assert.Equal([1, .. lengths], _sent);
     });
 
     [Fact]
