@@ -74,6 +74,7 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
             return false;
         if (await ChooseAsync(topic, cancellation).ConfigureAwait(false) is not { } commit)
             return false;
+        commit.Files = topic.Files;
         commit.Offsets.Add(
             topic.Partitions.Select((_, partition) => new KafkaOffset { Partition = (uint)partition, Offset = -1 }));
         // Members may have joined since the choice. FORGET does not check that, but a commit without a member does.

@@ -163,7 +163,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             else
                 one.Offset.Offset = first.Value;
         }
-        var commit = new KafkaCommit(template) { Offsets = { LatestOffsets(partitions) } };
+        var commit = new KafkaCommit(template) { Files = topic.Files, Offsets = { LatestOffsets(partitions) } };
         ConsumerInfo? consumer = ConsumerOf(topic, commit.Group);
         if (commit.Offsets.Count == 0 || IsStored(commit, consumer, leastFence))
             return true;
@@ -183,7 +183,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
         return reply.Checked || error != Error.None;
     }
 
-    // A commit names its topic, and may have reached a new one of that name.
+    // Without command version 6, a commit may have reached a new topic of the same name.
     private async Task<Error> CheckStoredAsync(
         KafkaCommit commit, TopicInfo meant, KafkaSession session, CancellationToken cancellation)
     {

@@ -143,7 +143,13 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         CancellationToken cancellation)
     {
         ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group);
-        var commit = new KafkaCommit { Kind = KafkaCommit.Types.Kind.Forget, Group = group, Fence = fence };
+        var commit = new KafkaCommit
+        {
+            Kind = KafkaCommit.Types.Kind.Forget,
+            Group = group,
+            Fence = fence,
+            Files = topic.Files,
+        };
         for (int partition = 0; partition < topic.Partitions.Count; partition++)
         {
             if (!isToRewind(consumer?.Positions[partition]))

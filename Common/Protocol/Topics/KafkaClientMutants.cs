@@ -52,6 +52,8 @@ internal static class KafkaClientMutants
         ConnectionsOutliveFailures = false,
         // A member keeps its positions when its topic is created again.
         MembersOutliveTopics = false,
+        // A commit for a deleted topic is stored in its successor, although command version 6 is on.
+        CommitsReachSuccessors = false,
         // A consumer with an earlier leader epoch is served.
         EarlierEpochsServed = false,
         // The epoch of a deleted topic ends only where the present one begins.

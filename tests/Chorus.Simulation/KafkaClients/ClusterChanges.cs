@@ -34,14 +34,17 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     public async Task RunAsync()
     {
         Change[] changes = [.. Enum.GetValues<Change>().Where(_ => _random.Chance(0.6)).DefaultIfEmpty()];
+        if (world.BeginsWithVersion6)
+            await SwitchVersionOnAsync();
         await CreateAsync();
         while (world.IsRunning)
         {
             await WaitAsync(400);
             if (!world.HasVersion5 && _random.Chance(0.15))
-                await _process.WriteAsync(null, CommandVersions.Enable(CommandVersions.Newest), default);
+                await SwitchVersionOnAsync();
             Change change = _random.Pick(changes);
             world.Trace.Add("op", $"begins {change}");
+            world.IsRecreating = change == Change.Recreation;
             world.Changing?.Invoke();
             await WaitAsync(5);
             await (change switch
@@ -53,6 +56,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
                 Change.Eviction => EvictAsync(),
                 _ => PauseAsync(),
             });
+            world.IsRecreating = false;
             if (change is Change.Recreation or Change.Restore or Change.EmptyRestart && _random.Chance(0.4))
             {
                 await WaitAsync(300);
@@ -86,6 +90,9 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     };
 
     private Task WaitAsync(double meanMs) => _process.DelayAsync(1 + _random.Exponential(meanMs));
+
+    private async Task SwitchVersionOnAsync() =>
+        await _process.WriteAsync(null, CommandVersions.Enable(CommandVersions.Newest), default);
 
     private async Task<TopicReply> WriteAsync(TopicStep step)
     {
@@ -142,6 +149,9 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
 
     private async Task RestoreAsync()
     {
+        // A backup would keep that offset, as exception 5 of the design page says.
+        if (world.HoldsStrayCommit)
+            return;
         SimulatedGroup lost = world.Cluster;
         int commands = lost.Commands.Count;
         TopicContents contents = world.Messages.Contents.Copy();

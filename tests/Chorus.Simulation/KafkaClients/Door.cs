@@ -58,7 +58,8 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation)
     {
         bool isCommit = new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit;
-        if (!isCommit || !_world.IsRunning || !_random.Chance(0.03))
+        double chance = _world is { IsRecreating: true, BeginsWithVersion6: true } ? 0.7 : 0.03;
+        if (!isCommit || !_world.IsRunning || !_random.Chance(chance))
             return WriteAsync(command, cancellation);
         long delayMicros = _random.Exponential(150_000);
         _world.Events.After(delayMicros, () => _world.Store.Watch(_client.WriteAsync(null, command, default).AsTask()));

@@ -22,6 +22,7 @@ internal sealed class KafkaWorld
         byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : CommandVersions.Newest;
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
+        BeginsWithVersion6 = version == CommandVersions.Newest && seed / 16 % 2 == 1;
         HasRounds = seed / 8 % 2 == 1;
         HasEpochs = seed / 2 % 2 == 0;
         HasRaces = seed / 4 % 2 == 0;
@@ -31,6 +32,9 @@ internal sealed class KafkaWorld
     public SimulatedStore Store { get; }
 
     public MessageLedger Messages { get; }
+
+    /// <summary>Whether the newest command version is switched on first, as <c>-init-newest</c> does.</summary>
+    public bool BeginsWithVersion6 { get; }
 
     /// <summary>Whether appends go to the store in rounds. If not, each goes at once, as large ones do.</summary>
     public bool HasRounds { get; }
@@ -52,6 +56,12 @@ internal sealed class KafkaWorld
 
     /// <summary>Whether the topic has ever been deleted.</summary>
     public bool HasRecreated { get; set; }
+
+    /// <summary>Whether the operator is about to delete the topic and create it again, or is doing so.</summary>
+    public bool IsRecreating { get; set; }
+
+    /// <summary>Whether the topic holds an offset that was meant for its predecessor.</summary>
+    public bool HoldsStrayCommit { get; set; }
 
     /// <summary>Whether clients can reach the doors.</summary>
     public bool IsReachable { get; set; } = true;

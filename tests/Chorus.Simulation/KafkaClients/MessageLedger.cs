@@ -110,7 +110,7 @@ internal sealed class MessageLedger
     private void Applied(SimulatedGroup cluster, AppliedLog.Applied applied)
     {
         var command = new StoreCommand(applied.Command);
-        if (command.Operation == KvCommand.Types.Operation.EnableVersion)
+        if (command.Operation == KvCommand.Types.Operation.EnableVersion && _world.FoundingVersion < 5)
         {
             _world.Seen.Note(Situation.VersionSwitchedOn);
             _withoutVersion5Micros = _world.WallMicros;

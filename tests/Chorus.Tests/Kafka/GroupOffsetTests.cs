@@ -70,6 +70,29 @@ public sealed class GroupOffsetTests
         Assert.Equal(2, Fetch(0).Offset);
     }
 
+    [Theory]
+    [InlineData(5, Error.None, 4)]
+    [InlineData(6, Error.UnknownTopicOrPartition, -1)]
+    public void A_late_commit_for_a_deleted_topic_reaches_its_successor_only_before_version_6(
+        byte version, object error, long offset)
+    {
+        _world.Write(CommandVersions.Enable(version));
+        var delayed = new KafkaCommit
+        {
+            Kind = KafkaCommit.Types.Kind.Store,
+            Group = "g",
+            Caller = new KafkaCaller { Generation = -1 },
+            Files = _world.Store.Topics.Find("t")!.Files,
+            Offsets = { new KafkaOffset { Offset = 4 } },
+        };
+        Native(new() { Kind = Kind.Delete });
+        Native(new() { Kind = Kind.Create });
+
+        Assert.Equal(error, KafkaGroupRequests.ReplyOf(_world.Write(KafkaGroupCommand.Commit("t", delayed))).Error);
+        Assert.Equal(offset, Fetch(0).Offset);
+        Assert.Equal((Error.None, 2), (Commit("", 2), Fetch(0).Offset));
+    }
+
     [Fact]
     public void An_unchanged_commit_is_written_once_a_day()
     {

@@ -103,6 +103,9 @@ internal static class KafkaOffsets
 
     private static Error Check(TopicState state, Topic topic, KafkaCommit commit)
     {
+        bool isForAnother = commit.Files != 0 && commit.Files != topic.Files;
+        if (isForAnother && state.HasVersion6 && !KafkaClientMutants.CommitsReachSuccessors)
+            return Error.UnknownTopicOrPartition;
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(commit.Group)?.Info;
         if (commit.Kind is Kind.Keep or Kind.Expire)
             return Error.None;
