@@ -160,7 +160,6 @@ internal sealed class StoreExtension : IReplicaExtension
     {
         _shardStatus.AddTo(status);
         status.EnabledCommandVersion = _versions?.Enabled ?? 0;
-        if (Topics is not null)
-            status.Topics = Topics.Summarize();
+        Topics?.AddTo(status);
     }
 }

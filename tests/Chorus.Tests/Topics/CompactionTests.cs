@@ -121,6 +121,26 @@ public sealed class CompactionTests : IDisposable
     }
 
     [Fact]
+    public void The_status_says_why_a_topic_cannot_be_compacted_until_it_is_deleted()
+    {
+        Create(withinMs: 2_000);
+        Publish(("a", "1"), ("a", "2"));
+        // The cache must lose the messages.
+        for (int i = 0; i < 20; i++)
+            _world.Do(MessageWorld.Publish("other", 7_000));
+        _world.Cluster.Run(1_200);
+        _world[Leader].BadSectors.Add(50);
+
+        _world.RunUntil(() => Leader.Status().ReachedLimits.Count > 0, millisecondsMax: 60_000);
+
+        Assert.StartsWith(
+            "it could not compact partition 0 of topic prices, because its messages at offset 0 are damaged",
+            Assert.Single(Leader.Status().ReachedLimits).Key);
+        _world.Do(new TopicStep { Kind = Kind.Delete, Topic = Topic });
+        Assert.Empty(Leader.Status().ReachedLimits);
+    }
+
+    [Fact]
     public void A_trim_among_blocks_is_a_gap()
     {
         Create(withinMs: 1);

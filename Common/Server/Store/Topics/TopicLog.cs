@@ -43,9 +43,10 @@ internal static partial class TopicLog
     [LoggerMessage(4408, LogLevel.Information, "asks the remaining voters to verify their messages before a removal")]
     public static partial void VerifiesBeforeRemoval(this ILogger logger, NodeId node);
 
-    [LoggerMessage(4409, LogLevel.Warning, "cannot compact partition {Partition} of topic {Topic}, because {Cause}")]
+    [LoggerMessage(4409, LogLevel.Warning,
+        "cannot compact partition {Partition} of topic {Topic}, because {Cause}. {Cure}")]
     public static partial void CompactionWaits(
-        this ILogger logger, NodeId node, int partition, string topic, string cause);
+        this ILogger logger, NodeId node, int partition, string topic, string cause, string cure);
 
     [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
     public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);

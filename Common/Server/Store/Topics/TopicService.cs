@@ -294,16 +294,17 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         }
     }
 
-    /// <summary>A serialized <see cref="TopicSummary"/>, a moment old; empty if there never was a topic.</summary>
-    public ByteString Summarize()
+    /// <summary>Adds a <see cref="TopicSummary"/>, a moment old, and what keeps it from compacting.</summary>
+    public void AddTo(Status status)
     {
         lock (_state.Lock)
         {
             if (_state.LastId == 0)
-                return ByteString.Empty;
+                return;
             if (_summary.Bytes is null || _clock.MonotonicMicros >= _summary.UntilMicros)
                 _summary = (Summary().ToByteString(), _clock.MonotonicMicros + SummaryMicros);
-            return _summary.Bytes;
+            status.Topics = _summary.Bytes;
+            Cleaner.AddTo(status);
         }
     }
 

@@ -35,6 +35,9 @@ internal sealed class Cleaner(
     // The last KEEP of the run's partition, which may not be applied yet.
     private LogIndex _lastStep;
 
+    // The last partition that it has had to give up, until a look at it ends.
+    private (Partition Partition, string Cause, string Cure)? _obstacle;
+
     /// <summary>Adds the route of its shard to a command; null if the group may not write it now.</summary>
     public Func<byte[], byte[]?> Route { get; set; } = command => command;
 
@@ -43,6 +46,15 @@ internal sealed class Cleaner(
 
     /// <summary>Commands were applied.</summary>
     public void NoteApplied() => HasWork |= _run is { IsPass: true } && !_isReading;
+
+    /// <summary>Adds what keeps it from compacting, for <c>Client doctor</c>.</summary>
+    public void AddTo(Status status)
+    {
+        if (_obstacle is not ({ IsRemoved: false, Topic.Settings.Compact: true } partition, var cause, var cure))
+            return;
+        string what = $"partition {partition.Number} of topic {partition.Topic.Name}";
+        status.ReachedLimits[$"it could not compact {what}, because {cause}"] = cure;
+    }
 
     /// <summary>Once a round of the loop, where the core takes commands.</summary>
     public void Work()
@@ -70,6 +82,8 @@ internal sealed class Cleaner(
         if (!awaitsStep && run is { HasEnded: true, Steps.Count: 0 })
         {
             _schedule!.NoteEnd(run);
+            if (_obstacle?.Partition == partition)
+                _obstacle = null;
             _run = null;
             HasWork = true;
             return;
@@ -85,6 +99,7 @@ internal sealed class Cleaner(
     private void Reset()
     {
         _term = _node.Term;
+        _obstacle = null;
         if (CompactionMutants.FormerLeadersKeep && _run is not null)
             return;
         _run = null;
@@ -110,10 +125,11 @@ internal sealed class Cleaner(
         _run = null;
     }
 
-    private void GiveUp(CompactionRun run, string cause)
+    private void GiveUp(CompactionRun run, string cause, string cure)
     {
         Partition partition = run.Plan.Partition;
-        replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, cause);
+        replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, cause, cure);
+        _obstacle = (partition, cause, cure);
         GiveUp(run);
     }
 
@@ -126,7 +142,7 @@ internal sealed class Cleaner(
     {
         if (!HasSpaceFor(run) && !store.IsFreeingSpace)
         {
-            GiveUp(run, "the disk has no room for the messages that stay. Make room, and it tries again");
+            GiveUp(run, "the disk has no room for the messages that stay", "Make room, and it tries again");
             return;
         }
         if (!_node.TransferTarget.IsNone || store.IsBehind || !HasSpaceFor(run))
@@ -141,7 +157,8 @@ internal sealed class Cleaner(
             return;
         if (command.Length > replica.Log.PayloadBytesMax)
         {
-            GiveUp(run, $"a message before offset {step.Keep.Until} exceeds this log's records. Replace it or trim it");
+            GiveUp(
+                run, $"a message before offset {step.Keep.Until} exceeds this log's records", "Replace it or trim it");
             return;
         }
         if (!replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
@@ -177,7 +194,7 @@ internal sealed class Cleaner(
             if (page.IsDamaged)
                 store.NoteDamaged(page.File);
             if (!isRead && run == _run)
-                GiveUp(run, $"its messages at offset {offset} are damaged or missing here; it waits for their repair");
+                GiveUp(run, $"its messages at offset {offset} are damaged or missing here", "It waits for their repair");
         });
     }
 
