@@ -28,6 +28,7 @@ internal sealed class CommandHandler(
     private static readonly TimeSpan GraceMax = TimeSpan.FromSeconds(5);
 
     private long _quietUntilMs = long.MinValue;
+    private bool _hasNotedOutage;
     private int _runningCount;
 
     public bool CanHang => false;
@@ -79,11 +80,23 @@ internal sealed class CommandHandler(
     {
         if (outage is ClientException { Result.IsDenied: true })
             throw outage;
+        if (outage is null && _hasNotedOutage)
+        {
+            _hasNotedOutage = false;
+            topics.Warn("note: the cluster responds again");
+        }
         if ((outage is null && hindrance is null) || Environment.TickCount64 < _quietUntilMs)
             return;
         _quietUntilMs = Environment.TickCount64 + RemindMs;
-        topics.Warn($"note: waiting: {outage?.Message ?? hindrance}");
+        _hasNotedOutage = outage is not null;
+        topics.Warn($"note: waiting: {(outage is null ? hindrance : CauseOf(outage))}");
     }
+
+    // The usual advice for an unknown outcome is wrong here, since the worker repeats its requests safely.
+    private static string CauseOf(ChorusClientException outage) =>
+        outage is ClientException { Result.Code: Code.OutcomeUnknown }
+            ? "the cluster does not respond; the worker keeps trying"
+            : outage.Message;
 
     private static string NameOf(StoredMessage message) => $"job {message.Offset} of partition {message.Partition}";
 
