@@ -6,7 +6,8 @@ namespace Chorus.Common.Hosting;
 internal static partial class ArchiveLog
 {
     [LoggerMessage(4410, LogLevel.Information,
-        "{Name} archives partition {Partition} of topic {Topic} from offset {First}; earlier messages are trimmed")]
+        "{Name} archives partition {Partition} of topic {Topic} from offset {First}; earlier messages are trimmed or "
+            + "compacted")]
     public static partial void ArchiveBegins(
         this ILogger logger, string name, int partition, string topic, ulong first);
 
