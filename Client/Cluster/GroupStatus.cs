@@ -44,6 +44,7 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             null => $"{name} does not respond",
             var node when (string?)node["repair"] is { Length: > 0 } repair => $"{name}: {repair}",
             var node when (bool?)node["disk_full"] == true => $"the disk of {name} is full",
+            var node when (bool?)node["disk_hangs"] == true => $"the disk of {name} does not respond",
             var node when (string?)node["leader"] != Leader => $"{name} does not follow {Leader}",
             var node when (ulong?)node["applied_index"] < index =>
                 $"{name} has applied {node["applied_index"]} of {index} entries",

@@ -67,7 +67,9 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
                 : stall < StallMicrosMax ? null : $"wait here: nothing has been applied for {Seconds(stall)}");
         // At the quota the node stays ready, or the deletes that end this state could not reach it.
         yield return new HealthCheck(
-            "writes", status.WritesRefused.Length == 0 ? null : $"are refused: {status.WritesRefused}",
+            "writes",
+            status.WritesRefused.Length > 0 ? $"are refused: {status.WritesRefused}"
+                : status.DiskHangs ? "are not stored here: the disk does not respond" : null,
             status.ClusterQuotaBytes > 0 && status.StateBytes >= status.ClusterQuotaBytes * 0.95
                 ? "at the memory quota, except those that grow the state"
                 : "");

@@ -13,6 +13,7 @@ internal static class Diagnosis
 {
     private const double FlushSecondsMax = 0.025;
     private const double TripSecondsMax = 0.05;
+    private const long PercentileSamplesMin = 1_000;
     private const long ClockDifferenceMaxMs = 1_000;
     private const ulong LoopMicrosMax = 100_000;
     private const double QuotaShareMax = 0.8;
@@ -80,6 +81,8 @@ internal static class Diagnosis
         }
         if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))
             return "Make room on it, or enlarge it; the node resumes without a restart";
+        if (status.Answered.Any(node => problem == ClusterStatus.DiskHangsText(node.Status!.Id)))
+            return "Check the device and the kernel's log. Writes wait while the disks of a majority hang";
         Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
         string[] voters =
         [
@@ -228,9 +231,8 @@ internal static class Diagnosis
                 node.Id, $"its disk is slow: flushes take {Units.Duration(node.SlowFlushMicros)} or longer",
                 "Every write waits for a flush on a majority. Check whether the disk is throttled or shared");
         }
-        else if (node.Durations.TryGetValue("chorus_flush_duration_seconds", out Durations? flushes)
-            && flushes.Counts.Any(count => count > 0) && Quantiles.SecondsAt(flushes, 0.99) is var seconds
-            && seconds > FlushSecondsMax)
+        else if (TailSeconds(node.Durations.GetValueOrDefault("chorus_flush_duration_seconds"))
+            is > FlushSecondsMax and var seconds)
         {
             yield return new(
                 node.Id, $"1% of its disk flushes since its start took {Units.Duration(seconds * 1e6)} or longer",
@@ -317,8 +319,7 @@ internal static class Diagnosis
                         + $"{Units.Duration(member.SlowRoundTripMicros)} or longer",
                     "Check the delay and the bandwidth between the two, and the load on both machines");
             }
-            else if (member.RoundTrip is { } trips && trips.Counts.Any(count => count > 0)
-                && Quantiles.SecondsAt(trips, 0.99) is var seconds && seconds > TripSecondsMax)
+            else if (TailSeconds(member.RoundTrip) is > TripSecondsMax and var seconds)
             {
                 yield return new(
                     member.Member.Id,
@@ -327,6 +328,10 @@ internal static class Diagnosis
             }
         }
     }
+
+    // The 99th percentile; 0 for few samples, where it would be the one slow sample of a start.
+    private static double TailSeconds(Durations? durations) =>
+        durations?.Counts.Sum(count => (long)count) >= PercentileSamplesMin ? Quantiles.SecondsAt(durations, 0.99) : 0;
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

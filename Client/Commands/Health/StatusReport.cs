@@ -152,7 +152,7 @@ internal static class StatusReport
             ? "learner" : node.Status!.Role.ToLowerInvariant();
 
     private static string Log(Status state) =>
-        state.DiskFull ? "disk full" : state.Durable ? "durable" : "in memory";
+        state.DiskFull ? "disk full" : state.DiskHangs ? "disk hangs" : state.Durable ? "durable" : "in memory";
 
     private static (string Entries, string Bytes, string Seconds) LagText(ClusterStatus status, NodeStatus node)
     {

@@ -26,8 +26,9 @@ internal static class WaitCommand
             null, null);
         FlagOption<double> time = Flag.Seconds("time", "give up after this time", PatienceDefault, 0, 1e6);
         return new Command(
-            "wait", "Waits until all members respond, there is a leader, and no disk is full or damaged; or, with "
-                + "-lag, until every member and logger has caught up with the leader. The exit code is 4 on timeout.")
+            "wait", "Waits until all members respond, there is a leader, and no disk is full, hung or damaged; or, "
+                + "with -lag, until every member and logger has caught up with the leader. The exit code is 4 on "
+                + "timeout.")
             .WithFlags([.. context.MemberFlags, healthy, lag, time])
             .WithExamples(
                 new("Client wait", "continue when the cluster is healthy"),

@@ -132,6 +132,7 @@ public sealed record ClusterPicture
             Last = state.LastIndex,
             Applied = state.AppliedIndex,
             Trouble = state.DiskFull ? "its disk is full: make room"
+                : state.DiskHangs ? "its disk does not respond"
                 : state.Repair.Length > 0 ? state.Repair
                 : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
                 : ShardSummaries.FenceOf(state) ?? TopicStatus.TroubleOf(state)?.Text ?? "",

@@ -146,6 +146,8 @@ public sealed record ClusterStatus
         {
             if (state.DiskFull)
                 yield return DiskFullText(state.Id);
+            if (state.DiskHangs)
+                yield return DiskHangsText(state.Id);
             if (state.Repair.Length > 0)
                 yield return $"{state.Id}: {state.Repair}";
             if (ShardSummaries.FenceOf(state) is { } fence)
@@ -161,6 +163,9 @@ public sealed record ClusterStatus
 
     /// <summary>How <see cref="Problems"/> reports a full disk.</summary>
     internal static string DiskFullText(string node) => $"the disk of {node} is full";
+
+    /// <summary>How <see cref="Problems"/> reports a disk that hangs.</summary>
+    internal static string DiskHangsText(string node) => $"the disk of {node} does not respond";
 
     /// <summary>What the leader knows of a node's progress; null when there is no leader.</summary>
     public MemberStatus? ProgressOf(NodeStatus node) =>

@@ -39,6 +39,7 @@ public static class StatusJson
         json["session_digest"] = state.SessionDigest;
         json["durable"] = state.Durable;
         json["disk_full"] = state.DiskFull;
+        json["disk_hangs"] = state.DiskHangs;
         json["writes_refused"] = state.WritesRefused;
         json["state_bytes"] = state.StateBytes;
         json["memory_quota_bytes"] = state.MemoryQuotaBytes;

@@ -9,6 +9,7 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
 {
     private const long SlowFlushMicros = 100_000;
     private const long StalledFlushMicros = 8_000_000;
+    private const long HungFlushMicros = 10_000_000;
     private const long CheckMicros = 1_000_000;
 
     // A part that hovers around its limit gets two lines in this time.
@@ -22,6 +23,9 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
 
     /// <summary>How long flushes take at least; 0 unless the disk is slow.</summary>
     public long FlushMicros => Math.Max(StalledMicros, _flushes.RecentSlowMicros(clock.MonotonicMicros));
+
+    /// <summary>Whether the disk has stopped responding.</summary>
+    public bool DiskHangs => StalledMicros >= HungFlushMicros;
 
     private long StalledMicros =>
         log.StalledMicros >= StalledFlushMicros && log.WaitsFor is null ? log.StalledMicros : 0;

@@ -66,6 +66,23 @@ public sealed class ChaosCommandTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
+    public void A_disk_that_hangs_fails_the_check_until_it_responds()
+    {
+        using RunningReplica a = Start("a", null);
+        Await(() => Leader(a) == "a");
+        Assert.Equal(0, _program.Run("chaos", "slow-disk", "15000", "-servers", a.ClientAddress));
+        Assert.NotEqual(0, _program.Run("set", "k", "v", "-servers", a.ClientAddress, "-timeout", "1"));
+
+        Await(() => Check() == 4 && _program.Error.Contains("the disk of a does not respond"));
+
+        Assert.Equal(0, _program.Run("chaos", "heal", "-servers", a.ClientAddress));
+        Await(() => Check() == 0);
+
+        int Check() => _program.Run("status", "-check", "-servers", a.ClientAddress);
+    }
+
+    [Fact]
     public void A_server_that_was_started_without_chaos_refuses()
     {
         using RunningReplica a = Start("a", null, chaos: false);

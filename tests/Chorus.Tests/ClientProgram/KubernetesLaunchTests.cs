@@ -117,6 +117,7 @@ public sealed class KubernetesLaunchTests : IDisposable
     [InlineData("answers", "false", "chorus-2")]
     [InlineData("applied_index", "8", "")]
     [InlineData("disk_full", "true", "")]
+    [InlineData("disk_hangs", "true", "")]
     [InlineData("repair", "\"a hole\"", "")]
     [InlineData("leader", "\"\"", "")]
     [InlineData("durable", "false", "")]

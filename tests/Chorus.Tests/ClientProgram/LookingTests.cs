@@ -79,7 +79,7 @@ public sealed class LookingTests : IDisposable
     public void A_doctor_names_a_cure_for_each_finding()
     {
         DurationHistogram flushes = DurationHistogram.OfShort();
-        flushes.Add(200_000, 10);
+        flushes.Add(200_000, 1_000);
         Status second = _program.Cluster.Statuses[AddressOf("b")];
         second.Durations["chorus_flush_duration_seconds"] = flushes.Describe();
         (second.ClockAheadMs, second.Version, second.Durable) = (4_000, "0.1.0", false);
@@ -106,6 +106,31 @@ public sealed class LookingTests : IDisposable
             ],
             findings.Select(finding => $"{finding!["about"]}: {finding["message"]}"));
         Assert.All(findings, finding => Assert.NotEmpty($"{finding!["cure"]}"));
+    }
+
+    [Fact]
+    public void A_doctor_draws_no_conclusion_from_the_few_flushes_of_a_start()
+    {
+        _program.Reach = Reached;
+        DurationHistogram flushes = DurationHistogram.OfShort();
+        flushes.Add(200, 30);
+        flushes.Add(50_000, 1);
+        _program.Cluster.Statuses[AddressOf("b")].Durations["chorus_flush_duration_seconds"] = flushes.Describe();
+
+        Assert.Equal(0, _program.Run("doctor", "-servers", ":11000"));
+    }
+
+    [Theory]
+    [InlineData("status", "-check")]
+    [InlineData("wait", "-time=0")]
+    [InlineData("doctor", "-o=json")]
+    public void A_cluster_with_a_disk_that_hangs_is_not_healthy(string command, string flag)
+    {
+        _program.Reach = Reached;
+        _program.Cluster.Statuses[AddressOf("b")].DiskHangs = true;
+
+        Assert.Equal(4, _program.Run(command, flag, "-servers", ":11000"));
+        Assert.Contains("the disk of b does not respond", _program.Out + _program.Error);
     }
 
     [Fact]

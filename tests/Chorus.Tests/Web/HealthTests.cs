@@ -44,6 +44,14 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void A_node_whose_disk_hangs_is_not_ready_for_writes()
+    {
+        _view.Show(Figures());
+        _view.Newest!.Status.DiskHangs = true;
+        Assert.Equal(["[-]writes are not stored here: the disk does not respond"], Troubles(Health().Ready()));
+    }
+
+    [Fact]
     public void A_node_stays_ready_through_an_election_and_not_without_a_leader()
     {
         _view.Show(Figures() with { LeaderlessMicros = 4_000_000 });

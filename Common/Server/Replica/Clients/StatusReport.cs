@@ -67,6 +67,7 @@ internal sealed class StatusReport(
             Repair = _node.HasLostEntries ? LossText : removal?.Removal ?? "",
             ClockAheadMs = replica.Time.WallAheadMicros / 1_000,
             SlowFlushMicros = (ulong)slow.FlushMicros,
+            DiskHangs = slow.DiskHangs,
             ElectionTimeoutMs = (ulong)(_node.ElectionTimeoutTicks * _options.TickMicros / 1_000),
         };
         status.OpenPorts.AddRange(_options.OpenPorts);
