@@ -35,9 +35,6 @@ internal sealed class Cleaner(
     // The last KEEP of the run's partition, which may not be applied yet.
     private LogIndex _lastStep;
 
-    // The last partition that it has had to give up, until a look at it ends.
-    private (Partition Partition, string Cause, string Cure)? _obstacle;
-
     /// <summary>Adds the route of its shard to a command; null if the group may not write it now.</summary>
     public Func<byte[], byte[]?> Route { get; set; } = command => command;
 
@@ -50,10 +47,10 @@ internal sealed class Cleaner(
     /// <summary>Adds what keeps it from compacting, for <c>Client doctor</c>.</summary>
     public void AddTo(Status status)
     {
-        if (_obstacle is not ({ IsRemoved: false, Topic.Settings.Compact: true } partition, var cause, var cure))
+        if (_schedule?.FirstBlocked() is not ({ } partition, { } obstacle))
             return;
         string what = $"partition {partition.Number} of topic {partition.Topic.Name}";
-        status.ReachedLimits[$"it could not compact {what}, because {cause}"] = cure;
+        status.ReachedLimits[$"it could not compact {what}, because {obstacle.Cause}"] = obstacle.Cure;
     }
 
     /// <summary>Once a round of the loop, where the core takes commands.</summary>
@@ -82,8 +79,6 @@ internal sealed class Cleaner(
         if (!awaitsStep && run is { HasEnded: true, Steps.Count: 0 })
         {
             _schedule!.NoteEnd(run);
-            if (_obstacle?.Partition == partition)
-                _obstacle = null;
             _run = null;
             HasWork = true;
             return;
@@ -99,7 +94,6 @@ internal sealed class Cleaner(
     private void Reset()
     {
         _term = _node.Term;
-        _obstacle = null;
         if (CompactionMutants.FormerLeadersKeep && _run is not null)
             return;
         _run = null;
@@ -119,9 +113,9 @@ internal sealed class Cleaner(
     }
 
     // The next run resumes at the cursor.
-    private void GiveUp(CompactionRun run)
+    private void GiveUp(CompactionRun run, CompactionObstacle? obstacle = null)
     {
-        _schedule!.NoteFailure(run.Plan.Partition);
+        _schedule!.NoteFailure(run.Plan.Partition, obstacle);
         _run = null;
     }
 
@@ -129,8 +123,7 @@ internal sealed class Cleaner(
     {
         Partition partition = run.Plan.Partition;
         replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, cause, cure);
-        _obstacle = (partition, cause, cure);
-        GiveUp(run);
+        GiveUp(run, new CompactionObstacle(cause, cure));
     }
 
     // A pass may use half of the space that publishes leave, since it is what makes room for them. A small one may

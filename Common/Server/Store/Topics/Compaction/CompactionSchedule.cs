@@ -18,6 +18,9 @@ internal sealed record CompactionPlan(Partition Partition, long TimeMicros, long
     public bool SetsMark { get; init; }
 }
 
+/// <summary>Why a partition cannot be compacted, and what an operator can do.</summary>
+internal sealed record CompactionObstacle(string Cause, string Cure);
+
 /// <summary>
 /// Decides when the leader looks at a partition. A look reads all of it, so the next waits until the result could be
 /// different. What it remembers is not replicated: a new leader looks once more. Needs the lock of the state.
@@ -57,6 +60,7 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         history.WasShort = plan.GoingShareMin < UsualShare;
         history.UsedMark = plan.TombstonesUntil;
         history.Failures = 0;
+        history.Obstacle = null;
         if (run.IsPass || run.GoingBytes == 0)
             history.Clean = history.Looked;
         // Each new byte makes about one more go, so the next look waits until half of all could.
@@ -68,12 +72,24 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
     }
 
     /// <summary>A look or a pass could not go on.</summary>
-    public void NoteFailure(Partition partition)
+    public void NoteFailure(Partition partition, CompactionObstacle? obstacle)
     {
         const int DoublingsMax = 6;
         History history = HistoryOf(partition);
         history.RetryAtMicros =
             clock.MonotonicMicros + (options.PauseMicros << Math.Min(history.Failures++, DoublingsMax));
+        history.Obstacle = obstacle;
+    }
+
+    /// <summary>One of the partitions whose last look has met an obstacle; null if there is none.</summary>
+    public (Partition, CompactionObstacle)? FirstBlocked()
+    {
+        foreach ((Partition partition, History history) in _histories)
+        {
+            if (history.Obstacle is { } obstacle && partition is { IsRemoved: false, Topic.Settings.Compact: true })
+                return (partition, obstacle);
+        }
+        return null;
     }
 
     // Whether a message from a place on is older than a time.
@@ -145,7 +161,10 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         bool isDue = isForced || mayDropTombstones || mayMakeRoom || isOverdue
             || HasGrown(partition, history, cutoffMicros) || CompactionMutants.IdlePartitionsNeverRest;
         if (!isDue || partition.First == partition.End)
+        {
+            history.Obstacle = null;
             return null;
+        }
         double share = isShortOfSpace ? ShortageShare : UsualShare;
         return new(partition, timeMicros, cutoffMicros, isForced ? ForcedShare : share)
         {
@@ -172,6 +191,8 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
 
         /// <summary>The settings that have those times.</summary>
         public TopicSettings Source { get; set; } = source;
+
+        public CompactionObstacle? Obstacle { get; set; }
 
         /// <summary>The horizon of the last look.</summary>
         public Place Looked { get; set; }
