@@ -94,7 +94,7 @@ internal sealed class CommandHandler(
 
     // The usual advice for an unknown outcome is wrong here, since the worker repeats its requests safely.
     private static string CauseOf(ChorusClientException outage) =>
-        outage is ClientException { Result.Code: Code.OutcomeUnknown }
+        outage is WriteOutcomeUnknownException or ClientException { Result.Code: Code.OutcomeUnknown }
             ? "the cluster does not respond; the worker keeps trying"
             : outage.Message;
 

@@ -333,18 +333,18 @@ internal sealed class JobWorker
 
     private void OnAnswer(TopicPage? page, ChorusClientException? error)
     {
+        if (page is { Lagging: true })
+        {
+            // Any replica answers the question, so only another request finds the leader, and ends an outage.
+            Requests.Describe(OnDescribed);
+            return;
+        }
         if (!Succeeds(error))
         {
             _isWaiting = false;
             return;
         }
-        if (page!.Lagging)
-        {
-            // Any replica answers the question, so only another request makes the client look for the leader.
-            Requests.Describe(OnDescribed);
-            return;
-        }
-        _hindrance = page.Hindrance.Length > 0 ? page.Hindrance : null;
+        _hindrance = page!.Hindrance.Length > 0 ? page.Hindrance : null;
         if (page.State == PageState.NoTopic)
         {
             _hindrance = $"there is no topic {Options.Topic} yet";
