@@ -164,6 +164,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             .WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
             store.Warn($"topic {topic.Name} was created again, so group {group} reads it from its beginning");
-        return reply.Error != Error.CoordinatorNotAvailable;
+        // The topic may have been replaced once more.
+        return reply.Error is not (Error.CoordinatorNotAvailable or Error.UnknownTopicOrPartition);
     }
 }
