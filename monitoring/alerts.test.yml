@@ -64,6 +64,15 @@ tests:
           {labels: '{alertname="ChorusDiskFillsUp",severity="warning"}', value: 1}]}
       - {expr: *firing, eval_time: 6h, exp_samples: [
           {labels: '{alertname="ChorusDiskFull",severity="critical"}', value: 1}]}
+  - name: a disk stalls briefly, and later hangs
+    interval: 30s
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x20'}
+      - {series: 'chorus_disk_hangs{job="chorus",instance="a"}', values: '0 0 1 0+0x6 1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: [
+          {labels: '{alertname="ChorusDiskHangs",severity="critical"}', value: 1}]}
   - name: the state grows towards the memory quota
     interval: 1m
     input_series:

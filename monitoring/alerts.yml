@@ -82,6 +82,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: Make room, or enlarge the disk. Writes stop when a majority of the voters has no room.
+      - alert: ChorusDiskHangs
+        expr: chorus_disk_hangs == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} does not respond"
+          description: See the node's log and the kernel's. Writes wait while the disks of a majority hang.
       - alert: ChorusMemoryQuotaNear
         expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.8
         for: 5m

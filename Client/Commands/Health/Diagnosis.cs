@@ -82,7 +82,7 @@ internal static class Diagnosis
         if (status.Answered.Any(node => problem == ClusterStatus.DiskFullText(node.Status!.Id)))
             return "Make room on it, or enlarge it; the node resumes without a restart";
         if (status.Answered.Any(node => problem == ClusterStatus.DiskHangsText(node.Status!.Id)))
-            return "Check the device and the kernel's log. Writes wait while the disks of a majority hang";
+            return "See the node's log and the kernel's. Writes wait while the disks of a majority hang";
         Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
         string[] voters =
         [

@@ -44,6 +44,7 @@ public static class ReplicaMetrics
         set.Add("chorus_sessions", status.Sessions);
         set.Add("chorus_clock_ahead_seconds", status.ClockAheadMs / 1e3);
         set.Add("chorus_disk_full", status.DiskFull);
+        set.Add("chorus_disk_hangs", status.DiskHangs);
         set.Add("chorus_writes_blocked", status.WritesRefused.Length > 0);
         set.Add("chorus_state_bytes", status.StateBytes);
         set.Add("chorus_memory_quota_bytes", status.ClusterQuotaBytes);

@@ -24,8 +24,8 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
     /// <summary>How long flushes take at least; 0 unless the disk is slow.</summary>
     public long FlushMicros => Math.Max(StalledMicros, _flushes.RecentSlowMicros(clock.MonotonicMicros));
 
-    /// <summary>Whether the disk has stopped responding.</summary>
-    public bool DiskHangs => StalledMicros >= HungFlushMicros;
+    /// <summary>Whether the disk has stopped responding, or its work waits for anything but room.</summary>
+    public bool DiskHangs => log.StalledMicros >= HungFlushMicros && !log.IsDiskFull;
 
     private long StalledMicros =>
         log.StalledMicros >= StalledFlushMicros && log.WaitsFor is null ? log.StalledMicros : 0;
