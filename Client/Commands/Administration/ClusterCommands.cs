@@ -20,7 +20,7 @@ internal static class ClusterCommands
         FlagOption<bool> only = Flag.Switch("only", "query only the listed servers, not the other members");
         FlagOption<bool> check = Flag.Switch(
             "check", "exit code 4 unless all members respond, there is a leader, all loggers are recording, their "
-                + "buckets keep up, no messages are lost, and no disk is full or damaged");
+                + "buckets keep up, no messages are lost, and no disk is full, damaged, or hung for 10 s");
         return new Command(
             "status", "Shows all members: role, term, indexes, lag, digest of the state. LAG is in entries, as the "
                 + "leader sees it. Members with the same APPLIED index must have the same DIGEST; if not, the "

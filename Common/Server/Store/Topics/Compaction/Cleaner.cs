@@ -187,7 +187,7 @@ internal sealed class Cleaner(
             if (page.IsDamaged)
                 store.NoteDamaged(page.File);
             if (!isRead && run == _run)
-                GiveUp(run, $"its messages at offset {offset} are damaged or missing here", "It waits for their repair");
+                GiveUp(run, $"its messages at offset {offset} are damaged or missing here", "It waits for a repair");
         });
     }
 
