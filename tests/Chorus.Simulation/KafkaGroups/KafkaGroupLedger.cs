@@ -23,7 +23,7 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
     private readonly Dictionary<string, Member> _members = [];
     private readonly Dictionary<(string Id, int Generation), Right> _rights = [];
     private readonly Dictionary<(string Topic, uint Partition), Position> _positions = [];
-    private readonly HashSet<(string Topic, long Offset)> _storedTooLate = [];
+    private readonly HashSet<(string Member, string Topic, long Offset)> _storedTooLate = [];
     private SimulatedGroup? _server;
     private long _step;
     private long _phaseMicros;
@@ -118,7 +118,7 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
         if (!position.Offsets.Contains(one.Offset.Offset))
             throw new Violation("acknowledged means applied", $"{name} has never stored {one.Offset}");
         if (!_rights.TryGetValue((caller.Id, caller.Generation), out Right? right)
-            || (isNew && _storedTooLate.Contains((one.Topic, one.Offset.Offset))))
+            || (isNew && _storedTooLate.Contains((caller.Id, one.Topic, one.Offset.Offset))))
             throw new Violation("a stale commit is never acknowledged", $"{name}: {caller} has committed {one.Offset}");
         position.LatestBegan = Math.Max(position.LatestBegan, right.Began);
     }
@@ -230,7 +230,7 @@ internal sealed class KafkaGroupLedger(SimulatedStore store, string name)
             position.LatestBegan = Math.Max(position.LatestBegan, right.Began);
             position.Offsets.Add(offset.Offset);
             if (right.Ended is not null)
-                _storedTooLate.Add((topic, offset.Offset));
+                _storedTooLate.Add((commit.Caller.Id, topic, offset.Offset));
         }
     }
 
