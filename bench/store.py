@@ -11,7 +11,8 @@ import time
 from replicas import BIN, ROOT, at_most
 
 
-MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Kafka", "Directory.Packages.props"]
+MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Kafka", "Bucket",
+            "Directory.Packages.props"]
 
 
 class Store:
