@@ -15,7 +15,8 @@ internal static class ShardViews
 {
     public static Command Status(CommandContext context)
     {
-        FlagOption<bool> check = Flag.Switch("check", "exit code 4 if a group is down or a move cannot advance");
+        FlagOption<bool> check = Flag.Switch(
+            "check", "exit code 4 if a group is down or cannot store writes, or a move cannot advance");
         return ShardCommands.Does(
             new Command(
                 "status", "Shows each group with its slots, keys and memory, the move under way and what it waits "

@@ -32,14 +32,22 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
         await using ChorusClient? own = group is { ClusterId.IsEmpty: true } ? Connect(group) : null;
         if ((own ?? ClientOf(group)) is not { } client)
             return NoClient(group!);
-        // Any read makes the client find the leader.
-        ClientResult found =
-            await client.SendAsync(OperationKind.Read, ShardCommand.Report(), call).ConfigureAwait(false);
-        if (!found.IsAnswer && found.Code != Code.BadRequest)
-            return found;
-        return client.Leader is { } leader
-            ? await client.AskStatusAsync(leader, call.Cancellation).ConfigureAwait(false)
-            : new ClientResult(Code.NotLeader, default, 0, "the leader has changed", "Try again");
+        try
+        {
+            // Any read makes the client find the leader.
+            ClientResult found =
+                await client.SendAsync(OperationKind.Read, ShardCommand.Report(), call).ConfigureAwait(false);
+            if (!found.IsAnswer && found.Code != Code.BadRequest)
+                return found;
+            return client.Leader is { } leader
+                ? await client.AskStatusAsync(leader, call.Cancellation).ConfigureAwait(false)
+                : new ClientResult(Code.NotLeader, default, 0, "the leader has changed", "Try again");
+        }
+        catch (ObjectDisposedException) when (client != first)
+        {
+            // Learn has just closed it.
+            return NoClient(group!) with { Code = Code.NotLeader };
+        }
     }
 
     /// <inheritdoc/>

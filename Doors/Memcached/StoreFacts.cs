@@ -21,7 +21,8 @@ internal static class StoreFacts
             ShardReport own = await calls.ReportAsync(null, isStale: true).ConfigureAwait(false);
             if (own.State is null || ShardLayout.Parse(own.State.Map) is not { } layout)
                 return countOwn();
-            ShardOverview overview = await ShardOverview.AskAsync(calls, layout).ConfigureAwait(false);
+            ShardOverview overview =
+                await ShardOverview.AskAsync(calls, layout, checksWrites: false).ConfigureAwait(false);
             GroupOverview[] groups = [.. overview.Groups.Where(group => group.Slots > 0)];
             return groups.All(group => group.Keys is not null) ? groups.Sum(group => (long)group.Keys!.Value) : null;
         }

@@ -65,6 +65,26 @@ internal sealed class ShardFaults(Run run, World world)
         await SlotCensus.VerifyAsync(Running);
     }
 
+    /// <summary>A group whose followers' disks hang still serves reads, and must fail the store's check.</summary>
+    public async Task HangDisksAsync(Cluster group)
+    {
+        run.Say($"the disks of the followers of {group.Name} hang");
+        Node leader = await group.LeaderAsync();
+        foreach (Node follower in group.Nodes.Where(node => node != leader))
+            await group.ClientAsync("chaos", "slow-disk", "60000", follower.Name);
+        await run.UntilClearAsync($"shards status -check names {group.Name}", async () =>
+        {
+            Output status =
+                await world.Programs.TryAsync("Client", "shards", "status", "-check", "-servers", world.Kv.Servers);
+            return status.ExitCode == 4 && status.Errors.Contains($"group {group.Name}")
+                ? null
+                : $"it says: {status.Text}{status.Errors}";
+        });
+        await group.ClientAsync("chaos", "heal");
+        await group.HealthyAsync();
+        await world.Kv.ClientAsync("shards", "status", "-check");
+    }
+
     private async Task<bool> IsMovingAsync() =>
         JsonNode.Parse((await world.Kv.ClientAsync("shards", "status", "-o", "json")).Text)!["move"] is not null;
 

@@ -34,6 +34,7 @@ internal sealed class ShardedScenario(Run run, World world)
                 await _faults.JoinAsync(group);
             AddCallers(callers, world.Groups[1], "another group");
             await _faults.SettleAsync();
+            await _faults.HangDisksAsync(world.Groups[1]);
             do
             {
                 await _faults.RoundAsync();

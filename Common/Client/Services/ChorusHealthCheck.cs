@@ -7,7 +7,8 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Whether the cluster of <see cref="ChorusClientServices"/> can accept writes: a server responds and has a leader.
-/// Degraded: that server is not participating at the moment, or another group of a sharded store is down.
+/// Degraded: that server is not participating at the moment, writes are refused or hang, or another group of a sharded
+/// store is down or cannot store writes.
 /// </summary>
 /// <remarks>If there are only keyed clients, it reports the worst of their clusters.</remarks>
 /// <param name="client">The client that queries the servers.</param>
@@ -50,7 +51,8 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
             answers++;
             if (status.Leader.Length == 0)
                 continue;
-            if (status.Repair.Length == 0)
+            string obstacle = status.Repair.Length > 0 ? status.Repair : WriteTrouble.Of(status);
+            if (obstacle.Length == 0)
             {
                 await enough.CancelAsync().ConfigureAwait(false);
                 return !status.Shards.IsEmpty
@@ -58,7 +60,7 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
                     ? HealthCheckResult.Degraded($"{status.Leader} leads. {trouble}")
                     : HealthCheckResult.Healthy($"{status.Leader} leads");
             }
-            degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {status.Id}: {status.Repair}");
+            degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {status.Id}: {obstacle}");
         }
         cancellationToken.ThrowIfCancellationRequested();
         return degraded ?? new HealthCheckResult(
@@ -75,8 +77,8 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
         {
             ShardOverview overview = await ShardOverview
                 .AskAsync(calls, await calls.CopyOfMapAsync().ConfigureAwait(false)).ConfigureAwait(false);
-            return string.Join(
-                "; ", overview.Groups.Where(group => group is { Slots: > 0, IsDown: true }).Select(one => one.Problem));
+            IEnumerable<GroupOverview> troubled = overview.Groups.Where(group => group.Slots > 0 && group.HasProblem);
+            return string.Join("; ", troubled.Select(group => group.Problem));
         }
         catch (ShardException error)
         {

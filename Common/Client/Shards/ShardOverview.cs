@@ -8,7 +8,7 @@ namespace Chorus.Common.Shards;
 /// <param name="WantedSlots">Slots that it will own after all moves.</param>
 /// <param name="Keys">Keys of its slots; null if it did not respond, or is still counting.</param>
 /// <param name="Bytes">Memory of these keys; null likewise.</param>
-/// <param name="Problem">Why it did not respond; empty if it did.</param>
+/// <param name="Problem">Why it did not respond, or cannot store writes; otherwise empty.</param>
 internal sealed record GroupOverview(
     ShardGroup Group, int Slots, int WantedSlots, ulong? Keys, ulong? Bytes, string Problem)
 {
@@ -21,11 +21,17 @@ internal sealed record GroupOverview(
     /// <summary>Whether it has left and has no successor, by a map that is current.</summary>
     public bool MaySwitchOff { get; init; }
 
+    /// <summary>Whether it has responded.</summary>
+    public bool Responds { get; init; }
+
     /// <summary>The problem and its cure.</summary>
     public string Advice => Cure.Length > 0 ? $"{Problem}. {Cure}" : Problem;
 
+    /// <summary>Whether it is part of the store, and did not respond or cannot store writes.</summary>
+    public bool HasProblem => !Group.Gone && Problem.Length > 0;
+
     /// <summary>Whether it is part of the store, and did not respond.</summary>
-    public bool IsDown => !Group.Gone && Problem.Length > 0;
+    public bool IsDown => HasProblem && !Responds;
 
     /// <summary>One of <c>serving</c>, <c>leaving</c>, <c>empty</c>, <c>left</c> and <c>down</c>.</summary>
     public string State => Group.Gone ? "left"
@@ -66,6 +72,7 @@ internal sealed class ShardOverview
             group, slots.Length, Layout.Map.Ranges.Sum(range => range.Wanted == group.Number ? (int)range.Count : 0),
             Sum(report?.SlotKeys, slots), Sum(report?.SlotBytes, slots), problem?.Message ?? "")
         {
+            Responds = report is not null,
             Cure = problem?.Cure ?? "",
             Successor = successor,
             MaySwitchOff = group.Gone && successor is null && IsCurrent,
@@ -116,14 +123,15 @@ internal sealed class ShardOverview
     /// <summary>Asks all groups at once.</summary>
     /// <param name="calls">The groups.</param>
     /// <param name="known">A map that names them; it may be out of date.</param>
-    public static async Task<ShardOverview> AskAsync(ShardCalls calls, ShardLayout known)
+    /// <param name="checksWrites">Whether to ask each leader if it can store writes, which takes more requests.</param>
+    public static async Task<ShardOverview> AskAsync(ShardCalls calls, ShardLayout known, bool checksWrites = true)
     {
         Dictionary<uint, (ShardReport?, ShardException?)> reports = [];
         // A newer map may name more groups.
         while (known.Present.Where(group => !reports.ContainsKey(group.Number)).ToArray() is { Length: > 0 } groups)
         {
             (ShardReport? Report, ShardException? Problem)[] answers =
-                await Task.WhenAll(groups.Select(group => AskAsync(calls, group))).ConfigureAwait(false);
+                await Task.WhenAll(groups.Select(group => AskAsync(calls, group, checksWrites))).ConfigureAwait(false);
             for (int at = 0; at < groups.Length; at++)
             {
                 reports[groups[at].Number] = answers[at];
@@ -138,7 +146,8 @@ internal sealed class ShardOverview
         return new ShardOverview(known, reports);
     }
 
-    private static async Task<(ShardReport?, ShardException?)> AskAsync(ShardCalls calls, ShardGroup group)
+    private static async Task<(ShardReport?, ShardException?)> AskAsync(
+        ShardCalls calls, ShardGroup group, bool checksWrites)
     {
         try
         {
@@ -151,13 +160,30 @@ internal sealed class ShardOverview
                 { Fenced: true } => (null, new(
                     $"group {group.Name}: {KeyValue.ShardRefusal.Replaced.Message}", ShardSummaries.FenceCure)),
                 { Unbound: true } => (null, new($"group {group.Name} was restored. Run Client shards rebind")),
-                _ => (report, null),
+                _ => (report, checksWrites ? await WriteProblemAsync(calls, group).ConfigureAwait(false) : null),
             };
         }
         catch (ShardException error)
         {
             return (null, error);
         }
+    }
+
+    // Reads go on while disks hang or are full, so a report does not show that.
+    private static async Task<ShardException?> WriteProblemAsync(ShardCalls calls, ShardGroup group)
+    {
+        Status leader;
+        try
+        {
+            leader = await calls.StatusAsync(group).ConfigureAwait(false);
+        }
+        catch (ShardException)
+        {
+            // The group has just responded. Its leader is changing, or is reached only through a relay.
+            return null;
+        }
+        string cause = leader.DiskHangs ? $"the disk of {leader.Id} does not respond" : WriteTrouble.Of(leader);
+        return cause.Length == 0 ? null : new($"group {group.Name}: {cause}", $"See Client doctor -group {group.Name}");
     }
 
     private static ulong? Sum(IList<ulong>? bySlot, IEnumerable<uint> slots) =>

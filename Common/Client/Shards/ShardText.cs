@@ -43,7 +43,7 @@ internal static class ShardText
                 ? $"slots {ShardSlots.Text(move.Slots)} may not be served until their move ends: {overview.Obstacle}"
                 : $"waiting: {overview.Obstacle}";
         }
-        foreach (GroupOverview group in overview.Groups.Where(group => group.IsDown))
+        foreach (GroupOverview group in overview.Groups.Where(group => group.HasProblem))
             yield return group.Advice;
         if (overview.IsRebinding)
             yield return $"{KeyValue.ShardRefusal.Rebinding.Message}. {KeyValue.ShardRefusal.Rebinding.Cure}";

@@ -9,7 +9,7 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
 {
     private const long SlowFlushMicros = 100_000;
     private const long StalledFlushMicros = 8_000_000;
-    private const long HungFlushMicros = 10_000_000;
+    private const long HangMicros = 10_000_000;
     private const long CheckMicros = 1_000_000;
 
     // A part that hovers around its limit gets two lines in this time.
@@ -21,11 +21,18 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
     private readonly Dictionary<NodeId, long> _namedAt = [];
     private long _checkAtMicros;
 
+    // The commit index that later entries wait behind, and since when; null while none waits.
+    private (LogIndex Commit, long SinceMicros)? _wait;
+
     /// <summary>How long flushes take at least; 0 unless the disk is slow.</summary>
     public long FlushMicros => Math.Max(StalledMicros, _flushes.RecentSlowMicros(clock.MonotonicMicros));
 
     /// <summary>Whether the disk has stopped responding, or its work waits for anything but room.</summary>
-    public bool DiskHangs => log.StalledMicros >= HungFlushMicros && !log.IsDiskFull;
+    public bool DiskHangs => log.StalledMicros >= HangMicros && !log.IsDiskFull;
+
+    /// <summary>Whether entries wait and none is committed, as when the disks of other voters hang.</summary>
+    public bool CommitsHang =>
+        _wait is { } wait && wait.Commit == node.Commit && clock.MonotonicMicros - wait.SinceMicros >= HangMicros;
 
     private long StalledMicros =>
         log.StalledMicros >= StalledFlushMicros && log.WaitsFor is null ? log.StalledMicros : 0;
@@ -39,6 +46,10 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
         if (nowMicros < _checkAtMicros)
             return;
         _checkAtMicros = nowMicros + CheckMicros;
+        if (node.LastIndex <= node.Commit)
+            _wait = null;
+        else if (_wait?.Commit != node.Commit)
+            _wait = (node.Commit, nowMicros);
         long flushMicros = Math.Max(StalledMicros, _flushes.SlowMicros);
         if (flushMicros > 0 && _namedAt.TryAdd(node.Self, nowMicros))
             DiskSlow(logger, log.Location, flushMicros / 1_000);

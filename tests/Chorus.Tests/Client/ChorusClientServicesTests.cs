@@ -41,6 +41,21 @@ public sealed class ChorusClientServicesTests
     }
 
     [Theory]
+    [InlineData(true, "", "none has been committed")]
+    [InlineData(false, "the leader's disk is full", "disk is full")]
+    public async Task A_cluster_that_cannot_store_writes_is_degraded(bool commitsHang, string refusal, string cause)
+    {
+        var status = new Status { Role = "leader", Leader = "a", CommitsHang = commitsHang, WritesRefused = refusal };
+        using var server = new FakeServer(FakeServer.Ok, status: status);
+        await using ServiceProvider services = Provide(("Servers", server.Address));
+
+        HealthCheckResult health = await CheckAsync(services);
+
+        Assert.Equal(HealthStatus.Degraded, health.Status);
+        Assert.Contains(cause, health.Description);
+    }
+
+    [Theory]
     [InlineData("Server", "a:1", "Chorus:Server: there is no such setting", "Servers")]
     [InlineData("Timeout", "soon", "Chorus:Timeout: 'soon' is not valid", "00:00:05")]
     [InlineData("Reads", "fast", "Chorus:Reads: 'fast' is not valid", nameof(ReadMode.Lease))]

@@ -98,7 +98,11 @@ internal sealed class MemoryGroups : IShardNetwork
         Code.Ok,
         new Status
         {
+            Id = $"{found.Name}0",
             ClusterId = found.ClusterId,
+            DiskHangs = found.DiskHangs,
+            CommitsHang = found.CommitsHang,
+            WritesRefused = found.WritesRefused,
             Members = { new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } } },
             ClusterQuotaBytes = found.QuotaBytes,
             ClockAheadMs = found.WallAheadMs - found.ClockAheadMs,
@@ -149,6 +153,12 @@ internal sealed class MemoryGroups : IShardNetwork
         public List<byte[]> Commands { get; } = [];
 
         public bool IsDown { get; set; }
+
+        public bool DiskHangs { get; set; }
+
+        public bool CommitsHang { get; set; }
+
+        public string WritesRefused { get; set; } = "";
 
         /// <summary>How far the time in its log is wrong.</summary>
         public long ClockAheadMs { get; set; }

@@ -68,6 +68,7 @@ internal sealed class StatusReport(
             ClockAheadMs = replica.Time.WallAheadMicros / 1_000,
             SlowFlushMicros = (ulong)slow.FlushMicros,
             DiskHangs = slow.DiskHangs,
+            CommitsHang = slow.CommitsHang,
             ElectionTimeoutMs = (ulong)(_node.ElectionTimeoutTicks * _options.TickMicros / 1_000),
         };
         status.OpenPorts.AddRange(_options.OpenPorts);
