@@ -83,6 +83,8 @@ internal static class Diagnosis
             return "Make room on it, or enlarge it; the node resumes without a restart";
         if (status.Answered.Any(node => problem == ClusterStatus.DiskHangsText(node.Status!.Id)))
             return "See the node's log and the kernel's. Writes wait while the disks of a majority hang";
+        if (problem == WriteTrouble.CommitsHang)
+            return "No majority of the voters stores them. See the other findings, and the logs of the voters";
         Status newest = (status.Leader ?? status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)!).Status!;
         string[] voters =
         [

@@ -135,6 +135,7 @@ public sealed record ClusterPicture
                 : state.DiskHangs ? "its disk does not respond"
                 : state.Repair.Length > 0 ? state.Repair
                 : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
+                : leads && state.CommitsHang ? WriteTrouble.CommitsHang
                 : ShardSummaries.FenceOf(state) ?? TopicStatus.TroubleOf(state)?.Text ?? "",
             Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),

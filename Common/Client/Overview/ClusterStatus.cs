@@ -155,6 +155,8 @@ public sealed record ClusterStatus
             if (TopicStatus.ProblemOf(state) is { } problem)
                 yield return problem;
         }
+        if (Leader?.Status is { CommitsHang: true })
+            yield return WriteTrouble.CommitsHang;
     }
 
     /// <summary>How <see cref="Problems"/> reports a member that does not answer.</summary>

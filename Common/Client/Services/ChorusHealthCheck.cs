@@ -51,7 +51,12 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
             answers++;
             if (status.Leader.Length == 0)
                 continue;
-            string obstacle = status.Repair.Length > 0 ? status.Repair : WriteTrouble.Of(status);
+            if (status.Id == status.Leader && WriteTrouble.Of(status) is { Length: > 0 } writes)
+            {
+                await enough.CancelAsync().ConfigureAwait(false);
+                return HealthCheckResult.Degraded($"{status.Leader} leads, but {writes}");
+            }
+            string obstacle = ObstacleOf(status);
             if (obstacle.Length == 0)
             {
                 await enough.CancelAsync().ConfigureAwait(false);
@@ -69,6 +74,12 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
                 ? $"{answers} of {servers} servers answer, and none knows a leader: a majority must be running"
                 : $"no server answers: {string.Join(", ", options.Servers)}");
     }
+
+    // Such a member cannot vouch for the cluster, but another one still may.
+    private static string ObstacleOf(Status member) =>
+        member.Repair.Length > 0 ? member.Repair
+        : member.DiskHangs ? "its disk does not respond"
+        : WriteTrouble.Of(member);
 
     private async Task<string> TroubleOfGroupsAsync(CancellationToken stop)
     {

@@ -179,7 +179,7 @@ internal sealed class ShardOverview
         }
         catch (ShardException)
         {
-            // The group has just responded. Its leader is changing, or is reached only through a relay.
+            // The group has just responded. Most likely its leader is changing.
             return null;
         }
         string cause = leader.DiskHangs ? $"the disk of {leader.Id} does not respond" : WriteTrouble.Of(leader);

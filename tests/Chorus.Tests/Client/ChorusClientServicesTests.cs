@@ -45,11 +45,15 @@ public sealed class ChorusClientServicesTests
     [InlineData(false, "the leader's disk is full", "disk is full")]
     public async Task A_cluster_that_cannot_store_writes_is_degraded(bool commitsHang, string refusal, string cause)
     {
-        var status = new Status { Role = "leader", Leader = "a", CommitsHang = commitsHang, WritesRefused = refusal };
-        using var server = new FakeServer(FakeServer.Ok, status: status);
-        await using ServiceProvider services = Provide(("Servers", server.Address));
+        var status = new Status { Id = "a", Leader = "a", CommitsHang = commitsHang, WritesRefused = refusal };
+        using var leader = new FakeServer(FakeServer.Ok, status: status);
+        using var hung = new FakeServer(FakeServer.Ok, status: new Status { Id = "b", Leader = "a", DiskHangs = true });
+        string dead = $"127.0.0.1:{FreePorts.Take(1)[0]}";
+        await using ServiceProvider services =
+            Provide(("Servers", $"{hung.Address},{dead},{leader.Address}"), ("Timeout", "00:10:00"));
 
-        HealthCheckResult health = await CheckAsync(services);
+        // It does not wait for the dead server.
+        HealthCheckResult health = await CheckAsync(services).WaitAsync(TimeSpan.FromMinutes(1));
 
         Assert.Equal(HealthStatus.Degraded, health.Status);
         Assert.Contains(cause, health.Description);

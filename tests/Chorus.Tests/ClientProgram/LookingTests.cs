@@ -133,6 +133,20 @@ public sealed class LookingTests : IDisposable
         Assert.Contains("the disk of b does not respond", _program.Out + _program.Error);
     }
 
+    [Theory]
+    [InlineData("status", "-check")]
+    [InlineData("wait", "-time=0")]
+    [InlineData("doctor", "-o=json")]
+    public void A_cluster_whose_commits_hang_is_not_healthy(string command, string flag)
+    {
+        _program.Reach = Reached;
+        foreach (Status member in _program.Cluster.Statuses.Values)
+            member.CommitsHang = true;
+
+        Assert.Equal(4, _program.Run(command, flag, "-servers", ":11000"));
+        Assert.Contains("none has been committed for 10 s", _program.Out + _program.Error);
+    }
+
     [Fact]
     public void A_doctor_finds_a_state_near_its_quota_and_a_full_disk()
     {
