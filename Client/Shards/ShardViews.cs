@@ -110,6 +110,7 @@ internal static class ShardViews
         : group.Successor is { } next && ShardLayout.ShareAddress(next, group.Group)
             ? $"its address now serves group {next.Name}"
         : group.Successor is not null ? "a new group has its name"
+        : group is { HasProblem: true, IsDown: false } ? "cannot store writes"
         : group.Group.Number == layout.Home.Number ? "home"
         : group.Group is { Leaving: true, Gone: false } ? "keep it running" : "";
 

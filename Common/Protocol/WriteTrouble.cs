@@ -4,7 +4,7 @@ namespace Chorus.Common.Protocol;
 internal static class WriteTrouble
 {
     /// <summary>The words for <see cref="Status.CommitsHang"/>.</summary>
-    public const string CommitsHang = "writes wait, and none has been committed for 10 s";
+    public const string CommitsHang = "writes wait, and none has been committed for over 10 s";
 
     /// <summary>The trouble that a member reports, in words; empty if there is none.</summary>
     public static string Of(Status member) =>

@@ -69,7 +69,8 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
         yield return new HealthCheck(
             "writes",
             status.WritesRefused.Length > 0 ? $"are refused: {status.WritesRefused}"
-                : status.DiskHangs ? "are not stored here: the disk does not respond" : null,
+                : status.DiskHangs ? "are not stored here: the disk does not respond"
+                : status.CommitsHang ? "wait: no majority stores them" : null,
             status.ClusterQuotaBytes > 0 && status.StateBytes >= status.ClusterQuotaBytes * 0.95
                 ? "at the memory quota, except those that grow the state"
                 : "");

@@ -16,7 +16,7 @@ internal sealed class ChaosCommands(CommandContext context)
     public Command Create() => new Command(
         "chaos", "Drops and delays messages, and slows disks, in a cluster whose replicas run with -chaos. "
             + "Members have names, or numbers from 0 in the order of 'Client chaos get'. Clients still reach all "
-            + "members that are not killed.")
+            + "members that are not killed. In a sharded store, it acts only on the group of -servers.")
     {
         Upload(), Edit(), Get(), Kill(), Revive(), KillRandom(), Partition(), SlowDisk(), Heal(),
         new ChaosTestCommand(context).Create(),

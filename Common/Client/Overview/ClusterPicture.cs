@@ -43,6 +43,9 @@ public sealed record ClusterPicture
     /// <summary>How the cluster is, in a sentence, and what that means or what to do.</summary>
     public PictureSummary Summary => PictureSummary.Of(this);
 
+    /// <summary>Whether the leader has entries that it cannot commit.</summary>
+    internal bool CommitsHang { get; private init; }
+
     private Durations? Commits { get; init; }
 
     /// <summary>Makes a picture.</summary>
@@ -59,6 +62,7 @@ public sealed record ClusterPicture
             Term = status.Answered.Select(node => node.Status!.Term).DefaultIfEmpty().Max(),
             Commit = status.Answered.Select(node => node.Status!.CommitIndex).DefaultIfEmpty().Max(),
             Nodes = [.. Members(status), .. Observers(status)],
+            CommitsHang = leader is { CommitsHang: true },
             Commits = leader?.Durations.GetValueOrDefault(CommitDuration),
         };
         if (before is null)
@@ -135,7 +139,6 @@ public sealed record ClusterPicture
                 : state.DiskHangs ? "its disk does not respond"
                 : state.Repair.Length > 0 ? state.Repair
                 : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
-                : leads && state.CommitsHang ? WriteTrouble.CommitsHang
                 : ShardSummaries.FenceOf(state) ?? TopicStatus.TroubleOf(state)?.Text ?? "",
             Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),

@@ -19,6 +19,8 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
         int majority = (voters.Length / 2) + 1;
         if (voters.Length == 0)
             return new("bad", "No member of the cluster is known yet.", "A Logger learns them when it joins.");
+        if (picture.CommitsHang)
+            return OfHangingCommits(voters);
         if (answering >= majority && voters.Any(node => node.Unheard.Count > 0))
             return OfBrokenNetwork(picture.Leader, voters);
         if (picture.Leader.Length == 0)
@@ -46,6 +48,15 @@ public sealed record PictureSummary(string Kind, string Text, string Detail)
                 voters.Length == majority
                     ? "Any failure stops the cluster: add a third voter."
                     : Say($"The cluster can tolerate the failure of {Count(voters.Length - majority)}."));
+    }
+
+    private static PictureSummary OfHangingCommits(PictureNode[] voters)
+    {
+        string causes = string.Concat(voters.Select(node =>
+            !node.Answers ? $"{node.Id} does not answer. "
+            : node.Trouble.Length > 0 ? $"{node.Id}: {node.Trouble}. "
+            : ""));
+        return new("bad", "Writes are blocked: no majority stores them.", $"{causes}See Client doctor.");
     }
 
     private static PictureSummary OfBrokenNetwork(string leader, PictureNode[] voters)

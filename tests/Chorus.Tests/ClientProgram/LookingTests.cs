@@ -144,7 +144,7 @@ public sealed class LookingTests : IDisposable
             member.CommitsHang = true;
 
         Assert.Equal(4, _program.Run(command, flag, "-servers", ":11000"));
-        Assert.Contains("none has been committed for 10 s", _program.Out + _program.Error);
+        Assert.Contains("none has been committed for over 10 s", _program.Out + _program.Error);
     }
 
     [Fact]

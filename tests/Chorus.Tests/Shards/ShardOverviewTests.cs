@@ -9,7 +9,7 @@ public sealed class ShardOverviewTests
 
     [Theory]
     [InlineData(true, false, "", "the disk of b0 does not respond")]
-    [InlineData(false, true, "", "writes wait, and none has been committed for 10 s")]
+    [InlineData(false, true, "", "writes wait, and none has been committed for over 10 s")]
     [InlineData(false, false, "the leader's disk is full", "writes are refused: the leader's disk is full")]
     public async Task A_group_that_serves_reads_but_cannot_write_is_a_problem(
         bool diskHangs, bool commitsHang, string refusal, string cause)

@@ -52,6 +52,15 @@ public sealed class HealthTests
     }
 
     [Fact]
+    public void A_node_whose_commits_hang_is_not_ready_for_writes_but_lives()
+    {
+        _view.Show(Figures());
+        _view.Newest!.Status.CommitsHang = true;
+        Assert.Equal(["[-]writes wait: no majority stores them"], Troubles(Health().Ready()));
+        Assert.Empty(Troubles(Health().Live()));
+    }
+
+    [Fact]
     public void A_node_stays_ready_through_an_election_and_not_without_a_leader()
     {
         _view.Show(Figures() with { LeaderlessMicros = 4_000_000 });

@@ -27,6 +27,20 @@ public sealed class PictureTests
             (stopped.Kind, stopped.Text, stopped.Detail));
     }
 
+    [Fact]
+    public void Commits_that_hang_are_blamed_on_the_voters_that_do_not_store_them()
+    {
+        ClusterStatus status = Status("b", "bc");
+        status.Nodes[1].Status!.CommitsHang = true;
+        status.Nodes[2].Status!.DiskHangs = true;
+
+        Assert.Equal(
+            new PictureSummary(
+                "bad", "Writes are blocked: no majority stores them.",
+                "a does not answer. c: its disk does not respond. See Client doctor."),
+            ClusterPicture.Of(status, null, Start).Summary);
+    }
+
     [Theory]
     [InlineData("b", "abc", "warn", "b does not hear from a. Check the network")]
     [InlineData("", "abc", "bad", "b does not hear from a. Check the network")]
