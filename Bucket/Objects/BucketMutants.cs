@@ -19,6 +19,8 @@ internal static class BucketMutants
         HistoriesNotCompared = false,
         // After a gap in the log, a Logger serves the messages in the bucket without comparing them.
         MessagesNotCompared = false,
+        // A Logger uploads a message file that contradicts an object in the bucket.
+        UploadsNotCompared = false,
         // A bucket that is ahead of the Logger counts as up to date.
         AheadMeansUploaded = false,
         // A base is written although some of its messages are lost.

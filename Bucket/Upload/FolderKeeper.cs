@@ -49,7 +49,7 @@ internal sealed class FolderKeeper
         _clock = clock;
         Claim = new RestoreClaim(log);
         Pruner = new Pruner(stored, options, clock);
-        Messages = new MessageUploader(stored.Folder, archive, stored, options);
+        Messages = new MessageUploader(stored.Folder, archive, stored, log, options);
         Bases = new BaseUploader(stored.Folder, source, log, Messages, stored, Claim, options, clock);
         archive.Stored = stored;
         if (BucketMutants.MessagesRemovedBeforeUpload)

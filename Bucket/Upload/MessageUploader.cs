@@ -12,9 +12,10 @@ namespace Chorus.Bucket;
 /// <param name="folder">The cluster's folder.</param>
 /// <param name="archive">Loaded.</param>
 /// <param name="stored">What the bucket has.</param>
+/// <param name="log">Stops with it if the bucket has another history.</param>
 /// <param name="options">Limits.</param>
 internal sealed class MessageUploader(
-    IBucket folder, TopicArchive archive, StoredMessages stored, UploadOptions options)
+    IBucket folder, TopicArchive archive, StoredMessages stored, LogUploader log, UploadOptions options)
 {
     private const int FilesPerRound = 64;
 
@@ -170,11 +171,27 @@ internal sealed class MessageUploader(
         // Of a file that no index has listed, only the length is known.
         if (content.End != content.Key.First && found.Content != content)
             return false;
+        if (IsContradicted(found, bytes) && !BucketMutants.UploadsNotCompared)
+        {
+            stored.Withhold();
+            throw log.StopAtOtherHistory(log.Uploaded);
+        }
         if (!isExpired(found) || BucketMutants.PrunedMessagesUploaded)
             Store(found, bytes);
         else
             stored.Raise([found.Extent with { First = found.End }]);
         return true;
+    }
+
+    // HistoryCheck does not see this archive if another Logger has written the first base after a gap.
+    private bool IsContradicted(ExtentObject file, byte[] bytes)
+    {
+        if (stored.From(file.Extent, 1) is not [var first] || first.Folder != folder)
+            return false;
+        ExtentObject other = first.Object;
+        return other.Extent == file.Extent
+            ? other.Bytes <= file.Bytes && !other.Begins(bytes)
+            : other.Extent.First < file.End;
     }
 
     private void Note(ArchivedExtent extent, ExtentPrefix content, bool isValid)

@@ -30,6 +30,10 @@ public sealed class BucketRunTests
     }
 
     [Fact]
+    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another() =>
+        Assert.Contains("other history", Run(seed: 68).Watch.Counts.Keys);
+
+    [Fact]
     public void A_lost_message_file_does_not_make_a_replica_take_a_snapshot_every_half_minute()
     {
         var run = new BucketRun(seed: 1);
