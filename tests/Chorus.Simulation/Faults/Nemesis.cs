@@ -197,6 +197,9 @@ internal sealed class Nemesis
             || core.Configuration.Voters.Count < 3 || core.ConfigurationIndex > core.Commit
             || core.Configuration.Find(new NodeId(victim.Name)) is null || IsNeededByFollowers(victim))
             return;
+        // The vote of a founder that is not pinned yet cannot stand in for the victim's.
+        if (core.Configuration.Voters.Any(voter => core.Configuration.Find(voter)!.Incarnation == 0))
+            return;
         victim.LosePower();
         victim.DamageLog(_random.Pick(Enum.GetValues<LogDamageKind>()));
         Restart(victim);

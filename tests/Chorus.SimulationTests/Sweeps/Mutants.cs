@@ -59,7 +59,7 @@ internal static class Mutants
         ["StartsNotCompared"] = 11,
         ["TransferBeforeCommit"] = 1,
         ["TruncateAlways"] = 1,
-        ["UnpinnedVotesCount"] = 284,
+        ["UnpinnedVotesCount"] = 2_184,
         ["VoteBeforeDurable"] = 12,
         ["VoteClearedInSameTerm"] = 1,
     };
