@@ -81,6 +81,9 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     {
         RunKind kind = Enum.Parse<RunKind>(name);
         Situations seen = Sweep(kind, seeds);
+        // Few of the first seeds with topics compress, so they seldom repair such a file.
+        if (kind == RunKind.Topics)
+            seen.Add(Run(kind, 100_004).Situations);
 
         Assert.All(Situations.Of(kind), situation => Assert.NotEqual(0, seen[situation]));
     }
