@@ -34,7 +34,6 @@ internal sealed class FolderKeeper
     private long _auditRequests = AuditRequestsMin;
     private Audit? _audit;
     private ulong _comparedGap;
-    private (long TimeMicros, HashSet<ExtentKey> Kept) _newestBase = (0, []);
 
     public FolderKeeper(
         CountingBucket root, StoredMessages stored, LogView view, LogUploader log, TopicArchive archive,
@@ -92,7 +91,7 @@ internal sealed class FolderKeeper
         bool hasMore = Messages.Work(Pruner.IsExpired);
         _stored.StoreStarts();
         _stored.Accepted.Store(_stored.Folder);
-        Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
+        Claim.LacksHistory = Messages.AwaitsHistory();
         // After an audit that has found a hole, only the log's uploader can tell whether a base is needed.
         if (_log.Run is not null && Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
             _fullAuditAtMicros = long.MinValue;
@@ -164,7 +163,7 @@ internal sealed class FolderKeeper
             _log.ListAgain();
         Bases.Take(listing);
         if (newest is { } one)
-            _newestBase = (one.TimeMicros, [.. listing.ExtentsOf(one)!.Select(extent => extent.Extent)]);
+            Messages.Base = new NewestBase(one.TimeMicros, listing.ExtentsOf(one)!);
         return new Audit(listing, isFull, startMicros, requests);
     }
 
@@ -200,7 +199,7 @@ internal sealed class FolderKeeper
         _audit = null;
         _stored.Take(audit.Listing);
         Messages.Recheck();
-        Claim.LacksHistory = Messages.AwaitsHistory(_newestBase.TimeMicros, _newestBase.Kept);
+        Claim.LacksHistory = Messages.AwaitsHistory();
         _stored.RepairLinks();
         AuditedMicros = audit.StartMicros;
         // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.

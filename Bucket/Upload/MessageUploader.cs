@@ -25,6 +25,9 @@ internal sealed class MessageUploader(
     /// <summary>The length of the files that waited at the beginning of the last round. Any thread.</summary>
     public long WaitingBytes { get; private set; }
 
+    /// <summary>That of the last listing.</summary>
+    public NewestBase Base { private get; set; } = NewestBase.None;
+
     /// <summary>Forgets which files the bucket has, after a new listing.</summary>
     public void Recheck()
     {
@@ -57,16 +60,14 @@ internal sealed class MessageUploader(
             return places.All(place => place.First == 0 || HasUploadedBefore(place));
     }
 
-    /// <summary>Whether a file awaits its upload that a base has trimmed, of a topic that still exists.</summary>
-    /// <param name="timeMicros">The time of the base.</param>
-    /// <param name="kept">Its extents.</param>
-    public bool AwaitsHistory(long timeMicros, IReadOnlySet<ExtentKey> kept)
+    /// <summary>Whether a file awaits its upload that the base has trimmed, of a topic that still exists.</summary>
+    public bool AwaitsHistory()
     {
         lock (archive.Lock)
         {
             return archive.Partitions.Where(partition => !partition.IsDeleted)
                 .Select(partition => partition.Extents.Find(extent => IsWaiting(partition, extent) && IsOwed(extent)))
-                .Any(oldest => oldest?.FirstMicros(archive.Storage) < timeMicros && !kept.Contains(oldest.Key));
+                .Any(oldest => oldest is not null && Base.HasTrimmed(oldest.Key, oldest.FirstMicros(archive.Storage)));
         }
     }
 
@@ -186,6 +187,8 @@ internal sealed class MessageUploader(
     // HistoryCheck does not see this archive if another Logger has written the first base after a gap.
     private bool IsContradicted(ExtentObject file, byte[] bytes)
     {
+        if (Base.Contradicts(file))
+            return true;
         if (stored.From(file.Extent, 1) is not [var first] || first.Folder != folder)
             return false;
         ExtentObject other = first.Object;
