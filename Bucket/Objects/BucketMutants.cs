@@ -39,6 +39,8 @@ internal static class BucketMutants
         UnlistedPartsPruned = false,
         // A Logger lists its bucket only when it starts.
         NeverAudited = false,
+        // An audit does not check the objects that the log's uploader has listed and not reached yet.
+        OldListingsTrusted = false,
         // All uploaded log counts as restorable, with or without a base.
         LogMeansRestorable = false,
         // A restore does not rebuild the messages that only the log has.

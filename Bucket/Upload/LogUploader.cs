@@ -11,7 +11,11 @@ namespace Chorus.Bucket;
 /// <param name="After">The index before the first.</param>
 /// <param name="Last">The last.</param>
 /// <param name="Listing">The number of the listing on which it rests.</param>
-internal sealed record UploadedRun(ulong After, RestorePoint Last, int Listing);
+internal sealed record UploadedRun(ulong After, RestorePoint Last, int Listing)
+{
+    /// <summary>What that listing had after a hole. The run will pass over it without an upload.</summary>
+    public IReadOnlyList<LogObject> Ahead { get; init; } = [];
+}
 
 /// <summary>
 /// Uploads the records of a Logger that the bucket lacks. One thread calls <see cref="Work"/>, which blocks and may be
@@ -174,6 +178,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
             new UploadedRun(Math.Max(extent.First.Value - 1, _oldestBase), new RestorePoint(Uploaded, 0), _listing);
         SkipListed();
         _listed.TrimExcess();
+        _run = _run with { Ahead = [.. _listed] };
         _isCompared = true;
         return true;
     }

@@ -63,7 +63,8 @@ internal sealed class RestoreClaim(LogUploader log)
         List<LogObject> listed =
             FolderListing.ListLog(folder, Math.Min(after, newest?.Index ?? after), joinsBefore: ulong.MaxValue);
         RestorePoint? verified = newest is { } one ? FolderListing.Reach(listed, one.Point) : null;
-        if (run is not null && (HasHole(listed, run, after) || HasHole(listed, run, newest?.Index ?? after)))
+        // Without a run, the uploader is listing, and may have begun before a loss.
+        if (run is null || HasHole(listed, run, after) || HasHole(listed, run, newest?.Index ?? after))
             log.ListAgain();
         _verified = verified;
         if (!IsWithdrawn)
@@ -71,5 +72,10 @@ internal sealed class RestoreClaim(LogUploader log)
     }
 
     private static bool HasHole(List<LogObject> listed, UploadedRun run, ulong after) =>
-        FolderListing.Reach(listed, new RestorePoint(Math.Max(after, run.After), 0)).Index < run.Last.Index;
+        Lacks(listed, Math.Max(after, run.After), run.Last.Index)
+        || (!BucketMutants.OldListingsTrusted && run.Ahead.Any(records =>
+            records.Last > run.Last.Index && Lacks(listed, Math.Max(after, records.First - 1), records.Last)));
+
+    private static bool Lacks(List<LogObject> listed, ulong after, ulong last) =>
+        FolderListing.Reach(listed, new RestorePoint(after, 0)).Index < last;
 }

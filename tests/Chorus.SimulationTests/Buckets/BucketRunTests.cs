@@ -34,6 +34,10 @@ public sealed class BucketRunTests
         Assert.Contains("other history", Run(seed: 68).Watch.Counts.Keys);
 
     [Fact]
+    public void A_Logger_that_fills_a_hole_does_not_claim_objects_that_were_lost_since_its_listing() =>
+        Assert.Contains("claim after a loss", Run(seed: 82).Watch.Counts.Keys);
+
+    [Fact]
     public void A_lost_message_file_does_not_make_a_replica_take_a_snapshot_every_half_minute()
     {
         var run = new BucketRun(seed: 1);
