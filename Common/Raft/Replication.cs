@@ -285,6 +285,7 @@ internal sealed class Replication(NodeState state)
     private void Stream(Progress peer)
     {
         bool told = false;
+        long readBytes = 0;
         LogIndex windowEnd = peer.Match.Next + (ulong)state.Options.WindowEntries;
         LogIndex end = LogIndex.Min(EndFor(peer), windowEnd);
         if (state.HeldFrom is { } held)
@@ -292,7 +293,7 @@ internal sealed class Replication(NodeState state)
         while (peer.Next < end)
         {
             bool isAtHand = state.Sizes.IsAtHand(peer.Next);
-            long room = isAtHand ? state.Options.WindowBytes - peer.Window.Bytes : TrickleRoom(peer);
+            long room = isAtHand ? state.Options.WindowBytes - peer.Window.Bytes : DiskRoom(peer, readBytes);
             if (room <= 0)
                 break;
             long bytesMax = Math.Min(room, state.Options.MessageBytes);
@@ -304,13 +305,23 @@ internal sealed class Replication(NodeState state)
             SendEntries(peer, until);
             peer.SentEntries(until, bytes, state.Now);
             if (!isAtHand)
+            {
                 peer.Trickled(bytes);
+                readBytes += bytes;
+            }
             told = true;
         }
         bool commitDue = _announceCommit && peer.CommitTold < state.Commit;
         if (!told && (commitDue || peer.AcknowledgementWanted))
             SendEntries(peer, peer.Next);
     }
+
+    // Uncommitted entries cannot be fetched elsewhere, and every write waits for them. At the rate of the trickle, a
+    // backlog that has outgrown the cache would last as long as the load. So only the reads of one call are limited.
+    private long DiskRoom(Progress peer, long readBytes) =>
+        peer.Next > state.Commit && (peer.IsVoter || peer.IsPreviousVoter)
+            ? Math.Min(state.Options.TrickleBytes - readBytes, state.Options.WindowBytes - peer.Window.Bytes)
+            : TrickleRoom(peer);
 
     private long TrickleRoom(Progress peer)
     {

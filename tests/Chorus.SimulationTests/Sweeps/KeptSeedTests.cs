@@ -43,5 +43,7 @@ public sealed class KeptSeedTests
     [InlineData(2_300_079)]
     // The last good copy left, by a verification that had begun for another member before the files were damaged.
     [InlineData(2_300_589)]
+    // Uncommitted entries left the leader's cache. They trickled to both followers, and retries kept the backlog up.
+    [InlineData(2_543_974)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }

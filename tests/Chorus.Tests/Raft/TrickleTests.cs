@@ -93,6 +93,34 @@ public sealed class TrickleTests
         Assert.Contains(ToLaggard(), m => m.Commit == leader.Node.LastIndex);
     }
 
+    [Fact]
+    public void Entries_that_wait_for_their_commit_do_not_trickle()
+    {
+        TestNode leader = _cluster.Elect("a");
+        _cluster.Tick(10);
+        leader.AtHandFrom = ulong.MaxValue;
+
+        leader.Propose([.. Enumerable.Range(1, 200).Select(i => (ulong)i)]);
+        _cluster.Tick(2);
+
+        Assert.Equal(leader.Node.LastIndex, leader.Node.Commit);
+    }
+
+    [Fact]
+    public void Such_entries_leave_in_small_portions_and_without_a_wait_for_acknowledgements()
+    {
+        TestNode leader = _cluster.Elect("a");
+        _cluster.Tick(10);
+        leader.AtHandFrom = ulong.MaxValue;
+        _cluster.Drops = m => m is AppendAccepted;
+        int before = _cluster["b"].Log.Count;
+
+        leader.Propose([.. Enumerable.Range(1, 200).Select(i => (ulong)i)]);
+        _cluster.Tick(3);
+
+        Assert.InRange(_cluster["b"].Log.Count - before, 12, 60);
+    }
+
     private IEnumerable<AppendRequest> ToLaggard() =>
         _cluster.Sent.OfType<AppendRequest>().Where(m => m.To.Value == "b");
 
