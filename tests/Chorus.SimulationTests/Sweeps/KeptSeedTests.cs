@@ -45,5 +45,7 @@ public sealed class KeptSeedTests
     [InlineData(2_300_589)]
     // Uncommitted entries left the leader's cache. They trickled to both followers, and retries kept the backlog up.
     [InlineData(2_543_974)]
+    // The mover asked a follower that never finished its index of slots, because the leader had finished its own.
+    [InlineData(4_330_766)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }

@@ -234,6 +234,17 @@ public sealed class ShardMoveTests
     }
 
     [Fact]
+    public async Task A_replica_counts_the_keys_of_its_slots_without_steps_of_the_leader()
+    {
+        await FillAsync(20);
+        await _groups.Admin.InitAsync("a", force: false);
+
+        ShardReport report = await new ShardCalls(_groups, default).ReportAsync(null, withSlots: true);
+
+        Assert.Equal(20, report.SlotKeys.Sum(keys => (long)keys));
+    }
+
+    [Fact]
     public async Task A_group_refuses_a_map_that_takes_slots_without_a_move()
     {
         await _groups.Admin.InitAsync("a", force: false);

@@ -156,6 +156,9 @@ internal sealed class ShardMachine(
             TimeMicros = store.TimeMicros,
             SpanningTransactions = _spanningTransactions,
         };
+        // A leader that has started from a snapshot has its index, and writes no steps for a replica that lacks one.
+        if (withSlots)
+            slots.Keys?.IndexMore();
         for (int slot = 0; withSlots && slots.Keys is { IsComplete: true } keys && slot < ShardSlots.Count; slot++)
         {
             report.SlotKeys.Add((ulong)keys.TotalsOf(slot).Keys);
