@@ -34,6 +34,10 @@ internal sealed class KafkaGroupClient(
 
     private SimulatedStore Store => workload.Store;
 
+    // A late copy of an earlier join may have replaced its metadata. Other metadata starts a rebalance, as in Kafka.
+    private bool JoinChangesNothing => _caller.Id != group.Info.Leader
+        && group.Info.Members.Any(one => one.Id == _caller.Id && one.Protocols.Equals(_joined.Member.Protocols));
+
     /// <summary>Starts it, and later its successor.</summary>
     public void Start()
     {
@@ -170,7 +174,7 @@ internal sealed class KafkaGroupClient(
                 return await LeaveAsync();
             else if (instance.Length > 0 && Dares(0.03))
                 Replace(isKilled: false);
-            else if (group.IsIdle && _caller.Id != group.Info.Leader && _random.Chance(0.1))
+            else if (group.IsIdle && JoinChangesNothing && _random.Chance(0.1))
                 await _door.Members.JoinAsync(group.Name, new KafkaGroupStep(_joined) { Kind = Kind.Join }, default);
             Error error = await BeatAsync();
             if (error == Error.RebalanceInProgress && instance.Length == 0 && Dares(0.1))
