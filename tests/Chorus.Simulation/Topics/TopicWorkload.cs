@@ -83,8 +83,7 @@ internal sealed class TopicWorkload
     public void Drain()
     {
         Await(Unfinished);
-        // With room for four keys, and pages of one batch, a survey can need hundreds of slow rounds.
-        _compaction?.Drain(obstacle => Await(obstacle, 5 * PatienceMicros));
+        _compaction?.Drain(Await);
         StopWorkers();
         // A consumer may have joined for the first time meanwhile.
         Await(Lag);
@@ -168,14 +167,12 @@ internal sealed class TopicWorkload
             .Select(one => (TopicMember.EffectsOf(topic, one.Key, number), partition, one.Value))));
 
     /// <summary>Runs the world until there is no obstacle any more.</summary>
-    public void Await(Func<string?> obstacle) => Await(obstacle, PatienceMicros);
-
-    private void Await(Func<string?> obstacle, long patienceMicros)
+    public void Await(Func<string?> obstacle)
     {
-        for (long deadline = _cluster.Context.Events.Now + patienceMicros; obstacle() is { } what; _pass())
+        for (long deadline = _cluster.Context.Events.Now + PatienceMicros; obstacle() is { } what; _pass())
         {
             if (_cluster.Context.Events.Now >= deadline)
-                throw new Violation("faults off, all goes well", $"not within {patienceMicros / 1_000_000} s: {what}");
+                throw new Violation("faults off, all goes well", $"not within {PatienceMicros / 1_000_000} s: {what}");
         }
     }
 }
