@@ -56,6 +56,12 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
 
     [Theory]
+    // A few hashes that lay close together made the cleaner read a partition 512 times.
+    [InlineData(82_246)]
+    public void A_seed_of_compaction_that_has_failed_stays_clean(int number) =>
+        Assert.Null(Run(RunKind.Compaction, number).Failure);
+
+    [Theory]
     // A delayed eviction removed the offsets of a group that had got members since.
     [InlineData(72_100_277)]
     // A simulated port went on repeating an append after its process had ended.

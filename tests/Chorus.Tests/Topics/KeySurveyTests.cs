@@ -1,3 +1,5 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
 using Google.Protobuf;
@@ -32,6 +34,34 @@ public sealed class KeySurveyTests
         Assert.Equal(expected, Enumerable.Range(0, messages.Length).Where(at => !survey.IsRemoved(at)));
         Assert.Equal(expected, Enumerable.Range(0, messages.Length).Select(at => (int)survey.NextKept(at)).Distinct());
         Assert.Equal(expected.Sum(at => messages[at].CalculateSize()), survey.KeptBytes);
+    }
+
+    [Theory]
+    [InlineData(4)]
+    [InlineData(64)]
+    public void Hashes_that_lie_close_together_do_not_multiply_the_rounds(int keysMax)
+    {
+        // Ten zero bits at the start put them all into the first thousandth of the range.
+        ByteString[] keys = [.. Enumerable.Range(0, int.MaxValue)
+            .Select(BitConverter.GetBytes)
+            .Where(key => BinaryPrimitives.ReadUInt16BigEndian(SHA256.HashData(key)) < 64)
+            .Take(keysMax + 1)
+            .Select(key => ByteString.CopyFrom(key))];
+        byte[][] messages = [.. keys.Concat(keys)
+            .Select(key => new TopicMessage { Key = key, Value = ByteString.Empty }.ToByteArray())];
+        var survey = new KeySurvey(keysMax, tombstonesUntil: 0);
+
+        int rounds = 0;
+        do
+        {
+            rounds++;
+            foreach ((int number, byte[] message) in messages.Index())
+                survey.Add(number, (ulong)number, message);
+        }
+        while (survey.EndRound());
+
+        Assert.Equal(2, rounds);
+        Assert.All(Enumerable.Range(0, messages.Length), at => Assert.Equal(at < keys.Length, survey.IsRemoved(at)));
     }
 
     private static TopicMessage RandomMessage(Random random)

@@ -77,9 +77,9 @@ internal sealed class KeySurvey(int keysMax, ulong tombstonesUntil)
             return false;
         }
         _newest?.Clear();
-        ulong width = _highest - _lowest;
+        // Each round finds its own width: a range that was narrowed for one crowded spot would not suit the rest.
         _lowest = _highest + 1;
-        _highest = _lowest + width;
+        _highest = ulong.MaxValue;
         return true;
     }
 
