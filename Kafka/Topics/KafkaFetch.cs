@@ -52,7 +52,12 @@ internal sealed class KafkaFetch(
             await WaitLocallyAsync(topics, slots, untilMs).ConfigureAwait(false);
             long leftMs = untilMs - Environment.TickCount64;
             if (leftMs > 0 && slots.All(slot => slot.IsIdle))
-                await WaitAsync(slots, (int)leftMs).ConfigureAwait(false);
+            {
+                Task wait = EndPolling.Suits(_port.Store, topics.Length, slots.Length)
+                    ? EndPolling.WaitAsync(fetches, topics, _history, (int)leftMs, call.Closed)
+                    : WaitAsync(slots, (int)leftMs);
+                await wait.ConfigureAwait(false);
+            }
         }
         if (slots.Any(slot => slot is { Error: KafkaError.None, HasNews: true }))
         {

@@ -21,6 +21,8 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
 
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
 
+    private static readonly TimeSpan LookupPause = TimeSpan.FromMilliseconds(100);
+
     private static readonly TimeSpan TurnPatience = TimeSpan.FromSeconds(1);
 
     // One for the process, so that a slow disk blocks only one thread of the pool.
@@ -29,6 +31,7 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
     private readonly Dictionary<(string, TopicFetch), Task<ReadResult>> _fetches = [];
     private readonly Dictionary<(string, TopicFetch), Task<bool>> _waits = [];
     private readonly Dictionary<(string, TopicFetch), Wait> _nexts = [];
+    private readonly Dictionary<string, Task<TopicInfo?>> _lookups = [];
 
     /// <summary>The ends of the partitions of the replica in this process; null if there is none.</summary>
     public TailPages? Tail => localPages?.Invoke()?.Tail;
@@ -86,8 +89,16 @@ internal sealed class SharedFetches(ITopicPages pages, CancellationToken stop, F
         }
     }
 
-    private static Task<T> Share<T>(
-        Dictionary<(string, TopicFetch), Task<T>> running, (string, TopicFetch) key, Func<Task<T>> start)
+    /// <summary>Looks a topic up after a pause, for all who poll it. The result must not be changed.</summary>
+    public Task<TopicInfo?> FindSoonAsync(string topic) =>
+        Share(_lookups, topic, async () =>
+        {
+            await Task.Delay(LookupPause, stop).ConfigureAwait(false);
+            return await pages.FindAsync(topic, stop).ConfigureAwait(false);
+        });
+
+    private static Task<T> Share<TKey, T>(Dictionary<TKey, Task<T>> running, TKey key, Func<Task<T>> start)
+        where TKey : notnull
     {
         lock (running)
         {

@@ -1,0 +1,203 @@
+using System.Collections.Concurrent;
+using System.Diagnostics;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging.Abstractions;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>Fetches of many partitions that the port's own replica does not have.</summary>
+public sealed class WideFetchTests : IDisposable
+{
+    private const int Partitions = 256;
+    private const int LongWaitMs = 30_000;
+
+    private static readonly string[] Topics = ["a", "b"];
+
+    private readonly DistantTopics _store = new();
+    private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private readonly KafkaPort _port;
+    private readonly KafkaWire _wire;
+
+    public WideFetchTests()
+    {
+        HostEndpoint endpoint = FreePorts.Endpoints(1)[0];
+        _port = new KafkaPort(_store, null, NullLoggerFactory.Instance);
+        KafkaReads.AddTo(_port, new KafkaTopics(_store));
+        _port.Listen(endpoint, null);
+        _wire = new KafkaWire($"{endpoint}");
+    }
+
+    [Fact]
+    public void An_idle_one_sends_no_request_for_each_partition()
+    {
+        SendFetch(waitMs: 300);
+
+        Assert.Empty(ReceiveNews());
+        Assert.Empty(_store.Reads);
+        Assert.InRange(_store.Lookups, Topics.Length, Topics.Length * (1 + (_clock.ElapsedMilliseconds / 50)));
+    }
+
+    [Fact]
+    public void A_message_ends_its_wait()
+    {
+        BeginWait();
+
+        _store.FilledTopic = "b";
+
+        Assert.Equal([("b", DistantTopics.FilledPartition)], ReceiveNews());
+        Assert.Equal([DistantTopics.FilledPartition], _store.Reads);
+    }
+
+    [Fact]
+    public void A_topic_that_does_not_answer_hides_no_message_of_another()
+    {
+        BeginWait();
+
+        _store.SilentTopic = "a";
+        Waiting.Until(() => _store.HasHung, "a lookup hangs");
+        _store.FilledTopic = "b";
+
+        Assert.Equal([("b", DistantTopics.FilledPartition)], ReceiveNews());
+    }
+
+    [Theory]
+    [InlineData(nameof(KafkaError.UnknownTopicOrPartition))]
+    [InlineData(nameof(KafkaError.NotLeaderOrFollower))]
+    public void The_next_fetch_says_that_a_topic_was_deleted_or_is_unreachable(string error)
+    {
+        BeginWait();
+
+        _store.Trouble = Enum.Parse<KafkaError>(error);
+        Assert.Empty(ReceiveNews());
+        SendFetch(LongWaitMs);
+
+        Assert.Contains(Receive(), partition => partition.Error == _store.Trouble);
+    }
+
+    [Fact]
+    public void The_messages_of_a_later_topic_of_the_same_name_are_no_news()
+    {
+        BeginWait();
+
+        _store.Id = 2;
+        _store.FilledTopic = "b";
+
+        Assert.Empty(ReceiveNews());
+        Assert.Empty(_store.Reads);
+    }
+
+    public void Dispose()
+    {
+        _wire.Dispose();
+        _port.Dispose();
+    }
+
+    private void BeginWait()
+    {
+        SendFetch(LongWaitMs);
+        Waiting.Until(() => _store.Lookups > 3 * Topics.Length, "the fetch waits");
+    }
+
+    private void SendFetch(int waitMs) => _wire.Send(
+        KafkaApi.Fetch, 4,
+        request => request.Int32(-1).Int32(waitMs).Int32(1).Int32(50 << 20).Int8(0).Array(
+            Topics,
+            topic => request.String(topic).Array(
+                [.. Enumerable.Range(0, Partitions)], index => request.Int32(index).Int64(0).Int32(1 << 20))));
+
+    private List<(string Topic, int Partition)> ReceiveNews()
+    {
+        List<Fetched> partitions = Receive();
+        Assert.All(partitions, partition => Assert.Equal(KafkaError.None, partition.Error));
+        return [.. partitions.Where(one => one.HasMessages).Select(one => (one.Topic, one.Partition))];
+    }
+
+    private List<Fetched> Receive()
+    {
+        List<Fetched> partitions = [];
+        KafkaReader response = _wire.Receive();
+        Assert.True(_clock.ElapsedMilliseconds < LongWaitMs, "only its time has ended the wait");
+        Assert.Equal((0, Topics.Length), (response.Int32(), response.Int32()));
+        for (int i = 0; i < Topics.Length; i++)
+        {
+            string topic = response.String();
+            for (int left = response.Int32(); left > 0; left--)
+            {
+                (int partition, var error) = (response.Int32(), (KafkaError)response.Int16());
+                // The end, the last stable offset, and the number of aborted transactions.
+                _ = (response.Int64(), response.Int64(), response.Int32());
+                partitions.Add(new(topic, partition, error, HasMessages: response.Bytes().Length > 0));
+            }
+        }
+        return partitions;
+    }
+
+    private sealed record Fetched(string Topic, int Partition, KafkaError Error, bool HasMessages);
+
+    private sealed class DistantTopics : IKafkaStore, IPageSource
+    {
+        public const int FilledPartition = 77;
+
+        private int _lookups;
+
+        public bool MayLag => false;
+
+        public int Lookups => Volatile.Read(ref _lookups);
+
+        public ConcurrentQueue<int> Reads { get; } = [];
+
+        public ulong Id { get; set; } = 1;
+
+        public string? FilledTopic { get; set; }
+
+        public string? SilentTopic { get; set; }
+
+        public bool HasHung { get; private set; }
+
+        public KafkaError Trouble { get; set; }
+
+        public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+        {
+            Interlocked.Increment(ref _lookups);
+            if (topic == SilentTopic)
+            {
+                HasHung = true;
+                await Task.Delay(Timeout.Infinite, cancellation);
+            }
+            if (Trouble != KafkaError.None)
+                return Trouble == KafkaError.UnknownTopicOrPartition ? null : throw TopicException.Unavailable("down");
+            // Read before the id, which a test changes first.
+            bool isFilled = topic == FilledTopic;
+            var info = new TopicInfo { Name = topic, Id = Id, Settings = new() };
+            info.Partitions.AddRange(Enumerable.Range(0, Partitions).Select(_ => new PartitionInfo()));
+            info.Partitions[FilledPartition].End = isFilled ? 1u : 0u;
+            return info;
+        }
+
+        public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) =>
+            throw new NotSupportedException();
+
+        public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => throw new NotSupportedException();
+
+        public TieredPartition Open(string topic) => new(this);
+
+        public ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
+        {
+            Reads.Enqueue((int)fetch.Partition);
+            var page = new TopicPage();
+            if (FilledTopic is not null)
+            {
+                var messages = new TopicMessages { Messages = { new TopicMessage { Value = ByteString.Empty } } };
+                page.Batches.Add(new TopicBatch { Messages = messages.ToByteString() });
+                page.End = page.Next = 1;
+            }
+            return new(ReadResult.Of(fetch, new FetchedPage(page.ToByteArray())));
+        }
+    }
+}
