@@ -189,7 +189,9 @@ internal sealed class KafkaCrowds(Run run, KafkaLoad load, Cluster cluster)
     // Returns a member that has read the topic's first message.
     private async Task<IConsumer<Null, string>> JoinAsync(string group)
     {
-        IConsumer<Null, string> member = load.NewConsumer(cluster, group);
+        // It does not poll during a flood, and would leave its group after librdkafka's five minutes.
+        IConsumer<Null, string> member =
+            load.NewConsumer(cluster, group, config => config.MaxPollIntervalMs = 30 * 60_000);
         member.Subscribe(Topic);
         await run.UntilAsync($"group {group} gets a message", () => member.Consume(100) is not null);
         return member;
