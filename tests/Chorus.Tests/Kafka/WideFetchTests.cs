@@ -168,7 +168,7 @@ public sealed class WideFetchTests : IDisposable
             if (topic == SilentTopic)
             {
                 HasHung = true;
-                await Task.Delay(Timeout.Infinite, cancellation);
+                await new TaskCompletionSource().Task.WaitAsync(cancellation);
             }
             if (Trouble != KafkaError.None)
                 return Trouble == KafkaError.UnknownTopicOrPartition ? null : throw TopicException.Unavailable("down");
