@@ -31,9 +31,9 @@ internal sealed class ConnectionTable
     internal int Count => _byIdentity.Count;
 
     /// <summary>
-    /// Whether a client has chosen its routing id itself; those that libzmq makes are never used again.
+    /// Whether a message may be the first of its connection, which often has the descriptor of one that has just ended.
     /// </summary>
-    internal static bool IsChosen(ReadOnlySpan<byte> identity) => identity.Length > 0 && identity[0] != 0;
+    internal bool MayBeNew(ReadOnlySpan<byte> identity) => IsChosen(identity) || !_lookup.ContainsKey(identity);
 
     /// <summary>The object of a client, made if it is new.</summary>
     /// <param name="identity">Its routing id.</param>
@@ -79,6 +79,9 @@ internal sealed class ConnectionTable
         if (connection.Output.Capacity > BufferKeptBytesMax)
             _large.Add(connection);
     }
+
+    // Whether a client has chosen its routing id itself; those that libzmq makes are never used again.
+    private static bool IsChosen(ReadOnlySpan<byte> identity) => identity.Length > 0 && identity[0] != 0;
 
     private static bool IsIdle(ClientConnection connection) =>
         connection.Outstanding == 0 && connection.Output.WrittenCount == 0;

@@ -15,6 +15,9 @@ internal sealed class RouterClients(int connectionsMax, ListenerWatch watch, ILo
     /// <summary>Messages that were dropped because the table was full, since the start.</summary>
     internal long RefusedTotal { get; private set; }
 
+    /// <inheritdoc cref="ConnectionTable.MayBeNew"/>
+    internal bool MayBeNew(ReadOnlySpan<byte> identity) => _table.MayBeNew(identity);
+
     /// <summary>Finds or adds the sender of a message.</summary>
     /// <returns>False if the table is full of clients that wait for responses.</returns>
     internal bool TryAdmit(

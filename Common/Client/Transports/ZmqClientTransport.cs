@@ -103,7 +103,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
             }
 
             bool isWhole = _identity.More && _envelope.TryReceive(_socket, _frame);
-            ConnectionTraffic traffic = _watch.Taken(_frame, exactly: ConnectionTable.IsChosen(_identity.Span));
+            ConnectionTraffic traffic = _watch.Taken(_frame, exactly: _clients.MayBeNew(_identity.Span));
             if (!isWhole)
             {
                 GarbageTotal++;

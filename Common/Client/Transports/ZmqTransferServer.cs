@@ -110,7 +110,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
             }
 
             bool isWhole = TryReceiveFrames(out bool two);
-            ConnectionTraffic traffic = _watch.Taken(_header, exactly: ConnectionTable.IsChosen(_identity.Span));
+            ConnectionTraffic traffic = _watch.Taken(_header, exactly: _receivers.MayBeNew(_identity.Span));
             if (!isWhole)
             {
                 GarbageTotal++;

@@ -256,6 +256,24 @@ public sealed class ListeningSocketTests : IDisposable
         Assert.Equal("to the new question", Encoding.UTF8.GetString(_message.Span));
     }
 
+    // The system gives a new connection the descriptor of the one that has just ended.
+    [LinuxFact]
+    public void A_new_connection_does_not_end_with_the_one_that_had_its_descriptor()
+    {
+        using ZmqClientTransport transport = new(_context, AnyPort);
+        List<ConnectionTraffic> seen = [];
+        for (int i = 0; i < 50; i++)
+        {
+            using DealerSocket client = new(_context);
+            client.Connect(transport.LocalEndpoint);
+            client.SendFrame("hello"u8);
+            ConnectionTraffic traffic = Take(transport).Traffic!;
+            Assert.DoesNotContain(traffic, seen);
+            Assert.False(traffic.IsEnded);
+            seen.Add(traffic);
+        }
+    }
+
     // tcpi_total_retrans of Linux's struct tcp_info.
     private static long TriedAgain(Socket socket)
     {
