@@ -20,6 +20,7 @@ public sealed class SocketMonitor : IDisposable
     private const SocketEventKind WatchedWithRefusals = Watched | SocketEventKind.ConnectRetried;
 
     private const int LookIntervalMs = 200;
+    private const int KeyFaultCause = -1;
 
     private static long _made;
 
@@ -133,10 +134,14 @@ public sealed class SocketMonitor : IDisposable
             MessagingLog.ConnectionTrouble(logger, trouble);
         while (TryReceive(out SocketEvent happened))
         {
-            // The context has logged the exact cause.
-            if (_watched.Diagnosis?.Fault is not null && _watched.Context.Logger == logger)
-                continue;
-            if (happened.IsTrouble)
+            if (_watched.Diagnosis?.Fault is { } fault)
+            {
+                // A context that has this logger has logged the cause itself.
+                if (_watched.Context.Logger != logger
+                    && _told.Tell(KeyFaultCause, nowMs, $"{fault.Message}. {fault.Cure}") is { } told)
+                    MessagingLog.ConnectionTrouble(logger, told);
+            }
+            else if (happened.IsTrouble)
             {
                 string sentence = _watched.Context.Keys?.Objection(happened.Kind, endpoint) is { } objection
                     ? $"{objection.Message}. {objection.Cure}"

@@ -97,12 +97,15 @@ public sealed class Keyring
     }
 
     /// <summary>Why a greeting failed, and what to do; null: it did not fail because of keys.</summary>
+    /// <remarks>
+    /// A connection that merely ends proves nothing, because the server may have died: see <see cref="KeyDiagnosis"/>.
+    /// </remarks>
     internal (string Message, string Cure)? Objection(SocketEventKind happened, Endpoint endpoint) => happened switch
     {
         SocketEventKind.HandshakeFailedAuthentication => (
             $"{endpoint} does not trust the CURVE key of {Name}",
             $"Trust it on all servers (Client access trust {Name}{KeyFile.PublicEnd} -role ROLE)"),
-        SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol => (
+        SocketEventKind.HandshakeFailedProtocol => (
             $"{endpoint} closed the connection during the handshake: its CURVE key differs from the one in {Folder}, "
                 + "or it uses none",
             $"Copy the public CURVE key of its cluster there, as {ServerName}{KeyFile.PublicEnd}"),

@@ -1,7 +1,13 @@
+using System.Net;
+using System.Net.Sockets;
 using Chorus.Common.Client;
+using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
+using Chorus.Raft;
+using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Keys;
@@ -66,6 +72,66 @@ public sealed class KeyDiagnosisTests : IDisposable
     }
 
     [Fact]
+    public async Task A_server_that_dies_during_the_handshake_is_unreachable_and_has_no_wrong_key()
+    {
+        using var dying = new TcpListener(IPAddress.Loopback, 0);
+        dying.Start();
+        string address = dying.LocalEndpoint.ToString()!;
+        await using var client = new ChorusClient(new ChorusClientOptions
+        {
+            Servers = [address],
+            Keys = _keys.Open("a"),
+            Timeout = TimeSpan.FromMilliseconds(500),
+        });
+        using (await dying.AcceptSocketAsync().WaitAsync(Waiting.Patience))
+            dying.Stop();
+
+        ClientResult[] results = await Task.WhenAll(
+            client.WriteAsync("x"u8.ToArray()).AsTask(), client.AskStatusAsync(address).AsTask());
+
+        Assert.All(results, result => Assert.Equal(Code.NotLeader, result.Code));
+        Assert.All(results, result => Assert.Contains("be reached", result.Message, StringComparison.Ordinal));
+    }
+
+    [Fact]
+    public async Task A_client_names_a_server_key_that_differs()
+    {
+        string address = _encryptedPort.LocalEndpoint.ToString();
+        await using var client = new ChorusClient(new ChorusClientOptions
+        {
+            Servers = [address],
+            Keys = _others.Open("a"),
+            Timeout = TimeSpan.FromMilliseconds(200),
+        });
+
+        await Waiting.UntilAsync(
+            async () => NamesKey((await client.AskStatusAsync(address)).Message), "the key is named");
+    }
+
+    [Fact]
+    public void A_subscription_logs_a_server_key_that_differs()
+    {
+        Heard heard = new();
+        string address = _encryptedPort.LocalEndpoint.ToString();
+        var options = new LogSubscriptionOptions
+        {
+            Sources = [new FollowSource("a", address, address, false)],
+            Cursor = new FeedCursor(Guid.NewGuid(), LogIndex.Zero, 0),
+            Keys = _others.Open("a"),
+            Loggers = new OneLogger(heard),
+        };
+        using var subscription = new LogSubscription(options, _ => { });
+
+        Waiting.Poll(
+            () =>
+            {
+                lock (heard.Lines)
+                    return heard.Warnings.Exists(NamesKey);
+            },
+            "the key is named");
+    }
+
+    [Fact]
     public async Task A_command_does_not_wait_for_its_deadline_if_only_one_side_uses_keys()
     {
         string address = _encryptedPort.LocalEndpoint.ToString();
@@ -80,4 +146,6 @@ public sealed class KeyDiagnosisTests : IDisposable
             .WaitAsync(TimeSpan.FromSeconds(60));
         Assert.All(results, result => Assert.Contains("-keyring", result.Cure, StringComparison.Ordinal));
     }
+
+    private static bool NamesKey(string text) => text.Contains("key differs", StringComparison.Ordinal);
 }
