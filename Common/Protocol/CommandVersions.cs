@@ -40,8 +40,20 @@ internal static class CommandVersions
     /// <summary>Compacted topics.</summary>
     public const byte Compaction = 6;
 
+    /// <summary>A job that has failed keeps its last error.</summary>
+    public const byte JobErrors = 7;
+
     /// <summary>The highest that this program knows.</summary>
-    public const byte Newest = Jobs;
+    public const byte Newest = 7;
+
+    /// <summary>
+    /// What a member that does not report its version is taken to support: that of the release before this one, which
+    /// is the oldest that can be a member beside it.
+    /// </summary>
+    public const byte PreviousRelease = 6;
+
+    /// <summary>A cluster that was founded with this version or a later one skips the versions between.</summary>
+    public const byte SingleSwitch = 7;
 
     private const Operation FirstKeyless = (Operation)30;
     private const Operation LastKeyless = (Operation)99;
@@ -95,9 +107,12 @@ internal static class CommandVersions
         if (enabled >= Newest)
             return null;
         string compression = enabled < Settings ? "new topics drop the compression of Kafka's producers, " : "";
-        return $"{compression}retries can take all workers of a queue for a while, a worker that is killed while it "
-            + "stops costs its jobs an attempt, and a message that crashes an ordered consumer never becomes a dead "
-            + $"letter. Client command-version {Newest} changes that";
+        string retries = enabled < Jobs
+            ? "retries can take all workers of a queue for a while, a worker that is killed while it stops costs its "
+                + "jobs an attempt, a message that crashes an ordered consumer never becomes a dead letter, and "
+            : "";
+        return $"{compression}{retries}a job that waits for its retry does not show its error. "
+            + $"Client command-version {Newest} changes that";
     }
 
     /// <summary>Encodes the command that switches a version on.</summary>

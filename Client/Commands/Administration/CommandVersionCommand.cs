@@ -26,10 +26,16 @@ internal static class CommandVersionCommand
         + "also stop copying a partition at a message above 1 MiB. Change readers of 0.5.0 and other clients go on. "
         + "Version 6 includes version 5, which stops those of 0.4.0.";
 
+    private const string ConsequencesOf7 =
+        "Replicas then cannot go back to 0.6.0. Its Client backup, Client restore and Recovery refuse the data, and "
+        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
+        + "readers and other clients of 0.5.0 and later go on. Version 7 includes versions 5 and 6, so the same holds "
+        + "for the programs of earlier releases, and change readers of 0.4.0 stop.";
+
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5 or 6");
+        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5, 6 or 7");
         FlagOption<bool> confirmed = Flag.Switch("yes", "switch it on; without this, print what would stop working")
             .WithoutVariable();
         return new Command(
@@ -70,7 +76,9 @@ internal static class CommandVersionCommand
             return "";
         if (enabled >= status.CommandVersion)
             return $"command version {enabled}";
-        return ClusterIds.FoundingVersionOf(new Guid(status.ClusterId.Span)) >= status.CommandVersion
+        // After its one switch, ordinary use takes a cluster no further.
+        return enabled == CommandVersions.AlwaysEnabled
+            && ClusterIds.FoundingVersionOf(new Guid(status.ClusterId.Span)) >= status.CommandVersion
             ? $"command version {enabled}; {status.CommandVersion} is switched on at its first use"
             : $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
     }
@@ -83,7 +91,8 @@ internal static class CommandVersionCommand
         {
             "5" => (CommandVersions.Settings, ConsequencesOf5),
             "6" => (CommandVersions.Jobs, ConsequencesOf6),
-            _ => throw ChorusException.Usage("this program can switch on the versions 5 and 6", "Name one"),
+            "7" => (CommandVersions.JobErrors, ConsequencesOf7),
+            _ => throw ChorusException.Usage("this program can switch on the versions 5, 6 and 7", "Name one"),
         };
         if (!isConfirmed)
         {

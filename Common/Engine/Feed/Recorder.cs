@@ -448,7 +448,7 @@ public sealed class Recorder : ILogSink
         foreach (string address in _membership.ReportAddresses)
             TransferRequests.TrySendReport(
                 _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit,
-                _ports.ArchivedUntil?.Invoke() ?? default);
+                _ports.ArchivedUntil?.Invoke() ?? default, Protocol.CommandVersions.Newest);
     }
 
     private long Next(long now)

@@ -4,8 +4,8 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// What observers have said about how far their records are durable. Decides nothing: a leader shows it, and keeps log
-/// for it. Written by the transfer thread, read by the loop.
+/// What observers have said about how far their records are durable. No commit depends on it: a leader shows it, and
+/// keeps log for it. Written by the transfer thread, read by the loop.
 /// </summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class ObserverReports
@@ -57,4 +57,7 @@ public readonly record struct ObserverReport(
 {
     /// <summary>It has copied all messages that were trimmed before this index; 0 before 0.6.0.</summary>
     internal LogIndex ArchivedUntil { get; init; }
+
+    /// <summary>The newest command version that it supports; 0 before 0.7.0.</summary>
+    internal uint CommandVersion { get; init; }
 }

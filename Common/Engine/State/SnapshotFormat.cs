@@ -231,6 +231,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Version5"/>, with command version 6.</summary>
     Version6 = 9,
 
+    /// <summary>As <see cref="Version6"/>, with command version 7.</summary>
+    Version7 = 10,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

@@ -83,7 +83,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     /// <inheritdoc/>
     public LogIndex RestoredIndex => _restored;
 
-    /// <summary>1: the edits. 2: sharding. 3: topics. 4: newer retention, and Kafka. 5: Kafka's settings.</summary>
+    /// <summary>The newest of <see cref="CommandVersions"/>.</summary>
     public byte CommandVersion => CommandVersions.Newest;
 
     /// <inheritdoc/>

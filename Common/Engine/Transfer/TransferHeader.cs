@@ -36,7 +36,8 @@ public readonly record struct TransferHeader
 
     /// <summary>
     /// Chunk: records in the body; with 0 and no body it is a sign of life, which takes no credit. Open: most bytes of
-    /// a chunk; a single record or slot may be longer.
+    /// a chunk; a single record or slot may be longer. Report: the newest command version that the observer supports;
+    /// 0 when it does not say.
     /// </summary>
     public uint Count { get; init; }
 

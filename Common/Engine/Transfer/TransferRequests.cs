@@ -44,12 +44,16 @@ public static class TransferRequests
     /// <returns>False when it cannot be sent now.</returns>
     public static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
-        in RecordHeader durable) => TrySendReport(transport, address, clusterId, id, incarnation, durable, default);
+        in RecordHeader durable) =>
+        TrySendReport(transport, address, clusterId, id, incarnation, durable, default, commandVersion: 0);
 
-    /// <summary>The same with <see cref="Replica.ObserverReport.ArchivedUntil"/>.</summary>
+    /// <summary>
+    /// The same with <see cref="Replica.ObserverReport.ArchivedUntil"/> and
+    /// <see cref="Replica.ObserverReport.CommandVersion"/>.
+    /// </summary>
     internal static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
-        in RecordHeader durable, LogIndex archivedUntil)
+        in RecordHeader durable, LogIndex archivedUntil, byte commandVersion)
     {
         Span<byte> frame = stackalloc byte[TransferHeader.SizeBytes];
         Span<byte> name = stackalloc byte[NodeId.LengthMax];
@@ -60,6 +64,7 @@ public static class TransferRequests
             Stream = incarnation,
             First = durable.Index,
             Until = archivedUntil,
+            Count = commandVersion,
             Chain = durable.Chain,
             Position = durable.TimeMicros,
         }.Encode(frame);

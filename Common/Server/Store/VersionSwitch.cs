@@ -3,6 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
+using Member = Chorus.Raft.Member;
 
 namespace Chorus.Common.Store;
 
@@ -10,11 +11,19 @@ namespace Chorus.Common.Store;
 /// Keeps the commands of a new version out of the log until it is switched on, because the first one stops older
 /// programs. Used by the leader's loop.
 /// </summary>
+/// <remarks>
+/// A cluster may use the versions up to that of its founding release without an operator. It begins with them at once
+/// if it is eager, and otherwise at the first request that needs one.
+/// </remarks>
 internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
 {
+    // Loggers report every second, so a member that is silent for this long is down.
+    private const long SilenceMicros = 2_000_000;
+
     private readonly byte _foundingVersion = ClusterIds.FoundingVersionOf(replica.Options.ClusterId);
     private readonly bool _isEager = ClusterIds.IsEager(replica.Options.ClusterId);
-    private Term _switchedIn;
+    private (Term Term, byte Version) _appended;
+    private (Term Term, long UntilMicros) _wait;
     private bool _hasToldLosses;
 
     /// <summary>The version that is switched on.</summary>
@@ -27,10 +36,28 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
         SwitchIfEager();
         if (version <= CommandVersions.AlwaysEnabled)
             return true;
-        Code code = Check(KvCommandView.OperationOf(command), version, out string message, out string cure);
-        if (code != Code.Ok)
-            replica.Responder.FailForVersion(target, code, message, cure);
-        return code == Code.Ok;
+        // Read before the state, which another thread may apply to.
+        bool isCurrent = replica.Applier.AppliedTerm == replica.Node.Term;
+        if (version <= Enabled)
+            return true;
+        if (KvCommandView.OperationOf(command) == KvCommand.Types.Operation.EnableVersion)
+        {
+            // A member that is down may come back with the older program, and could then never catch up.
+            Code code = replica.Survey.Check(version, out string message, out string cure, needsAllAnswers: true);
+            return code == Code.Ok || Refuse(target, code, message, cure);
+        }
+        if (TopicMutants.VersionsSlipIn || IsAppended(version))
+            return true;
+        // In the clusters of 0.5.0 and 0.6.0, the command itself switches its version on when it is applied.
+        if (version <= _foundingVersion && _foundingVersion < CommandVersions.SingleSwitch)
+            return true;
+        if (!isCurrent)
+            return Refuse(target, Code.Overloaded, "the new leader has not applied the log yet", Responder.TryLater);
+        if (version <= _foundingVersion)
+            return TrySwitchAtFirstUse(target, version);
+        return Refuse(
+            target, Code.Refused, $"this needs command version {version}, which is not switched on in this cluster",
+            $"Upgrade all servers and change readers, and then run: Client command-version {version}");
     }
 
     /// <summary>Once a round of the loop.</summary>
@@ -54,37 +81,76 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
         RaftNode node = replica.Node;
         if (!_isEager || Enabled >= _foundingVersion || _foundingVersion > CommandVersions.Newest)
             return false;
-        if (node.Role != Role.Leader || !node.TransferTarget.IsNone || _switchedIn == node.Term)
+        if (node.Role != Role.Leader || !node.TransferTarget.IsNone || IsAppended(_foundingVersion))
             return false;
         byte[] command = CommandVersions.Enable(_foundingVersion);
         if (replica.Survey.Check(_foundingVersion, out _, out _) != Code.Ok
             || !replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
             return false;
-        _switchedIn = node.Term;
-        replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, _foundingVersion);
+        Append(command, _foundingVersion);
         return true;
     }
 
-    private Code Check(KvCommand.Types.Operation operation, byte version, out string message, out string cure)
+    // Goes to the newest version that all members support, so that a new cluster does not run by older rules.
+    private bool TrySwitchAtFirstUse(in ReplyTarget target, byte needed)
     {
-        message = cure = "";
-        // Read before the state, which another thread may apply to.
-        bool isCurrent = replica.Applier.AppliedTerm == replica.Node.Term;
-        if (version <= Enabled)
-            return Code.Ok;
-        // A member that is down may come back with the older program, and could then never catch up.
-        if (operation == KvCommand.Types.Operation.EnableVersion)
-            return replica.Survey.Check(version, out message, out cure, needsAllAnswers: true);
-        if (version <= _foundingVersion || TopicMutants.VersionsSlipIn)
-            return Code.Ok;
-        if (!isCurrent)
+        uint common = Math.Min(_foundingVersion, CommandVersions.Newest);
+        foreach (Member member in replica.Node.Configuration.All.Where(member => member.Id != replica.Options.Id))
         {
-            message = "the new leader has not applied the log yet";
-            cure = Responder.TryLater;
-            return Code.Overloaded;
+            uint? supported = VersionOf(member);
+            if (supported is null && WaitsForSilentMembers())
+            {
+                return Refuse(
+                    target, Code.Overloaded, $"{member.Id} has not yet reported which commands it supports",
+                    Responder.TryLater);
+            }
+            if (supported < needed)
+            {
+                return Refuse(
+                    target, Code.Refused,
+                    $"this needs command version {needed}, and {member.Id} supports versions up to {supported}",
+                    "Install the newer program on every member first");
+            }
+            common = Math.Min(common, supported ?? CommandVersions.PreviousRelease);
         }
-        message = $"this needs command version {version}, which is not switched on in this cluster";
-        cure = $"Upgrade all servers and change readers, and then run: Client command-version {version}";
-        return Code.Refused;
+        byte version = (byte)Math.Max(common, needed);
+        byte[] command = CommandVersions.Enable(version);
+        if (!replica.Proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
+            return false;
+        Append(command, version);
+        return true;
+    }
+
+    // Null if the member has not been heard.
+    private uint? VersionOf(Member member)
+    {
+        if (member.Kind != MemberKind.Observer)
+            return replica.Survey.VersionOf(member);
+        if (replica.Ports.Reports?.Find(member) is not { } report)
+            return null;
+        return Math.Max(report.CommandVersion, CommandVersions.PreviousRelease);
+    }
+
+    // Once in a term, so that a member that is down cannot hold up the request for long.
+    private bool WaitsForSilentMembers()
+    {
+        long nowMicros = replica.Clock.MonotonicMicros;
+        if (_wait.Term != replica.Node.Term)
+            _wait = (replica.Node.Term, nowMicros + SilenceMicros);
+        return nowMicros < _wait.UntilMicros;
+    }
+
+    private bool IsAppended(byte version) => _appended.Term == replica.Node.Term && version <= _appended.Version;
+
+    private void Append(byte[] command, byte version)
+    {
+        _appended = (replica.Node.Term, version);
+        replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, command, version);
+    }
+
+    private bool Refuse(in ReplyTarget target, Code code, string message, string cure)
+    {
+        replica.Responder.FailForVersion(target, code, message, cure);
+        return false;
     }
 }

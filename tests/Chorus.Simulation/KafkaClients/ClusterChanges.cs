@@ -175,7 +175,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     {
         await SwitchOffAsync();
         world.Messages.Contents = new([]);
-        Start(backup: null, CommandVersions.Newest);
+        Start(backup: null, Plan.FoundingVersionOf(world.Store.World.Seed));
         world.Changed?.Invoke(Change.EmptyRestart, null);
         await CreateAsync();
     }

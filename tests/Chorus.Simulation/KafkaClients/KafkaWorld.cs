@@ -19,10 +19,10 @@ internal sealed class KafkaWorld
     public KafkaWorld(ulong seed, TextWriter? live)
     {
         // Every second cluster was founded by an older release, and needs the operator's switch.
-        byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : CommandVersions.Newest;
+        byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : Plan.FoundingVersionOf(seed);
         Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
-        BeginsWithVersion6 = version == CommandVersions.Newest && seed / 16 % 2 == 1;
+        BeginsWithVersion6 = version != CommandVersions.AlwaysEnabled && seed / 16 % 2 == 1;
         HasRounds = seed / 8 % 2 == 1;
         HasEpochs = seed / 2 % 2 == 0;
         HasRaces = seed / 4 % 2 == 0;

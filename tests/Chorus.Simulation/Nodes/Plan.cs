@@ -241,6 +241,9 @@ internal sealed class Plan
     /// <summary>Whether it also has shared consumers.</summary>
     public static bool HasQueues(ulong seed) => HasKafka(seed) && (seed % 8 == 7 || seed > LastTopicSeedWithoutQueues);
 
+    /// <summary>The founding version of a cluster that needs no operator's switch: of 0.6.0, or of today.</summary>
+    public static byte FoundingVersionOf(ulong seed) => seed % 5 < 2 ? CommandVersions.Newest : CommandVersions.Jobs;
+
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch
     {

@@ -24,7 +24,7 @@ internal sealed class SimulationContext
         Applied = new AppliedLog(History);
         // The others were founded by an older release.
         if ((Plan.HasKafka(seed) || Plan.KindOf(seed) == RunKind.Compaction) && seed / 4 % 2 == 1)
-            ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
+            ClusterId = ClusterIds.WithVersion(ClusterId, Plan.FoundingVersionOf(seed));
         if (Plan.KindOf(seed) is RunKind.Topics or RunKind.Compaction)
             Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
     }

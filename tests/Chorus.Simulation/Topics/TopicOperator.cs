@@ -56,7 +56,12 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
     /// <summary>Switches the newer command versions on, at some time, and often one after the other.</summary>
     public void Switch() => caller.After(1_500_000, () =>
     {
-        byte version = caller.NowMicros % 2 == 0 ? CommandVersions.Settings : CommandVersions.Newest;
+        byte version = (caller.NowMicros % 4) switch
+        {
+            1 => CommandVersions.Jobs,
+            3 => CommandVersions.Newest,
+            _ => CommandVersions.Settings,
+        };
         if (caller.IsRunning)
             caller.Write(CommandVersions.Enable(version), _ => Switch());
     });

@@ -127,7 +127,6 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         "Client", "consumer", verb, topic, QueueJob.Consumer, "-servers", cluster.Servers, "-timeout", "60", "-o",
         "json"))!;
 
-    // The first pause switches command version 6 on, under workers that have run with version 5 so far.
     private async Task PauseAsync(KeyValueStore store)
     {
         run.Say("the queue is paused over a fail-over");

@@ -42,6 +42,7 @@ public sealed class CommandVersionTests : IDisposable
         Assert.Equal(Enumerable.Range(1, 11), KindsOf(3));
         Assert.Equal(Enumerable.Range(12, 5), KindsOf(4));
         Assert.Equal([17, 18, 19, 20, 21, 30, 31, 32, 33], KindsOf(5));
+        Assert.Equal([22, .. Enumerable.Range(34, 10)], KindsOf(6));
         Assert.Equal(
             [5, 20, 21, 30, 42, 45],
             Enum.GetValues<Operation>().Where(one => CommandVersions.Of(one) is > 0 and <= 4).Select(one => (int)one));
@@ -61,7 +62,7 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
-    public async Task A_new_cluster_switches_at_the_first_use()
+    public async Task A_new_cluster_switches_to_the_newest_version_at_the_first_use_of_any()
     {
         using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
         await using ChorusClient client = Connect(replica);
@@ -70,7 +71,38 @@ public sealed class CommandVersionTests : IDisposable
         Assert.Equal(4u, (await replica.StatusAsync())!.EnabledCommandVersion);
 
         Assert.True((await client.WriteAsync(OfVersion5)).IsOk);
-        Assert.Equal(5u, (await replica.StatusAsync())!.EnabledCommandVersion);
+        Assert.Equal(CommandVersions.Newest, (await replica.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Theory]
+    [InlineData(5)]
+    [InlineData(6)]
+    public async Task A_new_cluster_keeps_the_version_that_an_operator_has_chosen(byte version)
+    {
+        using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        await using ChorusClient client = Connect(replica);
+
+        Assert.True((await client.WriteAsync(CommandVersions.Enable(version))).IsOk);
+        Assert.True((await client.WriteAsync(OfVersion5)).IsOk);
+
+        Assert.Equal(version, (await replica.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Fact]
+    public void A_cluster_of_the_last_release_gets_version_7_only_from_an_operator()
+    {
+        using var replica = new RunningReplica(
+            FormatsWriter.Founder, StoredFormats.Copy(6, JobFormats.Directory, _folder.Path));
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
+
+        Assert.Equal(0, Run("topic", "create", "prices-of-today", "-compact"));
+        Assert.Equal(0, Run("command-version"));
+        Assert.StartsWith("command version 6; Client command-version 7", program.Out, StringComparison.Ordinal);
+        Assert.Equal(2, Run("command-version", "7"));
+        Assert.Contains("Loggers refuse the snapshots", program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, Run("command-version", "7", "-yes"));
+        Assert.Equal("command version 7\n", program.Out);
     }
 
     [Fact]
@@ -88,7 +120,7 @@ public sealed class CommandVersionTests : IDisposable
             Assert.Equal(2, program.Run("command-version", "5", "-servers", replica.ClientAddress));
             Assert.Contains("change readers", program.Error, StringComparison.Ordinal);
             program.Run("doctor", "-servers", replica.ClientAddress);
-            Assert.Contains("command version 4; Client command-version 6", program.Out, StringComparison.Ordinal);
+            Assert.Contains("command version 4; Client command-version 7", program.Out, StringComparison.Ordinal);
             Assert.Equal(0, program.Run("command-version", "5", "-yes", "-servers", replica.ClientAddress));
             Assert.Equal("command version 5\n", program.Out);
         }
@@ -133,6 +165,7 @@ public sealed class CommandVersionTests : IDisposable
     [Theory]
     [InlineData(5, SnapshotSection.Version5)]
     [InlineData(6, SnapshotSection.Version6)]
+    [InlineData(7, SnapshotSection.Version7)]
     public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();

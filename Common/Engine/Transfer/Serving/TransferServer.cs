@@ -291,6 +291,7 @@ public sealed class TransferServer : IDisposable
             _source.Reports?.Set(new ObserverReport(new NodeId(id), report.Stream, report.First, report.Position, now)
             {
                 ArchivedUntil = report.Until,
+                CommandVersion = report.Count,
             });
         }
         return true;

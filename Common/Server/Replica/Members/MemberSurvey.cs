@@ -144,6 +144,13 @@ internal sealed class MemberSurvey(
         return Code.Ok;
     }
 
+    /// <summary>The newest command version that a voter or learner supports; null if it has not answered.</summary>
+    public uint? VersionOf(Member member) =>
+        _said.TryGetValue(member.Id, out Said said)
+        && (said.Incarnation == member.Incarnation || member.Incarnation == 0)
+            ? said.CommandVersion
+            : null;
+
     private IEnumerable<Member> Others() =>
         node.Configuration.All.Where(member => member.Id != options.Id && member.Kind != MemberKind.Observer);
 

@@ -154,7 +154,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         SnapshotSection since = _state switch
         {
-            { EnabledVersion: >= CommandVersions.Jobs } => SnapshotSection.Version6,
+            { HasVersion7: true } => SnapshotSection.Version7,
+            { HasVersion6: true } => SnapshotSection.Version6,
             { EnabledVersion: CommandVersions.Settings } => SnapshotSection.Version5,
             { KeepsOldestExtents: true } => SnapshotSection.Retention,
             _ => SnapshotSection.Topics,

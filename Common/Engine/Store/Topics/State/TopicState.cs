@@ -39,6 +39,9 @@ internal sealed class TopicState
     /// <summary>Whether consumers follow the rules of command version 6.</summary>
     public bool HasVersion6 => EnabledVersion >= CommandVersions.Jobs;
 
+    /// <summary>Whether command version 7 is switched on.</summary>
+    public bool HasVersion7 => EnabledVersion >= CommandVersions.JobErrors;
+
     /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
     public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
