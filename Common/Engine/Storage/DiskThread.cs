@@ -12,6 +12,7 @@ public sealed class DiskThread : IDiskExecutor, IDisposable
     private readonly Thread _thread;
     private readonly bool _standsBack;
     private readonly IoRetry _patience;
+    private readonly DiskMonitor? _monitor;
     private volatile bool _stopping;
 
     /// <summary>Starts the thread.</summary>
@@ -19,8 +20,14 @@ public sealed class DiskThread : IDiskExecutor, IDisposable
     /// <param name="wake">Called on this thread after every job: tells the loop to look for completions.</param>
     /// <param name="standsBack">Whether others come first when the processors are busy. Default false.</param>
     public DiskThread(string name, Action wake, bool standsBack = false)
+        : this(name, wake, monitor: null, standsBack)
     {
-        (_wake, _standsBack) = (wake, standsBack);
+    }
+
+    /// <summary>Starts a thread whose calls to files a monitor watches.</summary>
+    internal DiskThread(string name, Action wake, DiskMonitor? monitor, bool standsBack = false)
+    {
+        (_wake, _monitor, _standsBack) = (wake, monitor, standsBack);
         _patience = new IoRetry(() => !_stopping);
         _thread = new Thread(Run) { Name = name, IsBackground = true };
         _thread.Start();
@@ -55,6 +62,7 @@ public sealed class DiskThread : IDiskExecutor, IDisposable
         if (_standsBack)
             Background.EnterThread();
         _patience.Enter();
+        using IDisposable? watch = _monitor?.WatchThread();
         while (TryTake(out IDiskJob? job))
         {
             DiskWork.Run(job);

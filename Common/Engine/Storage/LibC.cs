@@ -69,6 +69,7 @@ internal static partial class LibC
     /// <summary>Makes the contents of a file durable, and no metadata that reading them does not need.</summary>
     public static void SyncData(SafeFileHandle file, string path)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Flush, path);
         if (OperatingSystem.IsLinux())
         {
             if (Uninterrupted(() => DataSync(file)) != 0)
@@ -84,6 +85,7 @@ internal static partial class LibC
     /// <returns>False where the file system does that for no directory: it syncs files only.</returns>
     public static bool SyncDirectory(string path)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Flush, path);
         if (OperatingSystem.IsWindows())
             return WindowsFiles.SyncDirectory(path);
         using SafeFileHandle directory = PosixStorage.OnceThereAreFree(() => OpenDirectory(path));

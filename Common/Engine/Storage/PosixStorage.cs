@@ -23,6 +23,7 @@ public sealed class PosixStorage : IStorage
     public PosixStorage(string path)
     {
         Location = Path.GetFullPath(path);
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, Location);
         if (!Directory.Exists(Location))
         {
             Translated(() => Directory.CreateDirectory(Location));
@@ -53,6 +54,7 @@ public sealed class PosixStorage : IStorage
     {
         get
         {
+            using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, Location);
             try
             {
                 return OperatingSystem.IsWindows() ? WindowsFiles.FreeBytes(Location) : _drive!.AvailableFreeSpace;
@@ -68,6 +70,7 @@ public sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public IReadOnlyList<string> List()
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, Location);
         string[] names = OnceThereAreFree(() => Directory.EnumerateFiles(Location)
             .Where(path => !(OperatingSystem.IsWindows() && WindowsFiles.TryRemoveDeleted(path)))
             .Select(path => Path.GetFileName(path))
@@ -120,6 +123,7 @@ public sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public bool Exists(string name)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         // File.Exists takes every failure for a file that is not there; a new vote would stand in for the one that was.
         try
         {
@@ -134,6 +138,7 @@ public sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public void Rename(string from, string to)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(from));
         if (_ledger is { } ledger)
             Translated(() => ledger.Rename(from, to, () => Move(PathOf(from), PathOf(to))));
         else
@@ -143,6 +148,7 @@ public sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public void Delete(string name)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         _ledger?.Removing(name);
         if (OperatingSystem.IsWindows())
             WindowsFiles.Delete(PathOf(name));
@@ -160,6 +166,7 @@ public sealed class PosixStorage : IStorage
     /// <summary>Moves a file to another directory, where none has its name.</summary>
     internal void MoveTo(PosixStorage other, string name)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         _ledger?.Removing(name);
         Translated(() => File.Move(PathOf(name), other.PathOf(name)));
     }
@@ -238,6 +245,7 @@ public sealed class PosixStorage : IStorage
     private IStorageFile PastTheCache(
         string name, FileMode mode, FileAccess access, Func<string, SafeFileHandle, IStorageFile> file)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         PosixFile cached = Open(name, mode, access);
         string path = PathOf(name);
         if (UncachedFile.TryOpen(path, access == FileAccess.ReadWrite) is not { } handle)
@@ -249,6 +257,7 @@ public sealed class PosixStorage : IStorage
     private PosixFile Open(string name, FileMode mode, FileAccess access)
     {
         string path = PathOf(name);
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
         try
         {
             return new PosixFile(
@@ -280,11 +289,19 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     public SafeFileHandle Handle => handle;
 
     /// <inheritdoc/>
-    public long Length => RandomAccess.GetLength(handle);
+    public long Length
+    {
+        get
+        {
+            using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
+            return RandomAccess.GetLength(handle);
+        }
+    }
 
     /// <inheritdoc/>
     public void Write(long offset, ReadOnlySpan<byte> bytes)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Write, path);
         try
         {
             RandomAccess.Write(handle, bytes, offset);
@@ -298,6 +315,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     /// <inheritdoc/>
     public int Read(long offset, Span<byte> into)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Read, path);
         int total = 0;
         while (total < into.Length)
         {
@@ -312,6 +330,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     /// <inheritdoc/>
     public void SetLength(long length)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Write, path);
         try
         {
             RandomAccess.SetLength(handle, length);
@@ -326,6 +345,7 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     /// <exception cref="DiskFullException">There is no room.</exception>
     public void Reserve(long length)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Write, path);
         if (!LibC.TryReserve(handle, length, path))
             SetLength(length);
     }
@@ -334,5 +354,9 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     public void Sync() => LibC.SyncData(handle, path);
 
     /// <inheritdoc/>
-    public void Dispose() => handle.Dispose();
+    public void Dispose()
+    {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
+        handle.Dispose();
+    }
 }

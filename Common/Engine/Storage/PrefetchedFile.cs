@@ -21,11 +21,19 @@ internal sealed class PrefetchedFile(string path, SafeFileHandle handle) : IStor
     public string Name { get; } = Path.GetFileName(path);
 
     /// <inheritdoc/>
-    public long Length => RandomAccess.GetLength(handle);
+    public long Length
+    {
+        get
+        {
+            using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
+            return RandomAccess.GetLength(handle);
+        }
+    }
 
     /// <inheritdoc/>
     public int Read(long offset, Span<byte> into)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Read, path);
         int total = 0;
         while (total < into.Length)
         {

@@ -106,6 +106,7 @@ internal sealed class WatchedFile : IStorageFile
     /// <summary>As <see cref="Check"/>, without reading the file.</summary>
     public string? CheckName(string path)
     {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
         _ = File.GetAttributes(path);
         return LibC.IsSameFile(_file.Handle, path) is false ? "was replaced by another file" : Cut();
     }

@@ -72,7 +72,8 @@ internal sealed class AppliedLogFile : IDisposable
             return;
         try
         {
-            RandomAccess.Write(_handle, _unwritten.WrittenSpan, _end);
+            using (DiskMonitor.Begin(FileCallKind.Write, Path))
+                RandomAccess.Write(_handle, _unwritten.WrittenSpan, _end);
             LibC.SyncData(_handle, Path);
         }
         catch (IOException error)

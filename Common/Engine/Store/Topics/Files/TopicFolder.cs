@@ -17,7 +17,7 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     /// <inheritdoc/>
     public long FreeBytes => (Existing ?? parent).FreeBytes;
 
-    private PosixStorage? Existing => _folder ?? (Directory.Exists(Location) ? Created : null);
+    private PosixStorage? Existing => _folder ?? (IsThere() ? Created : null);
 
     private PosixStorage Created => _folder ??= new PosixStorage(Location);
 
@@ -28,7 +28,7 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     public IStorageFile Create(string name)
     {
         // A folder that was removed under a running replica is repaired like any other lost file.
-        if (!Directory.Exists(Location))
+        if (!IsThere())
             _folder = null;
         return Created.Create(name);
     }
@@ -51,7 +51,13 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     /// <inheritdoc/>
     public void SyncDirectory()
     {
-        if (Directory.Exists(Location))
+        if (IsThere())
             Created.SyncDirectory();
+    }
+
+    private bool IsThere()
+    {
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, Location);
+        return Directory.Exists(Location);
     }
 }
