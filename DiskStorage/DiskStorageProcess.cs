@@ -33,7 +33,7 @@ internal static class DiskStorageProcess
         var defaults = new SlotStateMachineOptions();
         SlotFile file = SlotFile.Open(storage, name, owner, defaults.JournalBytes(options.Geometry));
         // The state machine looks for its checkpoint whenever it has applied something.
-        var checkpoints = new DiskThread("checkpoint", () => { });
+        var checkpoints = new DiskThread("checkpoint", () => { }, setting.Disks);
         try
         {
             var slots = new SlotStateMachine(

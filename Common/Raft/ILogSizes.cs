@@ -21,4 +21,11 @@ public interface ILogSizes
     /// <summary>Whether the entries from an index on are in memory; false where only the disk holds them.</summary>
     /// <param name="from">An entry of the log, or the index behind its end.</param>
     bool IsAtHand(LogIndex from);
+
+    /// <summary>
+    /// Whether <see cref="Fit"/> can answer without waiting for the disk. If not, the log begins to read the entries,
+    /// and the core asks again in a later step.
+    /// </summary>
+    /// <param name="from">An entry of the log.</param>
+    internal bool TryLoad(LogIndex from) => true;
 }

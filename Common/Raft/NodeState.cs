@@ -114,6 +114,9 @@ internal sealed class NodeState
     /// <summary>The learners, with their incarnations, that a leader may promote by itself; null: all.</summary>
     public IReadOnlySet<(NodeId, ulong)>? Promotable { get; set; }
 
+    /// <summary>Whether the node leaves elections to the other voters.</summary>
+    public bool HoldsCampaigns { get; set; }
+
     /// <summary>Whether entries wait in the effects to be taken.</summary>
     public bool HasUntakenAppend => Effects.AppendUntil > Effects.AppendFrom;
 
@@ -135,6 +138,7 @@ internal sealed class NodeState
         && (own.Incarnation == 0 || own.Incarnation == Incarnation)
         && !HasLostEntries
         && !Disk.IsStalled(Now)
+        && !HoldsCampaigns
         && !HasUntakenAppend;
 
     /// <summary>The timeout that the node's election timer uses now.</summary>

@@ -418,6 +418,16 @@ public sealed class RaftNode
     /// </summary>
     internal void HoldEntries(LogIndex? from) => _state.HeldFrom = from;
 
+    /// <summary>Keeps the node from campaigning, even if its leader asks for that. It still votes.</summary>
+    internal void HoldCampaigns(bool holds) => _state.HoldsCampaigns = holds;
+
+    /// <summary>The first entry of the own log that a leader's entries would replace; null if there is none.</summary>
+    internal LogIndex? FirstConflictWith(EntryRange entries)
+    {
+        LogIndex difference = _state.Log.FirstDifference(entries);
+        return difference < entries.Until && difference <= _state.Log.Last ? difference : null;
+    }
+
     /// <summary>
     /// Has a leader promote by itself only these learners, named with their incarnations; null ends that. To the others
     /// it is as if they had not caught up.

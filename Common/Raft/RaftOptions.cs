@@ -34,7 +34,7 @@ public sealed record RaftOptions
 
     /// <summary>
     /// Most bytes of entries that only the disk holds, sent to one follower in one heartbeat interval, one message at a
-    /// time (one larger entry still travels): reading them holds up the leader, so a follower that lags so far fetches
+    /// time (one larger entry still travels): reading them burdens the leader, so a follower that lags so far fetches
     /// them elsewhere, and this keeps it going where it cannot. Of uncommitted entries, a voter gets this much at a
     /// time, as often as its window allows. Default 256 KiB.
     /// </summary>

@@ -2,7 +2,7 @@ namespace Chorus.Raft;
 
 /// <summary>
 /// How a leader brings its log to the others: probes for the common entry, then streams. What only the disk holds goes
-/// out as a trickle, for whoever reads it holds up everybody else; who lacks that much fetches it by Transfer.
+/// out as a trickle, because its reads compete with the flushes; who lacks that much fetches it by Transfer.
 /// </summary>
 /// <remarks>Raft §5.3; pipelining: dissertation §10.2.1.</remarks>
 internal sealed class Replication(NodeState state)
@@ -295,6 +295,8 @@ internal sealed class Replication(NodeState state)
             bool isAtHand = state.Sizes.IsAtHand(peer.Next);
             long room = isAtHand ? state.Options.WindowBytes - peer.Window.Bytes : DiskRoom(peer, readBytes);
             if (room <= 0)
+                break;
+            if (!isAtHand && !SlowMutants.LoopReadsOldLog && !state.Sizes.TryLoad(peer.Next))
                 break;
             long bytesMax = Math.Min(room, state.Options.MessageBytes);
             LogIndex until = state.Sizes.Fit(peer.Next, end, bytesMax, out long bytes);

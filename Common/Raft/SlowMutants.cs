@@ -23,6 +23,10 @@ internal static class SlowMutants
         StepDownIgnoresPeers = false,
         // A leader stays although only its disk is slow.
         SlowLeaderStays = false,
+        // A leader stays although one of its other files hangs.
+        LeaderWithHungFileStays = false,
+        // The loop reads old entries for a follower itself.
+        LoopReadsOldLog = false,
         // A learner is promoted by the number of entries that it lacks.
         PromotionByCount = false,
         // Only whole messages show that their sender is alive.

@@ -101,10 +101,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         finally
         {
             if (log is null)
-            {
                 hardState.Dispose();
-                catalog.Dispose();
-            }
         }
     }
 
@@ -125,6 +122,12 @@ public sealed class RecordLog : ILogSizes, IDisposable
 
     /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
     internal SegmentCheck Skipped { get; }
+
+    /// <summary>
+    /// Reads old records for <see cref="TryLoad(LogIndex, LogIndex)"/>, and measures the free space. By default the
+    /// calling thread does, and waits.
+    /// </summary>
+    internal IDiskExecutor Reader { get; set; } = new InlineDiskExecutor();
 
     /// <summary>Where the directory is, for messages.</summary>
     internal string Location => _catalog.Storage.Location;
@@ -215,7 +218,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         if (_failed)
             return;
         _preparer.Tick(nowMicros, _underWay, LastFlushMicros);
-        _preparer.Retry(nowMicros);
+        _preparer.Retry(nowMicros, Reader);
         _remover.Work(nowMicros, IsDiskFull);
         Pump();
     }
@@ -337,6 +340,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
         if (_failed)
             return false;
         Pump();
+        _cold.TakeFinished();
         Exception? error = _preparer.Error ?? _remover.Error;
         if (_underWay && _batch.IsFinished)
         {
@@ -376,7 +380,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
             return from + (ulong)count;
         }
 
-        ColdBlock block = _cold.Get(from.Value, _tail.First);
+        ColdBlock block = _cold.Get(from.Value, from.Value + 1, _tail.First);
         ulong reached = block.Fit(from.Value, Math.Min(until.Value, block.Until), bytesMax);
         bytes = block.StartOf(reached) - block.StartOf(from.Value);
         return new LogIndex(reached);
@@ -384,6 +388,26 @@ public sealed class RecordLog : ILogSizes, IDisposable
 
     /// <inheritdoc/>
     public bool IsAtHand(LogIndex from) => from.Value >= _tail.First && from >= FirstIndex;
+
+    /// <inheritdoc/>
+    bool ILogSizes.TryLoad(LogIndex from) => TryLoad(from);
+
+    /// <summary>
+    /// Whether <see cref="Read"/> of a range, and <see cref="Fit"/> from its first index, need no file if they are
+    /// called next. If they do, <see cref="Reader"/> reads the records and wakes the loop, which asks again after
+    /// <see cref="TryTakeCompletion"/>.
+    /// </summary>
+    internal bool TryLoad(LogIndex from, LogIndex until)
+    {
+        CheckRange(from, until);
+        return from.Value >= _tail.First || _cold.TryLoad(from.Value, until.Value, _tail.First, Reader);
+    }
+
+    /// <summary>The same for one record, and for whatever <see cref="Fit"/> adds to it.</summary>
+    internal bool TryLoad(LogIndex from) => TryLoad(from, from.Next);
+
+    /// <summary>The same for <see cref="HeaderAt"/>.</summary>
+    internal bool TryLoadHeader(LogIndex index) => index == _last.Index || index == Base.Index || TryLoad(index);
 
     /// <summary>
     /// Reads records, from memory or else from the disk. A range that <see cref="Fit"/> answered comes whole; a longer
@@ -457,11 +481,12 @@ public sealed class RecordLog : ILogSizes, IDisposable
         bool isSameCatalog = _extentVersion == _catalog.Version;
         if (isSameCatalog && _extent?.Limit.Index == last)
             return _extent;
-
-        RecordHeader limit = last > Base.Index ? HeaderAt(last) : Base;
+        RecordHeader limit = last > Base.Index && TryLoadHeader(last) ? HeaderAt(last) : EarlierLimit(last);
+        if (isSameCatalog && _extent?.Limit.Index == limit.Index)
+            return _extent;
         // The places are written down anew only where the limit has entered another segment, or the segments changed.
         IReadOnlyList<SegmentPlace> places =
-            isSameCatalog && last.Value < _extentPlacesUntil && limit.Index >= _extent!.Limit.Index
+            isSameCatalog && limit.Index.Value < _extentPlacesUntil && limit.Index >= _extent!.Limit.Index
                 ? _extent.Segments
                 : PlacesUpTo(limit.Index.Value);
         _extentVersion = _catalog.Version;
@@ -506,7 +531,6 @@ public sealed class RecordLog : ILogSizes, IDisposable
         _writer.Dispose();
         _hardState.Dispose();
         _preparer.Dispose();
-        _catalog.Dispose();
     }
 
     private bool HasRoom(long bytes, long reserved)
@@ -519,6 +543,10 @@ public sealed class RecordLog : ILogSizes, IDisposable
         return (_catalog.Storage.KeepsRoom || reserved == NothingReserved)
             && _queue.Bytes + bytes + reserved <= _planner.RoomBytes;
     }
+
+    // While the header of the newest record is being read, other threads go on with what they were shown.
+    private RecordHeader EarlierLimit(LogIndex last) =>
+        _extent?.Limit is { } shown && shown.Index > Base.Index && shown.Index <= last ? shown : Base;
 
     // A segment that was planned but is not renamed yet holds nothing durable, and one that a truncation takes away
     // held nothing committed: neither begins at or before the limit, so neither is ever named.

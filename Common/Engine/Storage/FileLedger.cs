@@ -95,10 +95,11 @@ internal sealed class FileLedger
             entry.Checked = ++_checks;
             if ((entry.Loss ?? Try(() => Compare(entry))) is not { } what)
                 continue;
+            var loss = new FileLoss(_location, entry.Name, what);
             lock (_lock)
             {
                 if (_entries.GetValueOrDefault(entry.Name) == entry && _entries.Remove(entry.Name))
-                    losses.Add(new FileLoss(_location, entry.Name, what));
+                    losses.Add(loss);
             }
         }
         return losses;
@@ -183,10 +184,13 @@ internal sealed class FileLedger
 /// <param name="What">What happened, such as "was removed".</param>
 internal sealed record FileLoss(string Location, string Name, string What)
 {
+    /// <summary>Whether the whole directory was gone when the loss was found.</summary>
+    public bool IsDirectoryGone { get; } = !Directory.Exists(Location);
+
     /// <summary>The file with its directory.</summary>
     public string FullName => Path.Combine(Location, Name);
 
     /// <summary>Names the file, or the directory if all of that is gone.</summary>
     public override string ToString() =>
-        Directory.Exists(Location) ? $"{FullName} {What}" : $"{Location} was removed or renamed";
+        IsDirectoryGone ? $"{Location} was removed or renamed" : $"{FullName} {What}";
 }

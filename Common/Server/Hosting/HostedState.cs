@@ -53,4 +53,7 @@ public sealed record StateSetting(
 {
     /// <summary>Stops the node when files that the state machine adds to it are lost.</summary>
     internal FileWatcher? Files { get; init; }
+
+    /// <summary>For the threads that the state machine starts, so that the node notices if their files hang.</summary>
+    internal DiskMonitor? Disks { get; init; }
 }

@@ -18,12 +18,13 @@ internal sealed class HostedTopics : IDisposable
     /// <param name="memory">Holds the messages in that case.</param>
     /// <param name="fetch">Fetches extents; closed here.</param>
     /// <param name="wakeup">Wakes the loop.</param>
+    /// <param name="disks">Watches the calls to the files.</param>
     /// <param name="makeState">See <see cref="TopicPort.MakeState"/>.</param>
     public HostedTopics(
-        IStorage? directory, MemoryStorage memory, ZmqTransferClient fetch, Wakeup wakeup,
+        IStorage? directory, MemoryStorage memory, ZmqTransferClient fetch, Wakeup wakeup, DiskMonitor disks,
         Func<bool, IStateMachine?>? makeState)
     {
-        (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal), fetch);
+        (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal, disks), fetch);
         _compressor = new DiskThread("compress", wakeup.Signal);
         var port = new TopicPort
         {

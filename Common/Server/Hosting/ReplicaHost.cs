@@ -193,7 +193,8 @@ public sealed class ReplicaHost(
         long start = Stopwatch.GetTimestamp();
         SnapshotStore snapshots = OpenSnapshots(storage, node);
         using var files = new OpenFiles();
-        using var snapshotDisk = new DiskThread("snapshot", wakeup.Signal, standsBack: true);
+        var disks = new DiskMonitor(() => _clock.MonotonicMicros);
+        using var snapshotDisk = new DiskThread("snapshot", wakeup.Signal, disks, standsBack: true);
         // Shown already while the log is repaired: others may need the newest one for the same.
         var shown = new SnapshotView(snapshots.Newest);
         SnapshotPort port = PortOf(snapshots, snapshotDisk, files, shown);
@@ -201,7 +202,7 @@ public sealed class ReplicaHost(
         var reports = new ObserverReports();
         TransferSource source = SourceOf(storage, view, reports, port);
         using TransferThread transfer = Serve(sockets.Transfer, source, port);
-        using var disk = new DiskThread("disk", wakeup.Signal);
+        using var disk = new DiskThread("disk", wakeup.Signal, disks);
         _proofs ??= sockets.Context.Keys is { } keys ? new SessionProofs(keys.ReadServerSecret()) : null;
         ReplicaOptions own =
             OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
@@ -218,21 +219,22 @@ public sealed class ReplicaHost(
             return ExitCodes.Ok;
         // First to end: no file is closed under the disk's hands.
         using DiskThread ending = disk;
+        using var reader = new DiskThread("reader", wakeup.Signal, disks);
         _logger.Recovered((long)Stopwatch.GetElapsedTime(start).TotalMilliseconds, log.Recovered.Log.Count);
         snapshots.MatchRestart(log);
         // Before a file whose state knows more than the log is given up for them.
         if (log.Recovered.HasLostEntries && snapshots.Newest is null)
             CheckBegin(log, LogIndex.Zero);
-        using HostedState state = OpenState(node, directory, log, snapshots);
+        using HostedState state = OpenState(node, directory, log, snapshots, disks);
         CheckBegin(log, snapshots.Restored!.Index);
         // A state in a file must not be ahead of the own log, which the loop's thread would not wait for.
         bool onThread = options.AppliesOnThread || options.KeepsStateInFile;
-        using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal) : null;
+        using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal, disks) : null;
         source.Image = state.Image;
         var poller = new Poller { TrafficMicros = ListenerWatch.LookMicros };
         using HostedTopics? topics = state.Machine.Find<TopicMachine>() is not null
             ? new HostedTopics(
-                directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup,
+                directory?.Storage, _messagesInMemory, sockets.OpenFetch(poller), wakeup, disks,
                 MakeState is null ? null : MakeForReplay)
             : null;
         IClientTransport clients = _faults is null ? sockets.Clients : new SilentClients(sockets.Clients, _faults);
@@ -252,6 +254,8 @@ public sealed class ReplicaHost(
                 Shown = View,
                 Reports = reports,
                 Apply = apply,
+                Reader = directory is null ? null : reader,
+                Disks = disks,
                 Snapshots = port,
                 Counters = () => sockets.Counters.All().Append(relay.Counter),
                 Clock = _clock,
@@ -354,7 +358,7 @@ public sealed class ReplicaHost(
     {
         while (_files!.TryTake() is { } lost)
         {
-            if (!SnapshotNames.TryParse(lost.Loss.Name, out _) || !Directory.Exists(lost.Loss.Location))
+            if (!SnapshotNames.TryParse(lost.Loss.Name, out _) || lost.Loss.IsDirectoryGone)
                 throw lost.ToError();
             replica.Loop.Snapshots?.Taker.Replace(lost.Loss);
         }
@@ -466,7 +470,7 @@ public sealed class ReplicaHost(
     }
 
     private HostedState OpenState(
-        Identity node, NodeDirectory? directory, RecordLog log, SnapshotStore snapshots)
+        Identity node, NodeDirectory? directory, RecordLog log, SnapshotStore snapshots, DiskMonitor disks)
     {
         long start = Stopwatch.GetTimestamp();
         IStateMachine? restored = null;
@@ -480,6 +484,7 @@ public sealed class ReplicaHost(
             log.Recovered.HasLostEntries, snapshots.Start is not null, restored)
         {
             Files = _files,
+            Disks = disks,
         });
         _inUse = state.Machine;
         try

@@ -48,7 +48,7 @@ public static class MetricCatalogue
             "chorus_clock_ahead_seconds", MetricKind.Gauge, "",
             "How far the clock of the machine is ahead of the time in the log."),
         new("chorus_disk_full", MetricKind.Gauge, "", "1 while the disk has no room for another log segment."),
-        new("chorus_disk_hangs", MetricKind.Gauge, "", "1 while a write to the log has made no progress for 10 s."),
+        new("chorus_disk_hangs", MetricKind.Gauge, "", "1 while a call to one of the node's files does not return."),
         new("chorus_writes_blocked", MetricKind.Gauge, "", "1 while the leader refuses writes for lack of disk space."),
         new("chorus_state_bytes", MetricKind.Gauge, "", "Memory used by keys and values, as counted for the quota."),
         new("chorus_memory_quota_bytes", MetricKind.Gauge, "", "Smallest -maxmemory among the voters; 0: no quota."),

@@ -258,8 +258,12 @@ internal sealed class PeerLink
         ReadOnlySpan<byte> records = MarkFor(message);
         if (message is AppendRequest { Entries.Count: > 0 } append)
         {
+            // The entries may have left the memory since the core chose them. It sends them again, as after any loss.
+            if (!_log.TryLoad(append.Entries.From, append.Entries.Until))
+                return;
             records = _log.Read(append.Entries.From, append.Entries.Until, out LogIndex until);
-            Check.That(until == append.Entries.Until, "a message's range was made by Fit, so it reads whole");
+            if (until != append.Entries.Until)
+                return;
         }
         int length = PeerCodec.Encode(EnvelopeTo(message.To), message, _header);
         _transport.Send(address, _header.AsSpan(0, length), records);

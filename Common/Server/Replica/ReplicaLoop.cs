@@ -32,6 +32,7 @@ internal sealed class ReplicaLoop
     private readonly ReplicaTelemetry _telemetry;
     private readonly EventLines _lines;
     private readonly SlowParts _slow;
+    private readonly HungDiskPolicy _hungDisk;
     private readonly BatchWait _batch;
     private readonly TickSchedule _ticks;
     private readonly FeedPublisher? _feed;
@@ -86,6 +87,7 @@ internal sealed class ReplicaLoop
         (context.Survey.Removals, context.Survey.Unsupported) = (extension.Removals, extension.Unsupported);
         _membership = new MembershipChangeHandler(_options, _node, _applier.Changes, _link.PeerAddressOf, _logger);
         _leadershipTransfers = new LeadershipTransferHandler(_options, _node, _clock);
+        _hungDisk = new HungDiskPolicy(context, _leadershipTransfers);
         _operators = new OperatorRequestHandler(
             _node, _membership, _leadershipTransfers, context.Forwarding, context.Survey, _link, _ports.Faults);
         _joins = new JoinRequestHandler(
@@ -94,13 +96,17 @@ internal sealed class ReplicaLoop
 
         (_quota, _disks) = LimitWrites();
         _applier.Due = _due = new DueCommands(context, extension);
-        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _slow, _liveness);
+        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _slow, _hungDisk, _liveness);
         if (_ports.Shown is { } shown)
             _telemetry.Status = new(shown, _options.Id, _node, _log, _applier, report, _clock);
         _writes = new WriteRequests(context, extension);
         _requests = new ClientRequestHandler(context, extension, _writes, _operators, report);
 
         _ticks = new TickSchedule(_options, _clock.MonotonicMicros);
+        // The start may still wait for files. So other threads never see a log that seems empty.
+        if (_ports.View is not null)
+            _log.ExtentUpTo(_node.Commit);
+        _log.Reader = _ports.Reader ?? _log.Reader;
         _log.Flush();
         foreach (string note in _log.RecoveryNotes)
             _logger.RecoveryNote(_options.Id, note);
@@ -360,6 +366,9 @@ internal sealed class ReplicaLoop
                 continue;
             }
             ApplyEffects(default);
+            // Taken for a lost message, too: the headers have been read when the leader sends it again.
+            if (message.Message is AppendRequest { Entries: { Count: > 0 } entries } && !TryLoadHeaders(entries))
+                continue;
             _telemetry.Trips.Received(message.Message);
             LogIndex before = _log.LastIndex;
             long begin = frame.Records.IsEmpty ? 0 : _telemetry.BeginAppend();
@@ -370,6 +379,18 @@ internal sealed class ReplicaLoop
         }
         left = true;
         return true;
+    }
+
+    /// <summary>
+    /// Whether memory holds the own headers that a leader's entries may need: the one that <see cref="Receive"/>
+    /// compares, or the one that a truncation makes the last.
+    /// </summary>
+    private bool TryLoadHeaders(EntryRange entries)
+    {
+        LogIndex compared = LogIndex.Min(_node.Commit, entries.Until.Previous);
+        bool hasCompared = compared < entries.From || compared < _log.FirstIndex || _log.TryLoadHeader(compared);
+        bool hasKept = _node.FirstConflictWith(entries) is not { } conflict || _log.TryLoadHeader(conflict.Previous);
+        return hasCompared && hasKept;
     }
 
     private void Receive(Message message, ReadOnlySpan<byte> records)
@@ -463,6 +484,8 @@ internal sealed class ReplicaLoop
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
         _slow.Work(now);
+        _hungDisk.Work(now);
+        _context.Survey.Resources!.OwnDiskHangs = _slow.DiskHangs || _hungDisk.Hung is not null;
         Flush();
         return true;
     }

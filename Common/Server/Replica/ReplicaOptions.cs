@@ -150,6 +150,9 @@ public sealed record ReplicaOptions
     /// <summary>After this long with only heartbeats, the loop sleeps from one to the next; null: never.</summary>
     internal long? IdleAfterMicros { get; init; }
 
+    /// <summary>A call to a file hangs if it has not returned after this long; longer where flushes are slow.</summary>
+    internal long FileHangMicros { get; init; } = 5_000_000;
+
     /// <summary>Seed of the randomised timeouts.</summary>
     public ulong Seed { get; init; } = 1;
 

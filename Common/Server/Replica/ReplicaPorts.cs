@@ -41,6 +41,14 @@ public sealed record ReplicaPorts
     /// </summary>
     public ITransferClientTransport? Fetch { get; init; }
 
+    /// <summary>
+    /// Reads old log and measures the free space; null: the loop does that itself, which suits only storage in memory.
+    /// </summary>
+    internal IDiskExecutor? Reader { get; init; }
+
+    /// <summary>Watches the calls that the replica's other threads make to files; null: nothing does.</summary>
+    internal DiskMonitor? Disks { get; init; }
+
     /// <summary>Snapshots; null: none are taken, and the log is kept whole.</summary>
     public SnapshotPort? Snapshots { get; init; }
 

@@ -11,10 +11,13 @@ namespace Chorus.Simulation.Disk;
 internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskPace pace, Action wake)
     : IDiskExecutor
 {
+    private const long HangPollMicros = 20_000;
+
     private readonly Queue<IDiskJob> _jobs = new();
     private bool _isBusy;
     private bool _isStopped;
     private long _pausedUntil;
+    private DiskMonitor.Call? _hungCall;
 
     /// <summary>Called with whatever a job let escape: a simulated crash.</summary>
     public required Action<CrashException> Crashed { get; init; }
@@ -27,7 +30,18 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
     /// <summary>The directory whose flushes take time; null: each job takes the time of one.</summary>
     public SimulatedStorage? Storage { get; init; }
 
+    /// <summary>The directory whose reads take time; null: reads take none.</summary>
+    public SimulatedStorage? ReadStorage { get; init; }
+
+    /// <summary>Whether its jobs write nothing, and so wait for no flush.</summary>
+    public bool OnlyReads { get; init; }
+
+    /// <summary>How the thread hangs while the log goes on; null: it never does.</summary>
+    public HangingFile? File { get; init; }
+
     private long Flushes => Storage?.Flushes ?? 0;
+
+    private long Reads => ReadStorage?.Reads ?? 0;
 
     public void Post(IDiskJob job)
     {
@@ -61,11 +75,12 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
     // A job is complete as soon as its second step has run, so the flush of that step is charged in advance.
     private void Write(IDiskJob job)
     {
-        long before = Flushes;
+        (long before, long readsBefore) = (Flushes, Reads);
         Step(job, job.Write, () =>
         {
             long charged = Math.Max(1, Flushes - before + (Storage is { IsDirty: true } ? 1 : 0));
-            Later(charged * FlushMicros(), () => Sync(job));
+            long readMicros = (Reads - readsBefore) * pace.ReadMicros;
+            Later(readMicros + (OnlyReads ? 0 : charged * FlushMicros()), () => Sync(job));
         });
     }
 
@@ -118,10 +133,42 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
         if (_isStopped)
             return;
         if (_pausedUntil > world.Now)
+        {
             world.At(_pausedUntil, () => RunUnlessPaused(action));
-        else
-            action();
+            return;
+        }
+        if (File is { } file && file.Hangs())
+        {
+            _hungCall ??= file.Caller.Begin(FileCallKind.Access, file.Path);
+            world.After(HangPollMicros, () => RunUnlessPaused(action));
+            return;
+        }
+        _hungCall?.Dispose();
+        _hungCall = null;
+        action();
     }
+}
+
+/// <summary>A file of a thread that may stop responding.</summary>
+/// <param name="Path">Its name, for the status.</param>
+/// <param name="Caller">Announces the thread's calls to the monitor of its process.</param>
+/// <param name="Hangs">Whether calls to it wait now.</param>
+internal sealed record HangingFile(string Path, DiskMonitor.Caller Caller, Func<bool> Hangs);
+
+/// <summary>The files that can hang while the log is written as usual.</summary>
+[Flags]
+internal enum HungFiles
+{
+    None = 0,
+    Messages = 1,
+    Snapshots = 2,
+
+    /// <summary>Those of the state machine: slots, or a log of applied commands.</summary>
+    State = 4,
+
+    /// <summary>Reads of old segments.</summary>
+    OldLog = 8,
+    All = Messages | Snapshots | State | OldLog,
 }
 
 /// <summary>How fast a disk is; faults change it while it runs.</summary>
@@ -135,4 +182,7 @@ internal sealed class DiskPace
 
     /// <summary>What each flush takes in addition, on a disk that is slow for good.</summary>
     public long SteadyFlushMicros { get; set; }
+
+    /// <summary>What each read takes.</summary>
+    public long ReadMicros { get; set; }
 }

@@ -37,6 +37,7 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
     {
         ObjectDisposedException.ThrowIf(_disposed, this);
         storage.BeforeRead();
+        storage.Reads++;
         if (!IsCold)
             return image.Read(offset, into);
         ReadOnlySpan<byte> rest = image.Cold().AsSpan((int)Math.Min(offset, image.Length));
@@ -62,7 +63,11 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
         image.Sync();
     }
 
-    public void Dispose() => _disposed = true;
+    public void Dispose()
+    {
+        storage.NoteCall();
+        _disposed = true;
+    }
 
     private void RequireWritable()
     {

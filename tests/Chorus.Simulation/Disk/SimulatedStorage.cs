@@ -60,12 +60,25 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>Called before a file is deleted.</summary>
     public Action<string>? Deleting { get; set; }
 
+    /// <summary>Whether a replica's loop is running, which must not call the disk.</summary>
+    public bool IsLoopRunning { get; set; }
+
+    /// <summary>Where the loop has called it all the same; null if it has not.</summary>
+    public string? CalledByLoop { get; private set; }
+
     public string Location => location;
 
     // Of every other machine blocks are longer than a sector, so that one which is written again can be torn.
     public int SequentialBytes { get; } = location.Sum(character => character) % 2 == 0 ? 256 : 8_192;
 
-    public long FreeBytes => CapacityBytes - Images.Sum(image => image.Length);
+    public long FreeBytes
+    {
+        get
+        {
+            NoteCall();
+            return CapacityBytes - Images.Sum(image => image.Length);
+        }
+    }
 
     // After a loss of power one file may have two names.
     private FileImage[] Images => _images ??= [.. _names.Values.Distinct()];
@@ -252,11 +265,22 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         throw new CrashException();
     }
 
+    // Nothing is thrown here, because production code could take that for a failure of the disk.
+    internal void NoteCall()
+    {
+        if (IsLoopRunning)
+            CalledByLoop ??= Environment.StackTrace;
+    }
+
     internal void BeforeRead()
     {
+        NoteCall();
         if (HasDied)
             throw new CrashException();
     }
+
+    /// <summary>The reads of files so far.</summary>
+    internal long Reads { get; set; }
 
     /// <summary>The flushes so far, of files and of the directory.</summary>
     internal long Flushes { get; private set; }

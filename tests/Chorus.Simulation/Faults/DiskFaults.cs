@@ -17,6 +17,12 @@ internal sealed class DiskFaults(SimulationContext context, SeededRandom random,
             case FaultKind.SlowDisk:
                 victim.Pace.SyncMicros = random.Pick([5_000.0, 50_000, context.Plan.ElectionMicros]);
                 victim.Pace.WriteMicros = random.Pick([50.0, 5_000]);
+                if (context.Seed > Plan.LastSeedWithoutHungFiles)
+                    victim.Pace.ReadMicros = random.Pick([0, 5_000, context.Plan.ElectionMicros]);
+                break;
+            case FaultKind.HungDisk when context.Seed > Plan.LastSeedWithoutHungFiles && random.Chance(0.5):
+                victim.HungFiles = (HungFiles)(1 + random.Next((int)HungFiles.All));
+                micros += context.Plan.FileHangMicros + context.Plan.ElectionMicros;
                 break;
             case FaultKind.HungDisk:
                 victim.HangDisk(micros);
@@ -43,5 +49,7 @@ internal sealed class DiskFaults(SimulationContext context, SeededRandom random,
         node.Storage.DieAtOperation(long.MaxValue);
         node.Pace.SyncMicros = 500;
         node.Pace.WriteMicros = 50;
+        node.Pace.ReadMicros = 0;
+        node.HungFiles = HungFiles.None;
     }
 }

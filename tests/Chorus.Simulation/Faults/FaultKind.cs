@@ -33,7 +33,7 @@ internal enum FaultKind : byte
     /// <summary>A disk becomes slow for a while.</summary>
     SlowDisk,
 
-    /// <summary>A disk does nothing for a while.</summary>
+    /// <summary>A disk does nothing for a while, or only some files beside the log hang.</summary>
     HungDisk,
 
     /// <summary>A sync fails: the node must stop.</summary>

@@ -43,6 +43,9 @@ internal abstract class Machine
 
     public DiskPace MessagePace { get; } = new();
 
+    /// <summary>The files whose calls do not return for now, in this process and in later ones.</summary>
+    public HungFiles HungFiles { get; set; }
+
     /// <summary>The message files that were damaged and are not durably repaired, with their former lengths.</summary>
     public Dictionary<string, int> DamagedMessages { get; } = [];
 
@@ -157,6 +160,13 @@ internal abstract class Machine
         long? micros = _stopInRoundMicros;
         _stopInRoundMicros = null;
         return micros;
+    }
+
+    /// <summary>A round of a replica's loop begins or ends, or stands still while other events run.</summary>
+    public void NoteLoop(bool isRunning)
+    {
+        Storage.IsLoopRunning = isRunning;
+        Messages?.IsLoopRunning = isRunning;
     }
 
     /// <summary>The disk does nothing for a while.</summary>

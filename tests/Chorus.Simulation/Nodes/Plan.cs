@@ -44,6 +44,9 @@ internal sealed class Plan
     /// <summary>Above it, nodes that join a cluster of three or more voters are non-voters.</summary>
     public const ulong LastSeedWithoutNonVoters = 70_000;
 
+    /// <summary>In seeds after this one, reads can be slow, and other files can hang while the log works.</summary>
+    public const ulong LastSeedWithoutHungFiles = 80_000;
+
     /// <summary>Seeds after this one have a lasting slow disk or link: see <see cref="Slow.SlowScenario"/>.</summary>
     public const ulong LastSeedWithoutSlowParts = 900_000;
 
@@ -199,6 +202,7 @@ internal sealed class Plan
         StartsFixed = Voters > 1 && random.Chance(0.7);
         FoundersMeet = StartsFixed;
         (TickMicros, IdleAfterMicros, BatchWaitMicros) = (10_000, 200_000, 4_000);
+        FileHangMicros = 5_000_000;
         Raft = new RaftOptions { MessageBytes = 1 << 10, WindowBytes = 16 << 10, TrickleBytes = 256 };
         Log = new LogOptions
         {
@@ -375,6 +379,9 @@ internal sealed class Plan
 
     /// <summary>An election timeout, in microseconds: the measure of how long faults last.</summary>
     public long ElectionMicros => TickMicros * Raft.ElectionTimeoutTicks;
+
+    /// <summary>When a call to a file counts as hung. Only runs with the default timeouts have the default.</summary>
+    public long FileHangMicros { get; private init; } = 300_000;
 
     /// <summary>How long a voter that has heard a leader elects nobody else, at the least, by its own clock.</summary>
     /// <remarks>The loop may be two ticks late, and one more may be due right after it has heard.</remarks>

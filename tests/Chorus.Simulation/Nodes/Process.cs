@@ -36,6 +36,8 @@ internal sealed class Process : IMachineProcess
     private readonly ObserverReports _reports = new();
     private readonly SimulatedDisk _checkpoints;
     private readonly SimulatedDisk _snapshots;
+    private readonly SimulatedDisk _reader;
+    private readonly DiskMonitor _disks;
     private readonly SimulatedThread _loop;
     private readonly StoppingClock _clock;
     private readonly FeedWatch _published;
@@ -66,25 +68,46 @@ internal sealed class Process : IMachineProcess
         Action work = Work;
         _loop = new SimulatedThread(context, node, random, lagMicros: 30) { Work = () => Guard(work) };
         Action<CrashException> crashed = crash => Guard(() => throw crash);
+        _disks = new DiskMonitor(() => node.Clock.MonotonicMicros);
         SimulatedDisk? messages = context.Plan.Topics is null
             ? null
-            : new(context.Events, random.Fork(), node.MessagePace, _loop.Wake) { Crashed = crashed };
-        _checkpoints = new SimulatedDisk(context.Events, random.Fork(), node.Pace, () => { })
+            : new(context.Events, random.Fork(), node.MessagePace, _loop.Wake)
+            {
+                Crashed = crashed,
+                ReadStorage = node.Messages,
+                File = FileOf(HungFiles.Messages),
+            };
+        // Its chance is no fork, so that runs which read no old log stay as they are.
+        _reader = new SimulatedDisk(context.Events, new SeededRandom(context.Seed), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
             Companion = messages,
+            ReadStorage = node.Storage,
+            OnlyReads = true,
+            File = FileOf(HungFiles.OldLog),
+        };
+        _checkpoints = new SimulatedDisk(context.Events, random.Fork(), node.Pace, () => { })
+        {
+            Crashed = crashed,
+            Companion = _reader,
             Storage = node.Storage,
+            ReadStorage = node.Storage,
+            File = FileOf(HungFiles.State),
         };
         _snapshots = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
             Companion = _checkpoints,
             Storage = node.Storage,
+            ReadStorage = node.Storage,
+            File = FileOf(HungFiles.Snapshots),
         };
         _apply = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
             Companion = _snapshots,
+            ReadStorage = node.Storage,
+            File = FileOf(HungFiles.State),
         };
         Disk = new SimulatedDisk(context.Events, random.Fork(), node.Pace, _loop.Wake)
         {
@@ -140,6 +163,9 @@ internal sealed class Process : IMachineProcess
             Open();
         _loop.Wake();
     }
+
+    private HangingFile FileOf(HungFiles files) =>
+        new($"{_node.Storage.Location}/{files}", _disks.AddCaller(), () => (_node.HungFiles & files) != 0);
 
     private void Meet(Configuration first)
     {
@@ -241,6 +267,8 @@ internal sealed class Process : IMachineProcess
                 View = _view,
                 Reports = _reports,
                 Apply = plan.State.IsAppliedOnThread ? _apply : null,
+                Reader = _reader,
+                Disks = _disks,
                 Snapshots = snapshots,
                 Clock = _clock,
             },
@@ -329,6 +357,7 @@ internal sealed class Process : IMachineProcess
         TickMicros = plan.TickMicros,
         BatchWaitMicros = plan.BatchWaitMicros,
         IdleAfterMicros = plan.IdleAfterMicros,
+        FileHangMicros = plan.FileHangMicros,
         FramesPerRound = plan.FramesPerRound,
         ApplyBytesPerRound = plan.ApplyBytesPerRound,
         OutstandingRequestsMax = plan.OutstandingRequestsMax,
@@ -416,7 +445,7 @@ internal sealed class Process : IMachineProcess
         bool heldBatch = Replica.Loop.HoldsBatch;
         try
         {
-            Replica.DoWork();
+            RunRound();
         }
         catch (ReplicaStoppedException)
         {
@@ -462,6 +491,21 @@ internal sealed class Process : IMachineProcess
         _shown.AfterStep(_context.Invariants.Committed, _log!);
         _context.Trace.Step(_node.Name, core.Term.Value, core.Commit.Value, core.LastIndex.Value, (byte)core.Role);
         _loop.WakeAt(_node.Clock.TrueTimeOf(Replica.NextWorkMicros));
+    }
+
+    private void RunRound()
+    {
+        _node.NoteLoop(isRunning: true);
+        try
+        {
+            Replica.DoWork();
+        }
+        finally
+        {
+            _node.NoteLoop(isRunning: false);
+        }
+        if ((_node.Storage.CalledByLoop ?? _node.Messages?.CalledByLoop) is { } stack)
+            throw new Violation("the loop waits for no file", $"that of {_node.Name} has called the disk\n{stack}");
     }
 
     // In its last round, too, it may have acknowledged entries.

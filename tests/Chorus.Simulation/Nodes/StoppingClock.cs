@@ -36,6 +36,7 @@ internal sealed class StoppingClock(SimulationContext context, Machine machine, 
         if (context.IsStoppedInRound || machine.TakeStopInRound() is not { } micros)
             return;
         context.IsStoppedInRound = true;
+        machine.NoteLoop(isRunning: false);
         try
         {
             machine.Pause(micros);
@@ -48,5 +49,6 @@ internal sealed class StoppingClock(SimulationContext context, Machine machine, 
         }
         if (hasEnded())
             throw new CrashException();
+        machine.NoteLoop(isRunning: true);
     }
 }

@@ -29,6 +29,9 @@ internal sealed class PatientCallers(Cluster cluster, SeededRandom random, long 
 
     public bool IsRunning { get; set; } = true;
 
+    /// <summary>The longest pause between two rounds of operations.</summary>
+    public long PauseMicrosMax { get; set; } = unitMicros / 4;
+
     public bool WritesLargeValues { set => _workload.PaddingMax = value ? PaddingBytesMax : 0; }
 
     /// <summary>Gives an operation to each idle caller.</summary>
@@ -36,7 +39,7 @@ internal sealed class PatientCallers(Cluster cluster, SeededRandom random, long 
     {
         if (!IsRunning || _context.Events.Now < _nextMicros || cluster.Leader is not { } leader)
             return;
-        _nextMicros = _context.Events.Now + random.Between(0, unitMicros / 4);
+        _nextMicros = _context.Events.Now + random.Between(0, PauseMicrosMax);
         if (_elections != _context.Invariants.Elections)
             Array.Clear(_callers);
         _elections = _context.Invariants.Elections;

@@ -1,3 +1,4 @@
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
@@ -57,7 +58,7 @@ internal sealed class SlowCondition
     {
         cluster.Context.Network.SlowLinks.Clear();
         foreach (Machine machine in cluster.All)
-            machine.Pace.SteadyFlushMicros = 0;
+            (machine.Pace.SteadyFlushMicros, machine.Pace.ReadMicros, machine.HungFiles) = (0, 0, HungFiles.None);
     }
 
     public override string ToString() =>

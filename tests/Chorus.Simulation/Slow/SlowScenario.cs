@@ -1,6 +1,7 @@
 using Chorus.Common.Log;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
@@ -67,6 +68,8 @@ internal sealed class SlowScenario
         Action disturb = _context.Plan.Voters == 1
             ? _random.Pick<Action>([RestartOnlyVoter, Join])
             : _random.Pick<Action>([KillLeader, KillLeader, IsolateLeader, RestartFollower, HandOver, Join]);
+        if (_context.Seed % 4 == 0 && _context.Plan is { Voters: > 1, State.IsAppliedOnThread: true })
+            disturb = HangStateOfLeader;
         _context.Trace.Add("", disturb.Method.Name);
         disturb();
         StaySteady();
@@ -79,6 +82,8 @@ internal sealed class SlowScenario
         bool hasBackedOff = Cores.Any(core => core.ElectionTimeoutTicks > _context.Plan.Raft.ElectionTimeoutTicks);
         if (_context.Plan.Voters > 1 && hasBackedOff)
             FailOverAfterCalm();
+        else if (_context.Plan.Voters > 1)
+            ReturnToSlowReads();
     }
 
     public override string ToString() => _condition.ToString();
@@ -166,6 +171,37 @@ internal sealed class SlowScenario
             _context.Network.Block(node.Name, leader);
         }
         AwaitNewLeader();
+    }
+
+    // The files stay hung until the end, so a leader that returned would commit and respond to nobody.
+    private void HangStateOfLeader()
+    {
+        SimulatedNode leader = _cluster.Leader!;
+        leader.HungFiles = HungFiles.State;
+        Pass(_context.Plan.FileHangMicros);
+        Await("a leader whose files hang leaves", RecoveryUnits, () => _cluster.Leader is { } next && next != leader);
+    }
+
+    // A voter returns that lacks more than the others have in memory, and each of their reads outlasts an election.
+    private void ReturnToSlowReads()
+    {
+        (_callers.IsRunning, _callers.PauseMicrosMax) = (true, 0);
+        AwaitWrite();
+        SimulatedNode leader = _cluster.Leader!;
+        SimulatedNode absent = _cluster.Nodes.First(node => node != leader && node.IsRunning);
+        RecordLog log = leader.Process!.Replica.Context.Log;
+        LogIndex missed = log.LastIndex.Next;
+        absent.Kill();
+        Await("the cache has turned over", 2 * RecoveryUnits, () => missed <= log.LastIndex && !log.IsAtHand(missed));
+
+        _context.Trace.Add(absent.Name, "returns to slow reads");
+        foreach (SimulatedNode node in _cluster.Nodes.Where(node => node != absent))
+            node.Pace.ReadMicros = 3 * _context.Plan.ElectionMicros;
+        absent.Start();
+        long end = Now + (SteadyUnits * _context.Plan.ElectionMicros);
+        KeepCommitting(() => Now >= end);
+        _callers.IsRunning = false;
+        Heal();
     }
 
     private void RestartOnlyVoter()

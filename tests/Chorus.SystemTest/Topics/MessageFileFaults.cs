@@ -14,7 +14,7 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         ("damage a message file", DamageAsync), ("lose a message file", LoseAsync),
         ("remove the last good copy", RemoveLastCopyAsync), ("fail a sync of messages", FailSyncAsync),
         ("flush many partitions slowly", FlushSlowlyAsync), ("fill the disk of messages", FillDiskAsync),
-        ("let the log take the room for publishes", CrowdOutAsync),
+        ("let the log take the room for publishes", CrowdOutAsync), ("hang the message files", HangAsync),
     ];
 
     public static byte[] Read(string path)
@@ -111,6 +111,24 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         await cluster.ClientAsync("topic", "delete", "wide");
     }
 
+    // The leader's log works, so only the watch of its other files can make it leave.
+    private async Task HangAsync()
+    {
+        Node leader = await cluster.LeaderAsync();
+        if (await InjectAsync(leader, "delay_enter=600000000", calls: "pwrite64,pwritev") is not { } tracer)
+            return;
+        await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
+        await store.Topic("hung").PublishAsync("before", null, run.Stop);
+        await run.UntilAsync($"{leader.Name} names the file that hangs, and hands over", async () =>
+            await cluster.StatusAsync(leader) is { DiskHangs: true, Role: "follower" } status
+            && status.HungFile.StartsWith(PathOf(leader, ""), StringComparison.Ordinal));
+        await store.Topic("hung").PublishAsync("after", null, run.Stop);
+        tracer.Kill();
+        await run.UntilAsync(
+            $"the disk of {leader.Name} responds again",
+            async () => await cluster.StatusAsync(leader) is { DiskHangs: false });
+    }
+
     // A new topic needs new files, which the full disk refuses until there is room again.
     private async Task FillDiskAsync()
     {
@@ -165,8 +183,8 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         return null;
     }
 
-    // Changes the syncs of the thread that writes the messages; null if that cannot be done here.
-    private async Task<Process?> InjectAsync(Node node, string fault)
+    // Changes system calls of the thread that writes the messages; null if that cannot be done here.
+    private async Task<Process?> InjectAsync(Node node, string fault, string calls = "fdatasync")
     {
         string? thread = OperatingSystem.IsLinux()
             ? Directory.GetDirectories($"/proc/{node.Server.Id}/task").FirstOrDefault(IsOfTopics)
@@ -176,7 +194,7 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
             Process tracer = programs.Start("sh",
             [
                 "-c", "exec strace \"$@\"", "sh", "-p", Path.GetFileName(thread), "-o", "/dev/null",
-                "-e", "trace=fdatasync", "-e", $"inject=fdatasync:{fault}",
+                "-e", $"trace={calls}", "-e", $"inject={calls}:{fault}",
             ]);
             if (await tracer.StandardError.ReadLineAsync(run.Stop) is { } line && line.EndsWith("attached"))
                 return tracer;

@@ -74,6 +74,7 @@ internal sealed class ResourceWorld : IDisposable
             {
                 node.Replica.DoWork();
                 node.Disk.Run();
+                node.Reader.Run();
                 node.AfterRound?.Invoke();
             }
         }
@@ -110,6 +111,11 @@ internal sealed class ResourceWorld : IDisposable
 
         public SessionWorld.Steps Disk { get; } = new();
 
+        /// <summary>Reads old log, and measures the free space.</summary>
+        public SessionWorld.Steps Reader { get; } = new();
+
+        public DiskMonitor Disks { get; } = new(() => world._clock.MonotonicMicros);
+
         public Heard Heard { get; } = new();
 
         public Dictionary<ulong, Response> Answers { get; } = [];
@@ -139,7 +145,15 @@ internal sealed class ResourceWorld : IDisposable
                 MemoryQuotaBytes = QuotaBytes,
                 Snapshots = Snapshots with { YieldsToFullDisk = YieldsToFullDisk },
             };
-            var ports = new ReplicaPorts { Peers = this, Clients = this, Clock = world._clock, Snapshots = port };
+            var ports = new ReplicaPorts
+            {
+                Peers = this,
+                Clients = this,
+                Clock = world._clock,
+                Snapshots = port,
+                Reader = Reader,
+                Disks = Disks,
+            };
             (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Topics?.Invoke(), Heard), true);
         }
 
@@ -149,6 +163,7 @@ internal sealed class ResourceWorld : IDisposable
                 Log.Dispose();
             IsUp = false;
             Disk.Jobs.Clear();
+            Reader.Jobs.Clear();
             _fromPeers.Clear();
         }
 

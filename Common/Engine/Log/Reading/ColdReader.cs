@@ -1,15 +1,21 @@
-using Chorus.Raft;
-
 namespace Chorus.Common.Log;
 
-/// <summary>Reads records that memory no longer holds, in blocks; keeps a few, for readers here and there.</summary>
+/// <summary>
+/// Keeps a few blocks of the records that memory no longer holds, for readers here and there. A loop has them read by
+/// another thread (<see cref="TryLoad"/>); a start or a tool waits for them (<see cref="Get"/>).
+/// </summary>
 internal sealed class ColdReader(SegmentCatalog catalog, int blockBytes)
 {
+    // At this limit a reader asks again when a read has ended.
+    private const int ReadsMax = 3;
+
+    // More than can arrive at once, so each block stays for the round in which it arrives.
     private const int BlocksMax = 4;
-    private const int CursorBytes = 256 << 10;
 
     private readonly List<ColdBlock> _blocks = [];
-    private FileCursor? _cursor;
+    private readonly List<ColdRead> _reads = [];
+    private ColdBlock? _spare;
+    private SegmentCheck.Job? _check;
     private long _uses;
 
     /// <summary>A block that holds an index, and records up to a second one as far as a block reaches.</summary>
@@ -18,7 +24,64 @@ internal sealed class ColdReader(SegmentCatalog catalog, int blockBytes)
     /// <param name="end">Index behind the last one on disk that may be read.</param>
     public ColdBlock Get(ulong from, ulong until, ulong end)
     {
-        ColdBlock? oldest = null;
+        if (Find(from, until) is { } found)
+            return found;
+        Segment segment = catalog.Find(from);
+        if (segment.IsSkipped)
+            SegmentCheck.Run(catalog, segment);
+        ColdRead read = Prepare(segment, from, end);
+        DiskWork.Run(read);
+        Keep(read);
+        return read.Block;
+    }
+
+    /// <summary>Whether <see cref="Get"/> needs no file. If it does, an executor begins to read the block.</summary>
+    public bool TryLoad(ulong from, ulong until, ulong end, IDiskExecutor executor)
+    {
+        if (Find(from, until) is not null)
+            return true;
+        Segment segment = catalog.Find(from);
+        if (segment.IsSkipped && !TryVerify(segment, executor))
+            return false;
+        if (_reads.Count == ReadsMax || IsBeingRead(from))
+            return false;
+        ColdRead read = Prepare(segment, from, end);
+        executor.Post(read);
+        if (read.IsFinished)
+        {
+            Keep(read);
+            return true;
+        }
+        _reads.Add(read);
+        return false;
+    }
+
+    /// <summary>Takes the blocks that the executor has read.</summary>
+    /// <exception cref="LogCorruptionException">A record is not what was written.</exception>
+    /// <exception cref="SkippedSegmentException">A segment that the start has skipped is damaged.</exception>
+    public void TakeFinished()
+    {
+        TakeCheck();
+        while (_reads.Count > 0 && _reads[0].IsFinished)
+        {
+            Keep(_reads[0]);
+            _reads.RemoveAt(0);
+        }
+    }
+
+    /// <summary>
+    /// Forgets everything, because the log was truncated or cut. A read under way may bring dropped records, or find
+    /// its file gone, so its result is ignored.
+    /// </summary>
+    public void Clear()
+    {
+        _blocks.Clear();
+        _reads.Clear();
+        _check = null;
+    }
+
+    private ColdBlock? Find(ulong from, ulong until)
+    {
         foreach (ColdBlock block in _blocks)
         {
             // A block that begins at the index itself reaches as far as any can.
@@ -27,134 +90,56 @@ internal sealed class ColdReader(SegmentCatalog catalog, int blockBytes)
                 block.LastUse = ++_uses;
                 return block;
             }
-            if (oldest is null || block.LastUse < oldest.LastUse)
-                oldest = block;
         }
-        if (oldest is null || _blocks.Count < BlocksMax)
-            _blocks.Add(oldest = new ColdBlock(blockBytes));
-        oldest.LastUse = ++_uses;
-        Load(oldest, from, end);
-        return oldest;
+        return null;
     }
 
-    /// <summary>A block that holds an index, at whatever place in it.</summary>
-    public ColdBlock Get(ulong index, ulong end) => Get(index, index + 1, end);
-
-    /// <summary>Forgets everything: the log was truncated.</summary>
-    public void Clear() => _blocks.Clear();
-
-    private void Load(ColdBlock block, ulong from, ulong end)
+    private bool IsBeingRead(ulong from)
     {
-        block.Begin(from);
-        _cursor ??= new FileCursor(CursorBytes);
-        ulong next = from;
-        while (next < end)
+        foreach (ColdRead read in _reads)
         {
-            Segment segment = catalog.Find(next);
-            if (segment.IsSkipped)
-                SegmentCheck.Run(catalog, segment);
-            (ulong index, long position) = segment.Locate(next);
-            _cursor.Begin(segment.File(catalog.Storage), position, segment.End);
-            ulong until = Math.Min(end, segment.Until);
-            while (index < until)
-            {
-                ReadOnlySpan<byte> record = NextRecord(segment, new LogIndex(index));
-                if (index >= next)
-                {
-                    if (!block.TryAdd(record))
-                        return;
-                    next++;
-                }
-                _cursor.Advance(record.Length);
-                index++;
-            }
+            if (read.Block.First == from)
+                return true;
         }
+        return false;
     }
 
-    private ReadOnlySpan<byte> NextRecord(Segment segment, LogIndex expected)
+    // Where the records of a skipped segment stand is known only after it was verified.
+    private bool TryVerify(Segment segment, IDiskExecutor executor)
     {
-        ReadOnlySpan<byte> bytes = _cursor!.Peek(RecordHeader.SizeBytes);
-        ulong sequence = segment.Header.Sequence;
-        if (BatchMark.TryDecode(bytes, segment.Salt, sequence, _cursor.Position, out _))
-        {
-            _cursor.Advance(BatchMark.SizeBytes);
-            bytes = _cursor.Peek(RecordHeader.SizeBytes);
-        }
-        if (bytes.Length >= RecordHeader.SizeBytes)
-            bytes = _cursor.Peek(Plausible(RecordCodec.Length(bytes), segment.End - _cursor.Position));
-        string? error = RecordCheck.Shape(bytes, expected);
-        if (error is null)
-        {
-            bytes = bytes[..(int)RecordCodec.Length(bytes)];
-            error = RecordCheck.Content(bytes);
-        }
-        return error is null
-            ? bytes
-            : throw LogDamage.Record(catalog.Storage, segment.Header.Name, _cursor.Position, expected, error);
-    }
-
-    private static int Plausible(uint length, long available) =>
-        length > available ? RecordHeader.SizeBytes : Math.Max(RecordHeader.SizeBytes, (int)length);
-}
-
-/// <summary>Records read back from the disk, without the marks between them.</summary>
-internal sealed class ColdBlock(int bytes)
-{
-    private byte[] _bytes = GC.AllocateUninitializedArray<byte>(bytes);
-    private readonly List<int> _starts = [];
-
-    /// <summary>First index.</summary>
-    public ulong First { get; private set; }
-
-    /// <summary>Index behind the last one.</summary>
-    public ulong Until => First + (ulong)_starts.Count;
-
-    /// <summary>Bytes of all records.</summary>
-    public int Used { get; private set; }
-
-    /// <summary>When it was last asked for.</summary>
-    public long LastUse { get; set; }
-
-    public bool Contains(ulong index) => index >= First && index < Until;
-
-    public void Begin(ulong first)
-    {
-        First = first;
-        Used = 0;
-        _starts.Clear();
-    }
-
-    /// <summary>Takes a record, unless the block is full. The first one always fits.</summary>
-    public bool TryAdd(ReadOnlySpan<byte> record)
-    {
-        if (_starts.Count > 0 && Used + record.Length > bytes)
+        if (_check is not null)
             return false;
-        if (record.Length > _bytes.Length)
-            _bytes = GC.AllocateUninitializedArray<byte>(record.Length);
-        record.CopyTo(_bytes.AsSpan(Used));
-        _starts.Add(Used);
-        Used += record.Length;
-        return true;
+        _check = new SegmentCheck.Job(catalog, segment);
+        executor.Post(_check);
+        TakeCheck();
+        return !segment.IsSkipped;
     }
 
-    public int StartOf(ulong index) => index == Until ? Used : _starts[(int)(index - First)];
-
-    public ReadOnlySpan<byte> Slice(ulong from, ulong until) =>
-        _bytes.AsSpan(StartOf(from)..StartOf(until));
-
-    /// <summary>Index behind the last of the records that fit into a number of bytes; at least one.</summary>
-    public ulong Fit(ulong from, ulong until, long bytesMax)
+    private void TakeCheck()
     {
-        long limit = StartOf(from) + bytesMax;
-        ulong low = from + 1, high = until;
-        while (low < high)
+        if (_check is not { IsFinished: true })
+            return;
+        _check.Complete();
+        _check = null;
+    }
+
+    private ColdRead Prepare(Segment segment, ulong from, ulong end)
+    {
+        ColdBlock block = _spare ?? new ColdBlock(blockBytes);
+        _spare = null;
+        block.Begin(from);
+        return new ColdRead(catalog.Storage, segment, block, end);
+    }
+
+    private void Keep(ColdRead read)
+    {
+        read.ThrowIfFailed();
+        if (_blocks.Count == BlocksMax)
         {
-            ulong middle = low + (high - low + 1) / 2;
-            if (StartOf(middle) <= limit)
-                low = middle;
-            else
-                high = middle - 1;
+            _spare = _blocks.MinBy(block => block.LastUse)!;
+            _blocks.Remove(_spare);
         }
-        return low;
+        read.Block.LastUse = ++_uses;
+        _blocks.Add(read.Block);
     }
 }

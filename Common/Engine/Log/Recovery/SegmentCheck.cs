@@ -46,8 +46,8 @@ internal sealed class SegmentCheck(SegmentCatalog catalog)
         executor.Post(_job = new Job(catalog, next));
     }
 
-    // Works on copies, because the loop goes on using the catalog.
-    private sealed class Job(SegmentCatalog catalog, Segment segment) : IDiskJob
+    /// <summary>Verifies one segment. Works on copies, because the loop goes on using the catalog.</summary>
+    internal sealed class Job(SegmentCatalog catalog, Segment segment) : IDiskJob
     {
         private readonly SegmentCatalog _scratch = new(catalog.Storage, catalog.ClusterId);
         private readonly Segment _read = CopyOf(segment);

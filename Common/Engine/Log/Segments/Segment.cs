@@ -4,13 +4,12 @@ namespace Chorus.Common.Log;
 /// One segment file as the loop knows it: which indexes count in it, how far it is written, and where to begin
 /// looking for one.
 /// </summary>
-internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : IDisposable
+internal sealed class Segment(SegmentHeader header, uint salt, long capacity)
 {
     // One entry for this many bytes: a cold read skips at most that much.
     private const long PointDistanceBytes = 64 << 10;
 
     private List<(ulong Index, long Position)> _points = [];
-    private IStorageFile? _file;
 
     public SegmentHeader Header { get; } = header;
 
@@ -63,11 +62,6 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity) : 
         (ulong until, long end) = found + 1 < _points.Count ? _points[found + 1] : (Until, End);
         return index >= until ? end : start + (long)((end - start) * ((index - first) / (double)(until - first)));
     }
-
-    /// <summary>The file, opened for reading at the first call.</summary>
-    public IStorageFile File(IStorage storage) => _file ??= storage.OpenCold(Header.Name);
-
-    public void Dispose() => _file?.Dispose();
 
     private int Find(ulong index) => _points.FindFloor(index, point => point.Index);
 }

@@ -1,7 +1,7 @@
 namespace Chorus.Common.Log;
 
 /// <summary>The segments that make up the log, by rising first index, each ending where the next begins.</summary>
-internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDisposable
+internal sealed class SegmentCatalog(IStorage storage, Guid clusterId)
 {
     private readonly List<Segment> _segments = [];
     private readonly List<string> _superseded = [];
@@ -35,7 +35,6 @@ internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDispos
         while (_segments.Count > 0 && _segments[^1].Header.First >= from)
         {
             _superseded.Add(_segments[^1].Header.Name);
-            _segments[^1].Dispose();
             _segments.RemoveAt(_segments.Count - 1);
         }
         if (_segments.Count > 0)
@@ -54,8 +53,6 @@ internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDispos
         if (count == 0)
             return [];
         string[] names = [.. _segments.Take(count).Select(segment => segment.Header.Name)];
-        for (int i = 0; i < count; i++)
-            _segments[i].Dispose();
         _segments.RemoveRange(0, count);
         Version++;
         return names;
@@ -66,8 +63,6 @@ internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDispos
     public IReadOnlyList<string> TakeAll()
     {
         string[] names = [.. _segments.Select(segment => segment.Header.Name).Reverse()];
-        foreach (Segment segment in _segments)
-            segment.Dispose();
         _segments.Clear();
         Version++;
         return names;
@@ -115,11 +110,5 @@ internal sealed class SegmentCatalog(IStorage storage, Guid clusterId) : IDispos
             from = end;
         }
         return bytes;
-    }
-
-    public void Dispose()
-    {
-        foreach (Segment segment in _segments)
-            segment.Dispose();
     }
 }

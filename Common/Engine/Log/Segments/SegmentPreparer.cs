@@ -19,6 +19,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     private const long SlowFlushMicros = 50_000;
 
     private readonly PrepareJob _job = new(storage);
+    private readonly FreeSpaceProbe _freeSpace = new(storage);
     private bool _working;
     private bool _started;
     private long _retryAtMicros;
@@ -115,19 +116,20 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     /// Tries again where the device was full, once a second. Where a file that is ready is no room, looks each time
     /// whether there is still enough.
     /// </summary>
-    public void Retry(long nowMicros)
+    public void Retry(long nowMicros, IDiskExecutor reader)
     {
         if (!IsFull)
         {
-            IsFull = !storage.KeepsRoom && storage.FreeBytes < options.SegmentSizeBytes;
+            if (!storage.KeepsRoom && _freeSpace.TryMeasure(reader, out long leftBytes))
+                IsFull = leftBytes < options.SegmentSizeBytes;
             return;
         }
         if (_retryAtMicros == 0)
             _retryAtMicros = nowMicros + RetryMicros;
-        if (nowMicros < _retryAtMicros)
+        if (nowMicros < _retryAtMicros || !_freeSpace.TryMeasure(reader, out long freeBytes))
             return;
         _retryAtMicros = 0;
-        if (storage.FreeBytes >= options.SegmentSizeBytes)
+        if (freeBytes >= options.SegmentSizeBytes)
             IsFull = false;
     }
 
@@ -148,7 +150,10 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     {
         _working = false;
         if (_job.Error is DiskFullException)
+        {
             IsFull = true;
+            _freeSpace.Invalidate();
+        }
         else if (_job.Error is not null)
             Error = _job.Error;
         else if (!_job.IsUnderWay)

@@ -70,8 +70,8 @@ internal sealed class BatchApplier : Applier
     /// <inheritdoc/>
     public override bool HasWork(LogIndex commit) => _underWay
         ? _batch.IsFinished
-        : (State.Machine.HasRoom && AppliedIndex < Limit(commit)) || Reads.HasServable(AppliedIndex) || WantsTable
-            || Snapshots is { Step.IsDue: true };
+        : (State.Machine.HasRoom && AppliedIndex < Limit(commit) && _log.TryLoad(AppliedIndex.Next))
+            || Reads.HasServable(AppliedIndex) || WantsTable || Snapshots is { Step.IsDue: true };
 
     private LogIndex Limit(LogIndex commit) => LogIndex.Min(commit, _log.DurableIndex);
 
@@ -79,7 +79,7 @@ internal sealed class BatchApplier : Applier
     {
         LogIndex limit = Limit(commit);
         LogIndex next = AppliedIndex.Next;
-        for (long bytes = 0; next <= limit && bytes < bytesMax;)
+        for (long bytes = 0; next <= limit && _log.TryLoad(next) && bytes < bytesMax;)
         {
             LogIndex until = _log.Fit(next, limit.Next, bytesMax - bytes, out _);
             ReadOnlySpan<byte> records = _log.Read(next, until, out next);

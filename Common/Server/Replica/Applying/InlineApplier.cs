@@ -26,10 +26,10 @@ internal sealed class InlineApplier(
         Due?.Look(AppliedIndex, AppliedTerm);
         bool worked = Reads.HasServable(AppliedIndex) | StepSnapshot();
         Reads.Serve(AppliedIndex);
-        if (AppliedIndex >= commit)
+        if (!HasRecords(commit))
             return worked;
         long bytes = 0;
-        while (AppliedIndex < commit && bytes < bytesMax)
+        while (HasRecords(commit) && bytes < bytesMax)
         {
             LogIndex from = AppliedIndex.Next;
             LogIndex until = log.Fit(from, commit.Next, bytesMax - bytes, out _);
@@ -45,7 +45,9 @@ internal sealed class InlineApplier(
 
     /// <inheritdoc/>
     public override bool HasWork(LogIndex commit) =>
-        AppliedIndex < commit || Reads.HasServable(AppliedIndex) || Snapshots is { Step.IsDue: true };
+        HasRecords(commit) || Reads.HasServable(AppliedIndex) || Snapshots is { Step.IsDue: true };
+
+    private bool HasRecords(LogIndex commit) => AppliedIndex < commit && log.TryLoad(AppliedIndex.Next);
 
     private bool StepSnapshot()
     {

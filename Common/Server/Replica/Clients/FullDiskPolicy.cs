@@ -103,9 +103,10 @@ internal sealed class FullDiskPolicy(
     private void HandOver(long nowMicros)
     {
         PeerStatus[] able = [.. ActiveVoters().Where(peer => voters.DiskOf(peer.Id) == DiskState.HasRoom)];
-        if (!IsMajority(able.Length))
+        PeerStatus[] electable = [.. able.Where(peer => !voters.DiskHangs(peer.Id))];
+        if (!IsMajority(able.Length) || electable.Length == 0)
             return;
-        NodeId successor = able.MaxBy(peer => peer.Match.Value).Id;
+        NodeId successor = electable.MaxBy(peer => peer.Match.Value).Id;
         _transferAtMicros = nowMicros + TransferPauseMicros;
         counters.DiskHandOvers++;
         logger.HandsOverForDisk(options.Id, successor);

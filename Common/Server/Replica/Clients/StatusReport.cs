@@ -11,7 +11,7 @@ namespace Chorus.Common.Replica;
 /// <summary>Describes a node to those who ask for its status.</summary>
 internal sealed class StatusReport(
     ReplicaContext replica, IReplicaExtension extension, RemovalWatch? removal, RoundTrips trips, SlowParts slow,
-    PeerLiveness hearing)
+    HungDiskPolicy hungDisk, PeerLiveness hearing)
 {
     // An observer reports at least every second.
     private const long ReportPatienceMicros = 2_500_000;
@@ -67,10 +67,11 @@ internal sealed class StatusReport(
             Repair = _node.HasLostEntries ? LossText : removal?.Removal ?? "",
             ClockAheadMs = replica.Time.WallAheadMicros / 1_000,
             SlowFlushMicros = (ulong)slow.FlushMicros,
-            DiskHangs = slow.DiskHangs,
+            FlushMicros = (ulong)(replica.Ports.Disks?.FlushMicros ?? 0),
             CommitsHang = slow.CommitsHang,
             ElectionTimeoutMs = (ulong)(_node.ElectionTimeoutTicks * _options.TickMicros / 1_000),
         };
+        DescribeHang(status);
         status.OpenPorts.AddRange(_options.OpenPorts);
         _options.AddToStatus?.Invoke(status);
         status.Marks.AddRange(replica.Survey.Marks());
@@ -95,6 +96,14 @@ internal sealed class StatusReport(
         status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
         status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);
         return status;
+    }
+
+    private void DescribeHang(Status status)
+    {
+        if (hungDisk.Hung is { } call)
+            (status.DiskHangs, status.HungFile, status.HungMicros) = (true, call.Path, (ulong)call.Micros);
+        else if (slow.DiskHangs)
+            (status.DiskHangs, status.HungFile, status.HungMicros) = (true, _log.Location, (ulong)_log.StalledMicros);
     }
 
     private MemberStatus Describe(Member member, IReadOnlyList<PeerStatus> peers)

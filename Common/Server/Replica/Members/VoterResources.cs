@@ -13,11 +13,18 @@ internal sealed class VoterResources(NodeId self, long quotaBytes, RaftNode node
     private const long FreshMicros = 1_500_000;
 
     private readonly Dictionary<NodeId, long> _quotas = [];
-    private readonly Dictionary<NodeId, (DiskState State, long AtMicros)> _disks = [];
+    private readonly Dictionary<NodeId, (DiskState State, bool Hangs, long AtMicros)> _disks = [];
     private (string Text, long AtMicros) _leaderRefusal = ("", 0);
 
     /// <summary>Whether the leader needs fresh reports of the disks.</summary>
-    public bool IsUrgent { get; set; }
+    public bool IsUrgent
+    {
+        get => field || OwnDiskHangs;
+        set;
+    }
+
+    /// <summary>Whether this node's disk has stopped responding.</summary>
+    public bool OwnDiskHangs { get; set; }
 
     /// <summary>The state of this node's disk.</summary>
     public DiskState OwnDisk { get; set; }
@@ -44,6 +51,9 @@ internal sealed class VoterResources(NodeId self, long quotaBytes, RaftNode node
     /// <summary>The state of another member's disk; null without a recent report.</summary>
     public DiskState? DiskOf(NodeId member) =>
         _disks.TryGetValue(member, out var disk) && IsFresh(disk.AtMicros) ? disk.State : null;
+
+    /// <summary>Whether another member has last reported that its disk does not respond.</summary>
+    public bool DiskHangs(NodeId member) => _disks.TryGetValue(member, out var disk) && disk.Hangs;
 
     /// <summary>The leader's request to the other members.</summary>
     public StatusRequest Request()
@@ -73,6 +83,7 @@ internal sealed class VoterResources(NodeId self, long quotaBytes, RaftNode node
         status.MemoryQuotaBytes = (ulong)quotaBytes;
         status.DiskFull |= OwnDisk != DiskState.HasRoom;
         status.LogBlocked = OwnDisk == DiskState.Blocked;
+        status.DiskHangs |= OwnDiskHangs;
     }
 
     /// <summary>Takes a member's response.</summary>
@@ -80,7 +91,7 @@ internal sealed class VoterResources(NodeId self, long quotaBytes, RaftNode node
     {
         SetQuota(member, status.MemoryQuotaBytes);
         DiskState state = status.LogBlocked ? DiskState.Blocked : status.DiskFull ? DiskState.Full : DiskState.HasRoom;
-        _disks[member] = (state, clock.MonotonicMicros);
+        _disks[member] = (state, status.DiskHangs, clock.MonotonicMicros);
     }
 
     private void SetQuota(NodeId member, ulong bytes)

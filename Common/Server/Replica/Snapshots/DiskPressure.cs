@@ -18,6 +18,7 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     // A log whose disk was full looks for room once a second.
     private const long RecoveryMicros = 1_500_000;
 
+    private readonly FreeSpaceProbe _freeSpace = new(store.Storage);
     private long _lookAtMicros;
     private long _freedUntilMicros;
     private bool _needsEntry;
@@ -54,6 +55,9 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     {
         if (nowMicros < _lookAtMicros)
             return false;
+        long freeBytes = 0;
+        if (!log.IsRemoving && !_freeSpace.TryMeasure(log.Reader, out freeBytes))
+            return false;
         _lookAtMicros = nowMicros + LookMicros;
         (WantsSnapshot, KeepBytes, _needsEntry) = (false, null, false);
         // The free space does not show yet what has been cut.
@@ -62,7 +66,6 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
             NoteCut(nowMicros);
             return false;
         }
-        long freeBytes = store.Storage.FreeBytes;
         LogIndex newest = store.Newest?.Index ?? LogIndex.Zero;
         long snapshotBytes = store.Newest?.LengthBytes ?? 0;
         long missingBytes = (ReservedSegments * log.SegmentBytes) + (2 * snapshotBytes) + reservedBytes - freeBytes;
@@ -86,5 +89,9 @@ internal sealed class DiskPressure(RecordLog log, SnapshotStore store)
     }
 
     /// <summary>The log has been cut.</summary>
-    public void NoteCut(long nowMicros) => (_freedUntilMicros, IsReclaiming) = (nowMicros + RecoveryMicros, true);
+    public void NoteCut(long nowMicros)
+    {
+        (_freedUntilMicros, IsReclaiming) = (nowMicros + RecoveryMicros, true);
+        _freeSpace.Invalidate();
+    }
 }

@@ -309,6 +309,8 @@ internal sealed class SnapshotTaker
             _saidNone = true;
             return;
         }
+        if (!_log.TryLoadHeader(Step.Index))
+            return;
         if (_isForMember)
             _logger.SnapshotForMember(_options.Id, Step.Index);
         _header = new SnapshotHeader

@@ -34,12 +34,18 @@ internal sealed class ExtentReplay(
     private LogIndex _last;
     private long _lastMicros;
     private long _notBeforeMicros;
+    private bool _awaitsRecords;
 
     /// <summary>Whether a replay is under way. It needs the snapshots and the log to stay.</summary>
     public bool IsActive => _wanted.Count > 0;
 
     /// <summary>Once a round of the loop.</summary>
-    public bool Work() => _restoring.Work();
+    public bool Work()
+    {
+        if (_awaitsRecords)
+            Continue();
+        return _restoring.Work();
+    }
 
     /// <summary>An extent is whole again.</summary>
     /// <returns>Whether a replay has written it.</returns>
@@ -131,8 +137,11 @@ internal sealed class ExtentReplay(
     private void Continue()
     {
         RecordLog log = source.Log;
+        _awaitsRecords = false;
         if (_copy is not { } copy || _next > _last || _next < log.FirstIndex || log.TimeAt(_next) > _lastMicros)
             End();
+        else if (!log.TryLoad(_next))
+            _awaitsRecords = true;
         else if (Fits(copy.Machine.Find<IStateSize>()?.UsedBytes ?? 0))
         {
             LogIndex from = _next;

@@ -13,7 +13,7 @@ internal sealed record LocalPage(ReadOnlyMemory<byte> Payload, Action Release);
 /// errors and damage to <see cref="TopicReads"/>, which finds them again and reports them. Thread-safe.
 /// </summary>
 internal sealed class LocalPages(
-    IStorage storage, TopicState state, MessageStore store, Freshness freshness, TailPages tail)
+    IStorage storage, DiskMonitor? disks, TopicState state, MessageStore store, Freshness freshness, TailPages tail)
 {
     private const int SpareBuildersMax = 4;
 
@@ -49,6 +49,7 @@ internal sealed class LocalPages(
         page.Next = Math.Max(page.Next, key.First);
         lock (_reader)
         {
+            using IDisposable? watch = disks?.WatchThread();
             if (!_reader.TryFill(key, bytes, page) || page.IsEmpty)
                 return null;
         }

@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -25,6 +26,8 @@ internal sealed class MessageStore : IMessageSink
     private readonly TopicDisk _disk;
     private readonly MessageFlush _flush;
     private readonly PieceWriter _pieces;
+    private readonly FreeSpaceProbe _freeSpace;
+    private readonly IDiskExecutor _reader;
     private readonly IClock _clock;
     private readonly ILogger _logger;
 
@@ -43,10 +46,11 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
     public MessageStore(
-        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed, IClock clock,
-        ILogger logger)
+        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed,
+        IDiskExecutor reader, IClock clock, ILogger logger)
     {
-        _trimmed = trimmed;
+        (_trimmed, _reader) = (trimmed, reader);
+        (_freeSpace, _freeBytes) = (new FreeSpaceProbe(port.Storage), port.Storage.FreeBytes);
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
@@ -105,8 +109,7 @@ internal sealed class MessageStore : IMessageSink
     {
         get
         {
-            if (_clock.MonotonicMicros >= _lookAtMicros)
-                (_freeBytes, _lookAtMicros) = (_port.Storage.FreeBytes, _clock.MonotonicMicros + LookMicros);
+            MeasureFreeSpace();
             return _freeBytes;
         }
     }
@@ -203,6 +206,9 @@ internal sealed class MessageStore : IMessageSink
     /// <param name="durable">The last index that is durable in this node's log, and stored as committed.</param>
     public void Work(LogIndex durable)
     {
+        // A result that waited for the next question could be hours old by then.
+        if (_freeSpace.IsUnderWay)
+            MeasureFreeSpace();
         if (_flush.TryBegin(_held))
             AfterWrite(_flush.Run);
         if (_isWriting)
@@ -212,6 +218,12 @@ internal sealed class MessageStore : IMessageSink
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
             Write();
+    }
+
+    private void MeasureFreeSpace()
+    {
+        if (_clock.MonotonicMicros >= _lookAtMicros && _freeSpace.TryMeasure(_reader, out long freeBytes))
+            (_freeBytes, _lookAtMicros) = (freeBytes, _clock.MonotonicMicros + LookMicros);
     }
 
     private bool IsWriteDue(long now)
@@ -238,7 +250,11 @@ internal sealed class MessageStore : IMessageSink
             if (!hasRoom && !_isDiskFull)
                 _logger.MessagesWithoutRoom(_options.Id);
             _isDiskFull = !hasRoom;
-            _lookAtMicros = garbage.Count > 0 ? 0 : _lookAtMicros;
+            if (garbage.Count > 0)
+            {
+                _lookAtMicros = 0;
+                _freeSpace.Invalidate();
+            }
             cut.ForEach(NoteDamaged);
             if (hasRoom)
             {

@@ -61,7 +61,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
         var trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
         trimmed.Recover(state, node.Commit);
-        state.Sink = _store = new MessageStore(options, port, state, _disk, trimmed, clock, logger);
+        IDiskExecutor reader = replica.Ports.Reader ?? _log.Reader;
+        state.Sink = _store = new MessageStore(options, port, state, _disk, trimmed, reader, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
         if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
         {
@@ -77,8 +78,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = (key, _) => _reads.Wake(key);
-        LocalPages =
-            new LocalPages(port.Storage, state, _store, _freshness, new TailPages(state, _store.Cache, _freshness));
+        LocalPages = new LocalPages(
+            port.Storage, replica.Ports.Disks, state, _store, _freshness,
+            new TailPages(state, _store.Cache, _freshness));
         _store.Appended += LocalPages.Tail.Wake;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
