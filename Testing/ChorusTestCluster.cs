@@ -11,7 +11,8 @@ namespace Chorus.Testing;
 /// <remarks>
 /// Simulated time passes while a call waits for its response, and in <see cref="Advance"/>. So a test that awaits one
 /// call after the other is deterministic; a different <see cref="ChorusTestClusterOptions.Seed"/> gives a different
-/// run. Thread-safe.
+/// run. The client library's pauses and leases go by the same time. While it pauses or waits for messages, that time
+/// passes at about the speed of real time. Thread-safe.
 /// </remarks>
 public sealed class ChorusTestCluster : IAsyncDisposable
 {

@@ -9,8 +9,9 @@ namespace Chorus.Testing;
 /// A client by the real protocol, under the rules of <see cref="ChorusClient"/>: a command is sent again in its session
 /// until it is answered, and applied once.
 /// </summary>
-internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockHost
+internal sealed class TestClient : ICommandClient, IEndpoint, IHasClientContext, ILockHost
 {
+    // Longer than any fetch of the library waits for messages.
     private const long AttemptMicros = 1_000_000;
     private const long PauseMicros = 20_000;
 
@@ -24,19 +25,20 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockH
     private ulong _session;
     private ulong _sequence;
     private bool _isOpening;
+    private bool _hasLastCallTimedOut;
     private string _target;
 
     public TestClient(TestWorld world, IEnumerable<string> servers, string name = "client")
     {
         (_world, _name) = (world, name);
-        Leases = new TestLeases(world);
+        Context = new ClientContext(new TestTime(world), new TestLeases(world));
         _servers = [.. servers];
         _target = _servers[0];
         world.Network.Open(Address, this);
         world.Failed += FailAll;
     }
 
-    public LeaseScheduler Leases { get; }
+    public ClientContext Context { get; }
 
     private string Address => $"{_name}:1";
 
@@ -63,6 +65,9 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockH
 
         /// <summary>Whether it was sent and not refused for certain.</summary>
         public bool MayBeApplied { get; set; }
+
+        /// <summary>Set while it lets time pass at the speed of real time, and not as fast as possible.</summary>
+        public IDisposable? PacedWait { get; set; }
 
         public TaskCompletionSource<ClientResult> Answer { get; } = new(
             LeaseScheduler.Current is null ? TaskCreationOptions.RunContinuationsAsynchronously : default);
@@ -114,12 +119,34 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockH
             var begun = new Call(body.ToArray(), isWrite, deadline);
             _calls.Add(begun);
             _world.Events.At(deadline, () => GiveUp(begun));
-            _world.Await();
+            Await(begun);
             Send(begun);
             return begun;
         });
         return new ValueTask<ClientResult>(
             cancellation.CanBeCanceled ? call.Answer.Task.WaitAsync(cancellation) : call.Answer.Task);
+    }
+
+    // The library repeats some calls without end: fetches that wait for messages, and renewals during an outage. They
+    // are paced until their first attempt has failed, or they would make time race.
+    private void Await(Call call)
+    {
+        bool isRepeated = (LeaseScheduler.Current is not null && _hasLastCallTimedOut)
+            || (!call.IsWrite && TopicTraffic.Of(call.Body) == Traffic.LongPoll);
+        if (!isRepeated)
+        {
+            _world.Await();
+            return;
+        }
+        call.PacedWait = _world.Pacer.BeginWait();
+        _world.Events.After(AttemptMicros, () =>
+        {
+            if (!_calls.Contains(call))
+                return;
+            call.PacedWait.Dispose();
+            call.PacedWait = null;
+            _world.Await();
+        });
     }
 
     private void Send(Call call)
@@ -258,7 +285,11 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockH
             return;
         _held.Remove(call);
         _asked.Remove(call.Request);
-        _world.Answered();
+        _hasLastCallTimedOut = _world.Events.Now >= call.Deadline;
+        if (call.PacedWait is { } wait)
+            wait.Dispose();
+        else
+            _world.Answered();
         call.Complete(answer => answer.SetResult(result));
         if (call.IsWrite && result.IsOk)
             _world.NoteChange();
@@ -270,6 +301,7 @@ internal sealed class TestClient : ICommandClient, IEndpoint, ILeaseHost, ILockH
         _calls.Clear();
         foreach (Call call in failed)
         {
+            call.PacedWait?.Dispose();
             call.Complete(answer => answer.SetException(
                 new InvalidOperationException($"a node of the test cluster has failed: {error.Message}", error)));
         }

@@ -6,14 +6,14 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Testing;
 
 /// <summary>
-/// Time, network and chance of one cluster. Time passes only while somebody waits for an answer, or asks for it; so a
-/// test that awaits one call after the other runs the same each time. Everything in it is touched with the lock only.
+/// Time, network and chance of one cluster. Time passes only while somebody waits, or asks for it; so a test that
+/// awaits one call after the other runs the same each time. Only the agenda and the pacer are used without the lock.
 /// </summary>
 internal sealed class TestWorld
 {
     private readonly Lock _gate = new();
     private int _awaited;
-    private bool _isRunning;
+    private int _isRunning;
 
     public TestWorld(ChorusTestClusterOptions options)
     {
@@ -21,6 +21,7 @@ internal sealed class TestWorld
         Random = new SeededRandom(options.Seed);
         Network = new SimulatedNetwork(Events, Random.Fork()) { Rules = { KeepsOrder = true } };
         Clock = new TestClock(Events);
+        Pacer = new TestPacer(Pace);
     }
 
     public ChorusTestClusterOptions Options { get; }
@@ -32,6 +33,10 @@ internal sealed class TestWorld
     public SimulatedNetwork Network { get; }
 
     public TestClock Clock { get; }
+
+    public TestAgenda Agenda { get; } = new();
+
+    public TestPacer Pacer { get; }
 
     public Guid ClusterId { get; } =
         ClusterIds.WithVersion(new("7e577e57-0000-4000-8000-000000000001"), CommandVersions.Newest);
@@ -59,24 +64,11 @@ internal sealed class TestWorld
         }
     }
 
-    /// <summary>Runs an action as an event, without letting time pass. Any thread.</summary>
+    /// <summary>Runs an action between two events, without letting time pass. Any thread; it never blocks.</summary>
     public void Post(Action action)
     {
-        lock (_gate)
-        {
-            // No event runs after a failure, and the action may be what passes the failure on.
-            if (Failure is not null)
-            {
-                action();
-                return;
-            }
-            Await();
-            Events.After(0, () =>
-            {
-                Answered();
-                action();
-            });
-        }
+        Agenda.Add(Clock.MonotonicMicros, action);
+        StartRunning();
     }
 
     /// <summary>Lets time pass until a condition holds, or a span is over.</summary>
@@ -89,7 +81,7 @@ internal sealed class TestWorld
             long until = Events.Now + (long)atMost.TotalMicroseconds;
             while (!condition())
             {
-                if (!Events.RunNext(until))
+                if (!RunNext(until))
                     return condition();
                 ThrowIfFailed();
             }
@@ -108,10 +100,7 @@ internal sealed class TestWorld
     public void Await()
     {
         _awaited++;
-        if (_isRunning)
-            return;
-        _isRunning = true;
-        ThreadPool.UnsafeQueueUserWorkItem(static world => world.Run(), this, preferLocal: false);
+        StartRunning();
     }
 
     /// <summary>An answer has come. With the lock.</summary>
@@ -126,6 +115,12 @@ internal sealed class TestWorld
         Failed?.Invoke(error);
     }
 
+    private void StartRunning()
+    {
+        if (Interlocked.Exchange(ref _isRunning, 1) == 0)
+            ThreadPool.UnsafeQueueUserWorkItem(static world => world.Run(), this, preferLocal: false);
+    }
+
     private void Run()
     {
         while (true)
@@ -133,14 +128,45 @@ internal sealed class TestWorld
             // One event at a time, so that others get their turn: whoever kills a node, for instance.
             lock (_gate)
             {
-                if (_awaited == 0 || Failure is not null)
+                if (Agenda.TryRunNext(Clock.MonotonicMicros))
+                    continue;
+                if (_awaited > 0 && Failure is null)
                 {
-                    _isRunning = false;
-                    return;
+                    RunNext(Events.Now + 1_000_000);
+                    continue;
                 }
-                Events.RunNext(Events.Now + 1_000_000);
+                Interlocked.Exchange(ref _isRunning, 0);
+                // Whoever has posted an action just now has counted on this run.
+                if (Agenda.NextDueMicros <= Clock.MonotonicMicros)
+                    StartRunning();
+                return;
             }
         }
+    }
+
+    private void Pace(TimeSpan span)
+    {
+        lock (_gate)
+        {
+            long until = Events.Now + (long)span.TotalMicroseconds;
+            while (Failure is null && Pacer.IsAwaited && RunNext(until))
+            {
+            }
+            if (Failure is null)
+                return;
+            // No event runs after a failure. But the library's timers do, so that its next call meets the failure.
+            Sleep(span);
+            StartRunning();
+        }
+    }
+
+    // Runs what is due next, and returns false if a time has come first.
+    private bool RunNext(long until)
+    {
+        if (Agenda.TryRunNext(Clock.MonotonicMicros))
+            return true;
+        long timerAt = Clock.TrueTimeOf(Agenda.NextDueMicros);
+        return Events.RunNext(Math.Min(until, timerAt)) || timerAt <= until;
     }
 
     private void ThrowIfFailed()

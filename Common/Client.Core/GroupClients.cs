@@ -5,14 +5,15 @@ namespace Chorus.Common.Client;
 
 /// <summary>A client for each group of a sharded store, made at its first use. Thread-safe.</summary>
 /// <param name="first">The client of the servers that the caller named; not disposed here.</param>
-internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDisposable
+/// <param name="time">The clock of the deadlines that clients get.</param>
+internal sealed class GroupClients(ChorusClient first, TimeProvider time) : IShardNetwork, IAsyncDisposable
 {
     private readonly Lock _lock = new();
     private volatile Dictionary<ByteString, Known> _clients = [];
     private bool _isClosed;
 
     /// <inheritdoc/>
-    public long NowMs => Environment.TickCount64;
+    public long NowMs => time.NowMs();
 
     /// <inheritdoc/>
     public ValueTask<ClientResult> WriteAsync(ShardGroup? group, ReadOnlyMemory<byte> command, ShardCall call) =>
@@ -52,7 +53,7 @@ internal sealed class GroupClients(ChorusClient first) : IShardNetwork, IAsyncDi
 
     /// <inheritdoc/>
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
-        LeaseScheduler.DelayAsync(TimeSpan.FromMilliseconds(ms), cancellation);
+        LeaseScheduler.DelayAsync(TimeSpan.FromMilliseconds(ms), time, cancellation);
 
     /// <inheritdoc/>
     /// <remarks>

@@ -7,7 +7,7 @@ namespace Chorus.Common.Client;
 /// The router allocates for every request. So until the store is known to be sharded, a request reaches the router
 /// only when it needs another route.
 /// </remarks>
-internal sealed class RoutedClient : ICommandClient
+internal sealed class RoutedClient : ICommandClient, IHasClientContext
 {
     private readonly IShardNetwork _gate;
 
@@ -15,10 +15,18 @@ internal sealed class RoutedClient : ICommandClient
     public RoutedClient(ChorusClient client)
     {
         TimeSpan timeout = client.Options.Timeout;
-        (First, Groups) = (client, new GroupClients(client));
+        Context = new ClientContext(TimeProvider.System, LeaseThread.Shared)
+        {
+            Timeout = timeout,
+            Logger = client.Logger,
+        };
+        (First, Groups) = (client, new GroupClients(client, Context.Time));
         _gate = client.Options.Gate?.Invoke(Groups) ?? Groups;
         Router = new ShardRouter(_gate, timeout < TimeSpan.Zero ? long.MaxValue / 2 : (long)timeout.TotalMilliseconds);
     }
+
+    /// <inheritdoc/>
+    public ClientContext Context { get; }
 
     /// <summary>The client of the servers that the caller named.</summary>
     public ChorusClient First { get; }

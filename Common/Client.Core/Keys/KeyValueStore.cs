@@ -256,8 +256,9 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
 
     private async Task FlushQuietlyAsync()
     {
-        bool hasTimeout = _topicRequests.Client is RoutedClient { First.Options.Timeout.Ticks: >= 0 };
-        Task flush = FlushAsync().WaitAsync(hasTimeout ? Timeout.InfiniteTimeSpan : DisposeFlushTime);
+        ClientContext context = _topicRequests.Context;
+        TimeSpan limit = context.Timeout >= TimeSpan.Zero ? Timeout.InfiniteTimeSpan : DisposeFlushTime;
+        Task flush = FlushAsync().WaitAsync(limit, context.Time);
         await flush.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (flush.Exception?.InnerException is { } error)
             Logger?.NotFlushed(error.Message);

@@ -22,12 +22,9 @@ internal abstract class LeaseScheduler : TimeProvider
     /// <summary>The scheduler that runs the calling code; null if none does.</summary>
     public static LeaseScheduler? Current => _current;
 
-    /// <summary>The scheduler for the leases that are held through a client.</summary>
-    public static LeaseScheduler Of(ICommandClient client) => (client as ILeaseHost)?.Leases ?? LeaseThread.Shared;
-
-    /// <summary>Waits on the current scheduler if there is one, and otherwise like <c>Task.Delay</c>.</summary>
-    public static Task DelayAsync(TimeSpan delay, CancellationToken cancellation) =>
-        Task.Delay(delay, Current ?? System, cancellation);
+    /// <summary>Waits on the current scheduler if there is one, and otherwise on a timer of the given clock.</summary>
+    public static Task DelayAsync(TimeSpan delay, TimeProvider time, CancellationToken cancellation) =>
+        Task.Delay(delay, Current ?? time, cancellation);
 
     /// <summary>Calls code that may block, such as a logger, on the thread pool. Its exceptions are dropped.</summary>
     public static void CallApplication(Action call) => _ = Task.Run(call);
@@ -40,6 +37,12 @@ internal abstract class LeaseScheduler : TimeProvider
     /// on the thread pool, and their exceptions are dropped.
     /// </summary>
     public abstract void Cancel(CancellationTokenSource source);
+
+    /// <summary>
+    /// Says that the caller waits for what the timers of this scheduler will do, until it disposes the result.
+    /// Simulated time passes only while somebody waits.
+    /// </summary>
+    public virtual IDisposable? BeginWait() => null;
 
     /// <summary>Runs a queued action or a timer's callback as the current scheduler.</summary>
     protected void Execute(Action action)
@@ -59,10 +62,4 @@ internal abstract class LeaseScheduler : TimeProvider
             _current = outer;
         }
     }
-}
-
-/// <summary>A client with a scheduler of its own: that of a test cluster, whose time is simulated.</summary>
-internal interface ILeaseHost
-{
-    LeaseScheduler Leases { get; }
 }

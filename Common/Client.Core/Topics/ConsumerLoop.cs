@@ -36,25 +36,18 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
         });
         try
         {
-            for (double waitedMs = 0; ;)
+            while (true)
             {
-                // A test cluster's time passes in the waits of fetches, far ahead of the member's clock.
-                if (waitedMs >= member.IntervalMs && client.Requests.Client is not RoutedClient)
-                {
-                    waitedMs = 0;
-                    await member.RenewAsync().WaitAsync(cancellation).ConfigureAwait(false);
-                }
                 (MembershipStatus status, Task changed) = member.Observe();
                 CheckProblems(status);
                 Follow(status, topic, poll);
                 if (options.StopAtEnd && poll.Count == 0 && status.IsSettled)
                     yield break;
-                if (await poll.NextAsync(changed).ConfigureAwait(false) is not var (reader, page))
+                if (await NextAsync(poll, changed).ConfigureAwait(false) is not var (reader, page))
                     continue;
                 OwnedPartition owned = _readers[reader];
                 if (reader.Gap is var (from, until))
                     owned.SkipGap(from, until);
-                waitedMs += page.Count == 0 ? (double)reader.WaitMs / (poll.Count + 1) : 0;
                 if (reader.Next < reader.Until)
                     poll.Add(reader);
                 try
@@ -73,6 +66,13 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
         }
     }
 
+    private async ValueTask<(PartitionReader, List<StoredMessage>)?> NextAsync(PartitionPoll poll, Task changed)
+    {
+        // Without a partition, only the member's timers can end the wait.
+        using IDisposable? wait = poll.Count == 0 ? client.Requests.Context.Leases.BeginWait() : null;
+        return await poll.NextAsync(changed).ConfigureAwait(false);
+    }
+
     private async ValueTask<TopicInfo?> PrepareAsync(TopicInfo topic, CancellationToken cancellation)
     {
         var created = new NewConsumer(client.Requests, client.Name, consumer);
@@ -84,7 +84,7 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
     }
 
     private void LogOmitted(string omitted) =>
-        (client.Requests.Client as RoutedClient)?.First.Logger?.HistoryOmitted(consumer, client.Name, omitted);
+        client.Requests.Context.Logger?.HistoryOmitted(consumer, client.Name, omitted);
 
     // Brings the readers in line with the member's partitions.
     private void Follow(MembershipStatus status, TopicInfo topic, PartitionPoll poll)
@@ -122,7 +122,7 @@ internal sealed class ConsumerLoop(TopicClient client, string consumer, ConsumeO
         if (isRefusal || (status.Assigned is null && !_reading.WaitsAtStart))
             ExceptionDispatchInfo.Throw(error);
 
-        long now = Environment.TickCount64;
+        long now = client.Requests.Time.NowMs();
         _failingSinceMs ??= now;
         if (now - _failingSinceMs < options.Patience.TotalMilliseconds)
             return;

@@ -161,7 +161,7 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
             || await HasOtherMessagesAsync(found, cancellation).ConfigureAwait(false))
             return;
         await Client.ConfigureAsync(Settings, cancellation).ConfigureAwait(false);
-        (requests.Client as RoutedClient)?.First.Logger?.KeepsDeadLetters(name);
+        requests.Context.Logger?.KeepsDeadLetters(name);
     }
 
     private async Task KeepLettersAsync(TopicInfo? found, CancellationToken cancellation)

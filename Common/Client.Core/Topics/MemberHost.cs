@@ -2,24 +2,19 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Real time and a real client for a member, on the lease thread.</summary>
-/// <remarks>Other clients, such as that of a test cluster, may block, so they get the thread pool.</remarks>
+/// <summary>A client and its time for a member, on the scheduler of leases.</summary>
+/// <remarks>The application's own client may block, so its requests get the thread pool.</remarks>
 internal sealed class MemberHost(ICommandClient client) : IMemberHost
 {
-    private readonly LeaseScheduler? _leases = client is RoutedClient ? LeaseThread.Shared : null;
+    private readonly ClientContext _context = ClientContext.Of(client);
 
     /// <inheritdoc/>
-    public long NowMs => Environment.TickCount64;
+    public long NowMs => _context.Time.NowMs();
 
     /// <inheritdoc/>
-    public void After(long delayMs, Action action)
-    {
-        TimeSpan delay = TimeSpan.FromMilliseconds(delayMs);
-        if (_leases is null)
-            _ = Task.Delay(delay).ContinueWith(_ => action(), TaskScheduler.Default);
-        else
-            _ = _leases.CreateTimer(_ => action(), null, delay, Timeout.InfiniteTimeSpan);
-    }
+    public void After(long delayMs, Action action) =>
+        _ = _context.Leases.CreateTimer(
+            _ => action(), null, TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
 
     /// <inheritdoc/>
     public void Write(byte[] command, Action<ClientResult> done) => Send(command, isWrite: true, done);
@@ -30,10 +25,10 @@ internal sealed class MemberHost(ICommandClient client) : IMemberHost
     private void Send(byte[] request, bool isWrite, Action<ClientResult> done)
     {
         async Task ExchangeAsync() => done(await SendAsync(request, isWrite).ConfigureAwait(false));
-        if (_leases is null)
+        if (_context.MayBlock)
             _ = Task.Run(ExchangeAsync);
         else
-            _leases.Post(() => _ = ExchangeAsync());
+            _context.Leases.Post(() => _ = ExchangeAsync());
     }
 
     private async Task<ClientResult> SendAsync(byte[] request, bool isWrite)

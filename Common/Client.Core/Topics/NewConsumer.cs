@@ -110,7 +110,7 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
     private async Task<PartitionBounds[]> FindBoundsAsync(
         TopicInfo topic, TopicSources sources, CancellationToken cancellation)
     {
-        using var timeout = new CancellationTokenSource(CountTime);
+        using var timeout = new CancellationTokenSource(CountTime, requests.Time);
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
         try
         {

@@ -14,6 +14,7 @@ internal sealed class PartitionReader(
     string topic, TopicSources sources, TopicFetch fetch, DeliveryOptions options, bool beginsAnywhere = false)
 {
     private const long WaitNoticeMs = 2_000;
+    private const long PauseMs = 100;
 
     // A server counts as distant if no page has come faster.
     private const long DistantMs = 40;
@@ -21,8 +22,6 @@ internal sealed class PartitionReader(
     // A link that carries a large page at this rate may have room for more, which TCP finds only without pauses.
     private const int LargePageBytes = 128 << 10;
     private const int FastBytesPerMs = 600;
-
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
 
     private readonly TieredPartition _partition = sources.Open();
     private readonly PagesAhead _ahead = new(sources.OpenBacklog, TopicLimits.PageBytesMax);
@@ -68,7 +67,7 @@ internal sealed class PartitionReader(
     {
         Gap = null;
         if (_failingSinceMs is null)
-            _noticeAtMs = Environment.TickCount64 + WaitNoticeMs;
+            _noticeAtMs = sources.NowMs + WaitNoticeMs;
         ReadResult read = await FetchAsync(cancellation).ConfigureAwait(false);
         _isAtEnd = read.Outcome is ReadOutcome.Messages or ReadOutcome.AtEnd && read.Next >= read.End;
         if (read.Outcome == ReadOutcome.TopicGone || (read.Outcome == ReadOutcome.Wait && !MayPass(read)))
@@ -147,7 +146,7 @@ internal sealed class PartitionReader(
     private bool MayPass(ReadResult wait) =>
         wait is { AwaitsLogger: true, Cause: not WaitCause.Download }
         && options.OnGap is not null && !IsConsumer && !sources.ExpectsLogger
-        && Environment.TickCount64 - _failingSinceMs >= options.Patience.TotalMilliseconds / 4;
+        && sources.NowMs - _failingSinceMs >= options.Patience.TotalMilliseconds / 4;
 
     private Task FailAsync(ReadResult read, CancellationToken cancellation)
     {
@@ -159,7 +158,7 @@ internal sealed class PartitionReader(
         if (read.IsRefused)
             throw read.ToException();
         _cause = read.Explanation;
-        long now = Environment.TickCount64;
+        long now = sources.NowMs;
         _failingSinceMs ??= now;
         if (now >= _noticeAtMs)
         {
@@ -172,6 +171,6 @@ internal sealed class PartitionReader(
             var error = new TopicException(TopicError.Unavailable, $"topic {topic} cannot be read: {_cause}");
             (options.OnUnavailable ?? throw error)(error);
         }
-        return Task.Delay(Pause, cancellation);
+        return sources.DelayAsync(PauseMs, cancellation);
     }
 }

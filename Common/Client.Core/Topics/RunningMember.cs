@@ -18,9 +18,6 @@ internal sealed class RunningMember
         _membership.Start();
     }
 
-    /// <inheritdoc cref="ConsumerMembership.IntervalMs"/>
-    public long IntervalMs => _membership.IntervalMs;
-
     /// <summary>Stores an offset, together with effects.</summary>
     /// <param name="partition">The partition.</param>
     /// <param name="offset">The next message to consume.</param>
@@ -66,21 +63,16 @@ internal sealed class RunningMember
         return (_membership.Status, changed.Task);
     }
 
-    /// <inheritdoc cref="ConsumerMembership.Renew"/>
-    public Task RenewAsync() => CallAsync(_membership.Renew);
-
     /// <inheritdoc cref="ConsumerMembership.Leave"/>
-    public Task LeaveAsync() => CallAsync(_membership.Leave);
+    public Task LeaveAsync()
+    {
+        TaskCompletionSource left = NewSignal();
+        _membership.Leave(left.SetResult);
+        return left.Task;
+    }
 
     /// <inheritdoc cref="ConsumerMembership.Abort"/>
     public void Abort() => _membership.Abort();
 
     private static TaskCompletionSource NewSignal() => new(TaskCreationOptions.RunContinuationsAsynchronously);
-
-    private static Task CallAsync(Action<Action> begin)
-    {
-        TaskCompletionSource done = NewSignal();
-        begin(done.SetResult);
-        return done.Task;
-    }
 }

@@ -29,7 +29,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             if (!WasMissing)
                 options.OnMissing?.Invoke();
             WasMissing = true;
-            await Task.Delay(Pause, cancellation).ConfigureAwait(false);
+            await PauseAsync(cancellation).ConfigureAwait(false);
         }
     }
 
@@ -102,7 +102,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     /// <summary>Runs a step of the start, and repeats it in an outage if the options say so.</summary>
     public async ValueTask<T> PersistAsync<T>(Func<ValueTask<T>> step, CancellationToken cancellation)
     {
-        for (long reportMs = long.MinValue; ; await Task.Delay(Pause, cancellation).ConfigureAwait(false))
+        for (long reportMs = long.MinValue; ; await PauseAsync(cancellation).ConfigureAwait(false))
         {
             try
             {
@@ -112,12 +112,14 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
                 && error is WriteOutcomeUnknownException or TopicException { Error: TopicError.Unavailable }
                     or ClientException { Result.Code: not (Code.BadRequest or Code.Refused or Code.TooLarge) })
             {
-                if (Environment.TickCount64 < reportMs)
+                if (requests.Time.NowMs() < reportMs)
                     continue;
-                reportMs = Environment.TickCount64 + (long)options.Patience.TotalMilliseconds;
+                reportMs = requests.Time.NowMs() + (long)options.Patience.TotalMilliseconds;
                 options.OnUnavailable!(
                     new TopicException(TopicError.Unavailable, $"topic {name} cannot be read: {error.Message}"));
             }
         }
     }
+
+    private Task PauseAsync(CancellationToken cancellation) => Task.Delay(Pause, requests.Time, cancellation);
 }

@@ -15,10 +15,14 @@ internal sealed class TopicRequests(ICommandClient client)
     /// <summary>The client.</summary>
     public ICommandClient Client => client;
 
+    /// <summary>The client's time and logger.</summary>
+    public ClientContext Context { get; } = ClientContext.Of(client);
+
+    /// <summary>The clock of all code that sends its requests here.</summary>
+    public TimeProvider Time => Context.Time;
+
     /// <summary>The time that one operation may take.</summary>
-    public TimeSpan Timeout => client is RoutedClient { First.Options.Timeout: { Ticks: > 0 } timeout }
-        ? timeout
-        : TimeSpan.FromSeconds(5);
+    public TimeSpan Timeout => Context.Timeout > TimeSpan.Zero ? Context.Timeout : TimeSpan.FromSeconds(5);
 
     /// <summary>Sends a step. The reply may be a failure.</summary>
     public async ValueTask<TopicReply> TryAsync(TopicStep step, CancellationToken cancellation) =>
@@ -163,13 +167,13 @@ internal sealed class TopicRequests(ICommandClient client)
     private async ValueTask<(TopicReply? Reply, ClientResult Result)> TryAsync(
         string operation, byte[] command, CancellationToken cancellation)
     {
-        for (long end = Environment.TickCount64 + (long)Timeout.TotalMilliseconds; ;)
+        for (long end = Time.NowMs() + (long)Timeout.TotalMilliseconds; ;)
         {
             ClientResult result = await _traced.SendAsync(operation, command, true, cancellation).ConfigureAwait(false);
             TopicReply? reply = TopicResponses.ReplyOf(result);
-            if (reply?.Failure != Failure.Moving || Environment.TickCount64 >= end)
+            if (reply?.Failure != Failure.Moving || Time.NowMs() >= end)
                 return (reply, result);
-            await LeaseScheduler.DelayAsync(MovePause, cancellation).ConfigureAwait(false);
+            await LeaseScheduler.DelayAsync(MovePause, Time, cancellation).ConfigureAwait(false);
         }
     }
 }

@@ -10,6 +10,9 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     private const long RefreshMs = 10_000;
     private const long SilenceMs = 2_000;
 
+    // Null for a client that cannot choose its server, which then has neither followers nor Loggers.
+    private readonly RoutedClient? _routed = client as RoutedClient;
+    private readonly TimeProvider _time = ClientContext.Of(client).Time;
     private readonly int _slot = ShardSlots.Of(Encoding.ASCII.GetBytes(topic));
     private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
     private readonly int _preference = Random.Shared.Next();
@@ -25,7 +28,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
 
     public bool ExpectsLogger => AwaitsLogger || _servesHistory;
 
-    public long NowMs => Environment.TickCount64;
+    public long NowMs => _time.NowMs();
 
     /// <summary>A partition as clients read it: from all servers.</summary>
     public TieredPartition Open() => new(this) { Loggers = Loggers, Others = this };
@@ -34,7 +37,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     public TieredPartition OpenBacklog() => new(this) { Loggers = Loggers, Others = this, IsForBacklog = true };
 
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
-        Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
+        Task.Delay(TimeSpan.FromMilliseconds(ms), _time, cancellation);
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
@@ -49,13 +52,12 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
 
     public async ValueTask<ReadResult> ReadAtAsync(string address, TopicFetch fetch, CancellationToken cancellation)
     {
-        var routed = (RoutedClient)client;
-        ShardRoute? route = routed.Router.Routes[_slot];
+        ShardRoute? route = _routed!.Router.Routes[_slot];
         byte[] query = FetchedPage.Query(topic, new TopicFetch(fetch) { WaitMs = 0 });
         if (route is not null)
             query = RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset).AddTo(query);
         ReadResult read = ReadResult.Silence(fetch);
-        if (routed.Groups.ClientOf(route?.Group) is { } group
+        if (_routed.Groups.ClientOf(route?.Group) is { } group
             && await group.FetchAtAsync(address, query, SilenceMs, cancellation).ConfigureAwait(false)
                 is { IsOk: true } result)
             read = ReadResult.Of(fetch, result);
@@ -63,20 +65,20 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
             cancellation.ThrowIfCancellationRequested();
         // Either would delay each page of a backlog.
         if (read.Cause is WaitCause.Silent or WaitCause.Behind)
-            _avoidedUntil[address] = Environment.TickCount64 + RefreshMs;
+            _avoidedUntil[address] = NowMs + RefreshMs;
         return read;
     }
 
     public async ValueTask<string[]> FollowersAsync(CancellationToken cancellation)
     {
         await RefreshAsync(RefreshMs, cancellation).ConfigureAwait(false);
-        long now = Environment.TickCount64;
+        long now = NowMs;
         return [.. _known.Followers.Where(address => _avoidedUntil.GetValueOrDefault(address, long.MinValue) < now)];
     }
 
     public async ValueTask<string[]?> LoggersAsync(CancellationToken cancellation)
     {
-        if (client is not RoutedClient)
+        if (_routed is null)
             return [];
         long ageMs = _known.Loggers.Length == 0 ? 0 : RefreshMs;
         bool isFresh = await RefreshAsync(ageMs, cancellation).ConfigureAwait(false);
@@ -86,10 +88,10 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     // Whether a replica was asked, and has named the members.
     private async ValueTask<bool> RefreshAsync(long ageMs, CancellationToken cancellation)
     {
-        if (client is not RoutedClient routed || Environment.TickCount64 - _known.AtMs < ageMs
-            || routed.Groups.ClientOf(routed.Router.Routes[_slot]?.Group) is not { } group)
+        if (_routed is null || NowMs - _known.AtMs < ageMs
+            || _routed.Groups.ClientOf(_routed.Router.Routes[_slot]?.Group) is not { } group)
             return false;
-        _known.AtMs = Environment.TickCount64;
+        _known.AtMs = NowMs;
         string[] servers = [.. new[] { group.Leader, group.Options.ReadFrom }.OfType<string>(), .. group.KnownServers];
         if (await group.StatusAsync(servers[_failures % servers.Length], cancellation).ConfigureAwait(false)
             is not { Members.Count: > 0 } status)

@@ -21,6 +21,8 @@ public sealed class DistributedLock
     private static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan CleanUpTime = TimeSpan.FromSeconds(2);
 
+    private readonly ClientContext _context;
+
     internal DistributedLock(ICommandClient client, string name, TimeSpan lease, string holder)
     {
         ArgumentException.ThrowIfNullOrEmpty(name);
@@ -30,8 +32,7 @@ public sealed class DistributedLock
         ArgumentOutOfRangeException.ThrowIfGreaterThan(lease, LeaseMax);
         (Client, Requests, Host) = (client, new TracedRequests(client), LockHost.Of(client));
         (Name, Key, Lease, Holder) = (name, ValueCodec.Key(name), lease, Encoding.UTF8.GetBytes(holder));
-        Leases = LeaseScheduler.Of(client);
-        Logger = (client as RoutedClient)?.First.Logger ?? NullLogger.Instance;
+        _context = ClientContext.Of(client);
     }
 
     /// <summary>The key that exists while the lock is held. Its value names the holder.</summary>
@@ -43,9 +44,9 @@ public sealed class DistributedLock
 
     internal ILockHost Host { get; }
 
-    internal LeaseScheduler Leases { get; }
+    internal LeaseScheduler Leases => _context.Leases;
 
-    internal ILogger Logger { get; }
+    internal ILogger Logger => _context.Logger ?? NullLogger.Instance;
 
     internal byte[] Key { get; }
 
@@ -103,7 +104,7 @@ public sealed class DistributedLock
             {
                 // A request times out before the lease does, so the work is often the first to notice an outage.
                 Logger.LeaderInterrupted(Name, error.Message);
-                await Task.Delay(RetryPause, cancellation).ConfigureAwait(false);
+                await Task.Delay(RetryPause, _context.Time, cancellation).ConfigureAwait(false);
             }
         }
     }
@@ -149,7 +150,7 @@ public sealed class DistributedLock
     internal ValueTask<ClientResult> RenewAsync(ReadOnlyMemory<byte> key, ulong? version)
     {
         byte[] renewal = Renewal(key, version);
-        if (Client is RoutedClient or ILeaseHost)
+        if (!_context.MayBlock)
             return Client.WriteAsync(renewal);
         return new(Task.Run(() => Client.WriteAsync(renewal).AsTask()));
     }
@@ -195,7 +196,7 @@ public sealed class DistributedLock
             {
                 Logger.LockUnavailable(Name, error.Message);
             }
-            await Task.Delay(RetryPause, cancellation).ConfigureAwait(false);
+            await Task.Delay(RetryPause, _context.Time, cancellation).ConfigureAwait(false);
         }
     }
 }

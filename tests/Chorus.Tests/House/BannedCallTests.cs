@@ -27,6 +27,19 @@ public sealed class BannedCallTests
         _ => true);
 
     [Fact]
+    public void The_client_library_takes_its_time_from_its_client() => Expect(
+        "Use ClientContext.Time, which a test cluster controls.",
+        @"\b(Environment\.TickCount\w*|Stopwatch|UtcNow|Thread\.Sleep)\b"
+            + @"|\bnew (Periodic)?Timer\(|\bnew CancellationTokenSource\([^,)]+\)"
+            + @"|\bTask\.Delay\((?![^;]*[tT]ime,)",
+        file => Repository.IsIn(file, "Common/Client.Core", "Common/Client/Locks", "Common/Client/Services/Consumers")
+            // These wait for real sockets, which a test cluster does not have.
+            && !Repository.IsIn(file, "Common/Client.Core/Loop", "Common/Client.Core/Pacing")
+            && Path.GetFileName(file) is not "LockWatch.cs"
+            // The source of real time, and a format of the status that servers write.
+            && Path.GetFileName(file) is not ("ClientContext.cs" or "JobCountsJson.cs"));
+
+    [Fact]
     public void Common_writes_to_the_console_only_in_its_command_line() => Expect(
         "Libraries return values and log; CommandLine talks to people.",
         @"\bConsole\.(Write|WriteLine|Error|Out|In|Read\w*)\b",

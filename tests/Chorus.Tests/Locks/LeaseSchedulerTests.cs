@@ -93,7 +93,7 @@ public sealed class LeaseSchedulerTests
     private static Task StartOnSchedulerAsync(KeyValueStore store)
     {
         var ended = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        LeaseScheduler.Of(store.Client).Post(() => _ = StayOnSchedulerAsync(store).ContinueWith(
+        ClientContext.Of(store.Client).Leases.Post(() => _ = StayOnSchedulerAsync(store).ContinueWith(
             ended.SetFromTask, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously,
             TaskScheduler.Default));
         return ended.Task;
@@ -105,7 +105,8 @@ public sealed class LeaseSchedulerTests
         {
             await store.IncrementAsync("turns").ConfigureAwait(false);
             Assert.NotNull(LeaseScheduler.Current);
-            await LeaseScheduler.DelayAsync(TimeSpan.FromMilliseconds(1), default).ConfigureAwait(false);
+            await LeaseScheduler.DelayAsync(TimeSpan.FromMilliseconds(1), TimeProvider.System, default)
+                .ConfigureAwait(false);
             Assert.NotNull(LeaseScheduler.Current);
         }
     }

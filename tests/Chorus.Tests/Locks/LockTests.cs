@@ -225,11 +225,11 @@ public sealed class LockTests : IAsyncLifetime
         async () => await _store.ListKeysAsync("job/").CountAsync() == count, $"{count} waiters");
 
     // As without a thread of the pool, a waiter does not get to look at the queue again.
-    private sealed class StallsAfterFirstWrite(ICommandClient client) : ICommandClient, ILeaseHost
+    private sealed class StallsAfterFirstWrite(ICommandClient client) : ICommandClient, IHasClientContext
     {
         private volatile bool _hasWritten;
 
-        public LeaseScheduler Leases => LeaseScheduler.Of(client);
+        public ClientContext Context => ClientContext.Of(client);
 
         public ValueTask<ClientResult> WriteAsync(
             ReadOnlyMemory<byte> command, CancellationToken cancellation = default)
@@ -245,11 +245,11 @@ public sealed class LockTests : IAsyncLifetime
                 : client.ReadAsync(query, cancellation);
     }
 
-    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, ILeaseHost
+    private sealed class LosesFirstResponse(ICommandClient client) : ICommandClient, IHasClientContext
     {
         private int _writes;
 
-        public LeaseScheduler Leases => LeaseScheduler.Of(client);
+        public ClientContext Context => ClientContext.Of(client);
 
         public async ValueTask<ClientResult> WriteAsync(
             ReadOnlyMemory<byte> command, CancellationToken cancellation = default) =>

@@ -22,6 +22,9 @@ public sealed class HostedConsumerTests : IAsyncLifetime
     private static readonly HostedConsumerOptions Quick =
         new() { Tries = 3, RetryDelay = TimeSpan.FromMilliseconds(1) };
 
+    // Each request that fails takes half a minute of simulated time.
+    private static readonly TimeSpan OutlastsOutages = TimeSpan.FromHours(1);
+
     private readonly List<IHost> _hosts = [];
     private readonly ConcurrentQueue<int> _calls = [];
     private readonly TaskCompletionSource _gate = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -185,7 +188,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
                     await _store.GetAsync<string>("price", token);
                 effects.Publish("done", message.Value);
             },
-            Quick with { Tries = 1 });
+            Quick with { Tries = 1, Lease = OutlastsOutages });
         await HealthAsync(host, HealthStatus.Unhealthy, "no leader");
         _cluster.Restart("n0");
         await HealthAsync(host, HealthStatus.Degraded, "does not exist yet");
@@ -335,7 +338,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
                     _cluster.Kill("n0");
                 return _gate.Task.WaitAsync(token);
             },
-            Quick with { Tries = 1, Timeout = TimeSpan.FromMilliseconds(200) });
+            Quick with { Tries = 1, Timeout = TimeSpan.FromMilliseconds(200), Lease = OutlastsOutages });
 
         Waiting.Until(() => _calls.Count > 1, "the handler is called again");
         await HealthAsync(host, HealthStatus.Unhealthy, "");

@@ -27,7 +27,8 @@ public sealed class TopicClientTests : IAsyncLifetime
     [InlineData(true, 6)]
     public async Task A_skipped_gap_is_committed_only_after_the_messages_before_it(bool commits, long stored)
     {
-        // A page holds one of them, so the reader is at most two ahead when the rest is trimmed.
+        // A page holds one of them, so the reader is at most two ahead when the rest is trimmed. It would take larger
+        // pages from a server that seems distant, but it measures the distance in simulated time.
         for (int i = 0; i < 6; i++)
             await Orders.PublishAsync(new byte[600_000]);
         int gaps = 0;

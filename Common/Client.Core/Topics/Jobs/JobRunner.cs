@@ -54,9 +54,6 @@ internal sealed class JobRunner
 {
     private const uint WaitMsMax = 1_000;
 
-    // The time of a test cluster passes only during requests. With these, it passes about as fast as real time.
-    private const uint PollMs = 20;
-
     // After a failure of the dead-letter topic.
     private static readonly TimeSpan OutageDelay = TimeSpan.FromSeconds(1);
 
@@ -88,9 +85,7 @@ internal sealed class JobRunner
     public JobRunner(TopicRequests requests, WorkerOptions options, string deadLetters, IJobHandler handler)
     {
         _requests = requests;
-        _options = requests.Client is RoutedClient
-            ? options with { WaitMs = (uint)Math.Clamp(requests.Timeout.TotalMilliseconds / 8, 1, WaitMsMax) }
-            : options with { WaitMs = PollMs, PollPauseMs = PollMs };
+        _options = options with { WaitMs = (uint)Math.Clamp(requests.Timeout.TotalMilliseconds / 8, 1, WaitMsMax) };
         _turnPatience = TimeSpan.FromMilliseconds(requests.Client is RoutedClient ? 250 : 30_000);
         _deadLetters = deadLetters;
         _handler = handler;
@@ -173,7 +168,8 @@ internal sealed class JobRunner
         Task earlier = Interlocked.Exchange(ref _lastRead, read.Task);
         Start(async () =>
         {
-            await earlier.WaitAsync(_turnPatience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await earlier.WaitAsync(_turnPatience, _requests.Time)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             foreach (HeldJob job in jobs)
                 await GuardAsync(job, () => ReadAndStartAsync(job)).ConfigureAwait(false);
             read.SetResult();

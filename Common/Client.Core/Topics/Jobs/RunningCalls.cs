@@ -17,6 +17,12 @@ internal sealed class RunningCalls
     private readonly Dictionary<JobId, TaskCompletionSource?> _calls = [];
     private readonly HashSet<JobId> _abandoned = [];
 
+    /// <summary>
+    /// The clock of a handler's timeout. The application's code runs in real time also on a test cluster, whose time
+    /// jumps by half a minute with each request that fails.
+    /// </summary>
+    public static TimeProvider HandlerTime => TimeProvider.System;
+
     public static string HangsText(TimeSpan timeout) =>
         $"the handler hangs past its timeout of {timeout}; let it obey its token";
 
@@ -25,7 +31,8 @@ internal sealed class RunningCalls
     {
         while (TryBegin(job) is { } earlier)
         {
-            await earlier.WaitAsync(patience, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await earlier.WaitAsync(patience, HandlerTime, cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (!earlier.IsCompleted)
                 return false;
         }

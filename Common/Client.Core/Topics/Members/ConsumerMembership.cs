@@ -23,7 +23,6 @@ internal sealed class ConsumerMembership
 
     // At most one for each number. A lost one stays until its message in hand and its commits have ended.
     private readonly SortedDictionary<uint, OwnedPartition> _partitions = [];
-    private readonly List<Action> _renewalWaiters = [];
 
     private Phase _phase;
     private TopicInfo? _topic;
@@ -82,9 +81,6 @@ internal sealed class ConsumerMembership
     /// <summary>Its requests.</summary>
     public MemberRequests Requests { get; }
 
-    /// <summary>The time between two renewals.</summary>
-    public long IntervalMs => Math.Clamp(_leaseMs / 3, PollsPerInterval, IntervalMsMax);
-
     /// <summary>Its partitions and problems.</summary>
     public MembershipStatus Status
     {
@@ -109,6 +105,9 @@ internal sealed class ConsumerMembership
         }
     }
 
+    // The time between two renewals.
+    private long IntervalMs => Math.Clamp(_leaseMs / 3, PollsPerInterval, IntervalMsMax);
+
     // Whether another member waits for a message that this one has in hand.
     private bool IsFinishing => _partitions.Values.Any(partition => partition.IsLost
         && Requests.NowMs - partition.LostAtMs < Options.FinishTime.TotalMilliseconds
@@ -116,13 +115,6 @@ internal sealed class ConsumerMembership
 
     /// <summary>Joins the consumer, which is created if it is missing.</summary>
     public void Start() => Handle(() => _phase = _phase == Phase.New ? Phase.Running : _phase);
-
-    /// <summary>Renews the lease early, and calls an action under the lock when a request has ended.</summary>
-    public void Renew(Action done) => Handle(() =>
-    {
-        _renewalWaiters.Add(done);
-        RenewSoon();
-    });
 
     /// <summary>Gives up all partitions, and leaves when the messages in hand and their commits have ended.</summary>
     /// <param name="left">Called under the lock, even if the cluster did not respond: the lease then ends.</param>
@@ -189,8 +181,6 @@ internal sealed class ConsumerMembership
             SendLeave();
         else if (_phase is Phase.Running or Phase.Stopping && _failure is null)
             Ask();
-        if (!_isAsking)
-            EndRenewalWaits();
         if (_phase == Phase.Left && !_isAsking && _left is { } left)
         {
             _left = null;
@@ -212,12 +202,6 @@ internal sealed class ConsumerMembership
     {
         if (!_signalsFinishing || !IsFinishing)
             _renewAtMs = long.MinValue;
-    }
-
-    private void EndRenewalWaits()
-    {
-        _renewalWaiters.ForEach(done => done());
-        _renewalWaiters.Clear();
     }
 
     // One request at a time, so that the responses come in the order of the log.
@@ -334,7 +318,6 @@ internal sealed class ConsumerMembership
         _outage = TopicResponses.IsOutage(error) ? error : null;
         if (error is not null && _outage is null)
             Fail(error);
-        EndRenewalWaits();
         _changed();
         return error is null;
     }

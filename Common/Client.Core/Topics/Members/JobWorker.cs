@@ -359,7 +359,7 @@ internal sealed class JobWorker
         }
         // Without the consumer, a take finds out why: it is missing or ordered, or the server is too old.
         _hasJobs |= page.HasJobs || !page.HasHasJobs;
-        EndWait(_hasJobs ? 0 : Options.PollPauseMs);
+        EndWait(pauseMs: 0);
     }
 
     private void OnDescribed(TopicInfo? topic, ChorusClientException? error)

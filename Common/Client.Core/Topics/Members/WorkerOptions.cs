@@ -40,9 +40,6 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>How long the server keeps a question for jobs.</summary>
     public uint WaitMs { get; init; } = 500;
 
-    /// <summary>The pause between two such questions.</summary>
-    public long PollPauseMs { get; init; }
-
     /// <summary>The delay before a retry. It doubles with each failure, up to 64 times the first.</summary>
     public static TimeSpan DelayAfter(long failures, TimeSpan first) =>
         first * (1 << (int)Math.Clamp(failures - 1, 0, DoublingsMax));

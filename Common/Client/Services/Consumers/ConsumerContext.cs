@@ -17,6 +17,9 @@ internal sealed record ConsumerContext(
     /// <summary>The cluster.</summary>
     public TopicRequests Requests => Topic.Requests;
 
+    /// <summary>The client's clock.</summary>
+    public TimeProvider Time => Requests.Time;
+
     public DeadLetterTopic DeadLetters => new(Requests, Options.DeadLetterTopic!, Topic.Name, Name);
 
     /// <summary>Held by the call for a message that has been running during a crash.</summary>
@@ -47,7 +50,7 @@ internal sealed record ConsumerContext(
                     Health.Waits(request, error.Message);
                 }
                 long pauseMs = MemberRequests.PauseMsAfter(failures, (long)Pause.TotalMilliseconds);
-                await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), cancellation).ConfigureAwait(false);
+                await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), Time, cancellation).ConfigureAwait(false);
             }
         }
         finally

@@ -23,13 +23,16 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
     /// <summary>The consumer.</summary>
     public ConsumerRegistration Registration => registration;
 
+    /// <summary>The client's clock, from the start of the consumer on.</summary>
+    public TimeProvider Time { private get; set; } = TimeProvider.System;
+
     /// <summary>The problems that last.</summary>
     public IEnumerable<(bool IsStalled, string Text)> Problems
     {
         get
         {
             long failures = Volatile.Read(ref _failuresInRow);
-            return failures >= FailuresInRowMin && Environment.TickCount64 < Volatile.Read(ref _failingUntilMs)
+            return failures >= FailuresInRowMin && Time.NowMs() < Volatile.Read(ref _failingUntilMs)
                 ? _problems.Values.Append((false, $"{_name}: its last {failures} attempts have all failed"))
                 : _problems.Values;
         }
@@ -46,9 +49,9 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
     public void Waits(object part, string cause, bool isStalled = true)
     {
         Set(part, cause, isStalled);
-        if (Environment.TickCount64 < Volatile.Read(ref _quietUntilMs))
+        if (Time.NowMs() < Volatile.Read(ref _quietUntilMs))
             return;
-        Volatile.Write(ref _quietUntilMs, Environment.TickCount64 + RemindMs);
+        Volatile.Write(ref _quietUntilMs, Time.NowMs() + RemindMs);
         LogWaiting(logger, _name, cause);
     }
 
@@ -116,7 +119,7 @@ internal sealed partial class ConsumerHealth(ConsumerRegistration registration, 
 
     private void CountFailure(TimeSpan delay)
     {
-        Volatile.Write(ref _failingUntilMs, Environment.TickCount64 + (long)delay.TotalMilliseconds + FailuresLastMs);
+        Volatile.Write(ref _failingUntilMs, Time.NowMs() + (long)delay.TotalMilliseconds + FailuresLastMs);
         Interlocked.Increment(ref _failuresInRow);
     }
 

@@ -137,7 +137,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
                 failed = conditions;
                 if (conflicts >= ConflictsUntilWarning)
                     context.Health.Waits(claim, "the conditions of its effects keep failing", isStalled: false);
-                await Task.Delay(PauseAfter(conflicts), released).ConfigureAwait(false);
+                await Task.Delay(PauseAfter(conflicts), context.Time, released).ConfigureAwait(false);
                 if (!claim.TryBegin())
                     return null;
                 // The handler may have changed the value.
@@ -185,6 +185,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             if (!claim.Aborted.IsCancellationRequested)
                 context.Health.TimedOut(claim, stored);
         });
+        // In real time; see RunningCalls.HandlerTime.
         deadline.CancelAfter(context.Options.Timeout);
         call.Begin();
         AsyncServiceScope scope = services.CreateAsyncScope();

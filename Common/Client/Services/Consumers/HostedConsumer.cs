@@ -18,7 +18,7 @@ internal sealed class HostedConsumer(
     IServiceProvider services, ConsumerRegistration registration, Func<ConsumerContext, IDelivery> makeDelivery)
     : IHostedService, IDisposable
 {
-    // After an abort, so that the others need not wait for the lease.
+    // After an abort, so that the others need not wait for the lease. The host's time to stop is real time.
     private static readonly TimeSpan LeaveTime = TimeSpan.FromSeconds(1);
 
     // Made before this service, so that the host disposes it later.
@@ -38,6 +38,7 @@ internal sealed class HostedConsumer(
         var context = new ConsumerContext(
             _store.Topic(registration.Topic), registration.Name, registration.Options, Health, _stop.Token,
             _abort.Token);
+        Health.Time = context.Time;
         IDelivery delivery = makeDelivery(context);
         await delivery.CheckHandlerAsync().ConfigureAwait(false);
         ConsumerRegistration? rival = services.GetServices<ConsumerHealth>().Select(health => health.Registration)
@@ -62,7 +63,7 @@ internal sealed class HostedConsumer(
         await _stop.CancelAsync().ConfigureAwait(false);
         await _running.WaitAsync(cancellationToken).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         Dispose();
-        await _running.WaitAsync(LeaveTime, CancellationToken.None)
+        await _running.WaitAsync(LeaveTime, TimeProvider.System, CancellationToken.None)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (Interlocked.Exchange(ref _failure, null) is { } failure)
         {
@@ -83,6 +84,7 @@ internal sealed class HostedConsumer(
 
     private async Task RunAsync(ConsumerContext context, IConsumerWorkers workers)
     {
+        using IDisposable? wait = context.Requests.Context.Leases.BeginWait();
         try
         {
             await context.PersistAsync(() => CheckDeadLettersAsync(context), context.Stopping).ConfigureAwait(false);

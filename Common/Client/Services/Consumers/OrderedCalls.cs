@@ -43,7 +43,8 @@ internal sealed class OrderedCalls(ConsumerContext context)
     }
 
     // Also after the partition is lost, because its message in hand may still be committed.
-    private static Task WaitAsync(Task running, TimeSpan time) => running.WaitAsync(time, CancellationToken.None);
+    private static Task WaitAsync(Task running, TimeSpan time) =>
+        running.WaitAsync(time, RunningCalls.HandlerTime, CancellationToken.None);
 
     private async Task WatchAbandonedAsync(JobId id, Task running)
     {

@@ -8,7 +8,7 @@ internal sealed class PartitionWorker : IDisposable
     // How long synchronous handlers of one partition keep a thread of the pool while other work waits for one.
     private const long TurnMs = 20;
 
-    // Between fetches that do not wait at the server.
+    // Between fetches that do not wait at the server, because the client's timeout is too short for that.
     private static readonly TimeSpan PollPause = TimeSpan.FromMilliseconds(20);
 
     // The least first delay after a failure that uses no try, and so can repeat without end.
@@ -64,7 +64,7 @@ internal sealed class PartitionWorker : IDisposable
         catch (TopicException error) when (error.Error == TopicError.NoTopic)
         {
             // The member hears of it when it renews its lease.
-            await Task.Delay(ConsumerContext.Pause, CancellationToken.None).ConfigureAwait(false);
+            await Task.Delay(ConsumerContext.Pause, _context.Time, CancellationToken.None).ConfigureAwait(false);
         }
         finally
         {
@@ -75,13 +75,13 @@ internal sealed class PartitionWorker : IDisposable
 
     private async Task DeliverAsync(List<StoredMessage> page, CancellationToken released)
     {
-        long turnEndMs = Environment.TickCount64 + TurnMs;
+        long turnEndMs = RunningCalls.HandlerTime.NowMs() + TurnMs;
         foreach (StoredMessage message in page)
         {
-            if (Environment.TickCount64 >= turnEndMs)
+            if (RunningCalls.HandlerTime.NowMs() >= turnEndMs)
             {
                 await Task.Yield();
-                turnEndMs = Environment.TickCount64 + TurnMs;
+                turnEndMs = RunningCalls.HandlerTime.NowMs() + TurnMs;
             }
             released.ThrowIfCancellationRequested();
             if (!_partition.TryBegin((ulong)message.Offset + 1))
@@ -138,7 +138,7 @@ internal sealed class PartitionWorker : IDisposable
             if (message.IsCompacted)
                 _partition.CommitLater((ulong)message.Offset);
             _context.Health.Retries(claim, message, delay, failure.Error);
-            await Task.Delay(delay, released).ConfigureAwait(false);
+            await Task.Delay(delay, _context.Time, released).ConfigureAwait(false);
             if (!claim.TryBegin())
                 return;
         }
@@ -194,7 +194,7 @@ internal sealed class PartitionWorker : IDisposable
         else
             _context.Health.Clear(this);
         if (page.Count == 0 && _reader.WaitMs == 0)
-            await Task.Delay(PollPause, released).ConfigureAwait(false);
+            await Task.Delay(PollPause, _context.Time, released).ConfigureAwait(false);
         return page;
     }
 }

@@ -8,14 +8,11 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
 {
     private readonly Dictionary<OwnedPartition, PartitionWorker> _workers = [];
     private readonly object _commitsPart = new();
-
-    // A fetch that waits would make the time of a test cluster race, and so end the leases.
     private readonly TopicReading _reading = new(
         context.Requests, context.Topic.Name,
         new ConsumeOptions
         {
             IncludesHistory = context.Options.IncludesHistory,
-            StopAtEnd = context.Requests.Client is not RoutedClient,
             OnGap = context.Options.OnGap,
             OnUnavailable = static _ => { },
         });
@@ -29,7 +26,7 @@ internal sealed class PartitionWorkers(ConsumerContext context, IDelivery delive
     {
         try
         {
-            if (!context.Options.BeginsAtEnd && context.Requests.Client is RoutedClient)
+            if (!context.Options.BeginsAtEnd)
                 await context.PersistAsync(PrepareAsync, context.Stopping).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (context.Stopping.IsCancellationRequested)

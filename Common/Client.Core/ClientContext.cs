@@ -1,0 +1,44 @@
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// What the code above an <see cref="ICommandClient"/> takes from it beside responses. That code has no other source of
+/// time, so the client of a test cluster can give it simulated time.
+/// </summary>
+/// <param name="Time">The clock, and timers that fire on the thread pool.</param>
+/// <param name="Leases">Runs the code of leases, by the same clock.</param>
+internal sealed record ClientContext(TimeProvider Time, LeaseScheduler Leases)
+{
+    private static readonly ClientContext OfApplication = new(TimeProvider.System, LeaseThread.Shared)
+    {
+        MayBlock = true,
+    };
+
+    /// <summary>The deadline of one operation; negative if there is none, or if it is not known.</summary>
+    public TimeSpan Timeout { get; init; } = System.Threading.Timeout.InfiniteTimeSpan;
+
+    /// <summary>The client's logger, if it has one.</summary>
+    public ILogger? Logger { get; init; }
+
+    /// <summary>Whether the client is the application's own code, which must not run on <see cref="Leases"/>.</summary>
+    public bool MayBlock { get; private init; }
+
+    /// <summary>The context of a client. One that the application has written runs in real time.</summary>
+    public static ClientContext Of(ICommandClient client) => (client as IHasClientContext)?.Context ?? OfApplication;
+}
+
+/// <summary>A client of this library or of a test cluster. Its calls never block.</summary>
+internal interface IHasClientContext
+{
+    ClientContext Context { get; }
+}
+
+/// <summary>Reads a <see cref="TimeProvider"/> in the unit of the client's deadlines.</summary>
+internal static class TimeProviderExtensions
+{
+    /// <summary>Monotonic time in milliseconds.</summary>
+    /// <remarks>Consumers ask for each message, so real time comes from the coarse clock, which is cheaper.</remarks>
+    public static long NowMs(this TimeProvider time) =>
+        time == TimeProvider.System ? Environment.TickCount64 : (long)time.GetElapsedTime(0).TotalMilliseconds;
+}
