@@ -202,8 +202,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         Traffic traffic = TopicTraffic.Of(body.Span);
         if (traffic == Traffic.Fetch && target is not null && Options.ReadsInProcess)
             traffic = Traffic.Other;
-        return _loop.Submit(
-            kind, body, target, call.Cancellation, reads, call.DeadlineMs, call.IsUnrouted, call.Router, traffic);
+        return _loop.Submit(kind, body, target, call.Cancellation, reads, call, traffic);
     }
 
     /// <summary>Sends a fetch to one server, and gives up after a silence of the given length.</summary>
@@ -216,9 +215,12 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     internal void NoteLogger(string address) => _loop.NoteLogger(Endpoint.Parse(address));
 
     /// <summary>Sends a stale read to each known server; they answer it even without a leader.</summary>
-    internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call) =>
-        EndpointsOf(Options.Servers).Union(_loop.Members).Select(server => _loop
-            .Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, call.DeadlineMs).AsTask());
+    internal IEnumerable<Task<ClientResult>> ReadAtEach(ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        var routing = new ShardCall(DeadlineMs: call.DeadlineMs) { IsForMap = call.IsForMap };
+        return EndpointsOf(Options.Servers).Union(_loop.Members).Select(server =>
+            _loop.Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, routing).AsTask());
+    }
 
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>
         [.. servers.SelectMany(static some => some.Split(',')).Select(Endpoint.Parse)];

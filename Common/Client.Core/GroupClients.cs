@@ -8,6 +8,9 @@ namespace Chorus.Common.Client;
 /// <param name="time">The clock of the deadlines that clients get.</param>
 internal sealed class GroupClients(ChorusClient first, TimeProvider time) : IShardNetwork, IAsyncDisposable
 {
+    // Also without a timeout, so that the questions to a dead server do not pile up.
+    private const long MapQuestionMs = 5_000;
+
     private readonly Lock _lock = new();
     private volatile Dictionary<ByteString, Known> _clients = [];
     private bool _isClosed;
@@ -20,12 +23,18 @@ internal sealed class GroupClients(ChorusClient first, TimeProvider time) : ISha
         SendAsync(group, OperationKind.Write, command, call);
 
     /// <inheritdoc/>
-    public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call) =>
-        group is { ClusterId.IsEmpty: true } ? new(ReadOnceAsync(group, query, call))
-        : call.Reads == ReadMode.Stale && new StoreCommand(query.Span).Part == StorePart.Shards
-        && ClientOf(group) is { Leader: null, Options.ReadFrom: null } client
-            ? new(ReadAnywhereAsync(group, client, query, call))
-            : SendAsync(group, OperationKind.Read, query, call);
+    public ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        if (group is null && call.IsForMap)
+            return new(ReadMapAsync(query, call));
+        call = call with { IsForMap = false };
+        if (group is { ClusterId.IsEmpty: true })
+            return new(ReadOnceAsync(group, query, call));
+        if (call.Reads == ReadMode.Stale && new StoreCommand(query.Span).Part == StorePart.Shards
+            && ClientOf(group) is { Leader: null, Options.ReadFrom: null } client)
+            return new(ReadAnywhereAsync(group, client, query, call));
+        return SendAsync(group, OperationKind.Read, query, call);
+    }
 
     /// <inheritdoc/>
     public async ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call)
@@ -136,6 +145,18 @@ internal sealed class GroupClients(ChorusClient first, TimeProvider time) : ISha
             : await client.SendAsync(OperationKind.Read, query, call).ConfigureAwait(false);
     }
 
+    // If the client's own group stays silent, the listed servers of the other groups are asked as well.
+    private async Task<ClientResult> ReadMapAsync(ReadOnlyMemory<byte> query, ShardCall call)
+    {
+        Task<ClientResult> atOwn = ReadAsync(null, query, call with { IsForMap = false }).AsTask();
+        await Task.WhenAny(atOwn, DelayAsync(LeaderSearch.SilenceMs, CancellationToken.None)).ConfigureAwait(false);
+        if (atOwn.IsCompleted)
+            return await atOwn.ConfigureAwait(false);
+        IEnumerable<Task<ClientResult>> atOthers =
+            first.ReadAtEach(query, call with { DeadlineMs = NowMs + MapQuestionMs });
+        return await FirstAnswerAsync(atOwn, atOthers).ConfigureAwait(false);
+    }
+
     // A group without a majority still knows where the other groups are.
     private async Task<ClientResult> ReadAnywhereAsync(
         ShardGroup? group, ChorusClient client, ReadOnlyMemory<byte> query, ShardCall call)
@@ -145,23 +166,32 @@ internal sealed class GroupClients(ChorusClient first, TimeProvider time) : ISha
         Task<ClientResult> atLeader = SendAsync(group, OperationKind.Read, query, call).AsTask();
         try
         {
-            await foreach (Task<ClientResult> asked in Task.WhenEach([atLeader, .. client.ReadAtEach(query, call)])
-                .ConfigureAwait(false))
-            {
-                ClientResult result = await asked.ConfigureAwait(false);
-                if (result.IsOk || asked == atLeader)
-                    return result;
-            }
-        }
-        catch (ObjectDisposedException)
-        {
-            // The read at the leader has ended, too, and says why.
+            return await FirstAnswerAsync(atLeader, client.ReadAtEach(query, call)).ConfigureAwait(false);
         }
         finally
         {
             await enough.CancelAsync().ConfigureAwait(false);
         }
-        return await atLeader.ConfigureAwait(false);
+    }
+
+    // The first success, or else the result of the main read.
+    private static async Task<ClientResult> FirstAnswerAsync(
+        Task<ClientResult> main, IEnumerable<Task<ClientResult>> others)
+    {
+        try
+        {
+            await foreach (Task<ClientResult> asked in Task.WhenEach([main, .. others]).ConfigureAwait(false))
+            {
+                ClientResult result = await asked.ConfigureAwait(false);
+                if (result.IsOk || asked == main)
+                    return result;
+            }
+        }
+        catch (ObjectDisposedException)
+        {
+            // The main read has ended, too, and says why.
+        }
+        return await main.ConfigureAwait(false);
     }
 
     /// <summary>A new client of a group, which the caller disposes; null if the group has no valid address.</summary>

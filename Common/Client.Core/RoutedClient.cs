@@ -74,5 +74,5 @@ internal sealed class RoutedClient : ICommandClient, IHasClientContext
             : _gate.ReadAsync(null, query, Unrouted(reads, cancellation));
 
     private ShardCall Unrouted(ReadMode? reads, CancellationToken cancellation) =>
-        new(reads, null, cancellation) { IsUnrouted = true, Router = Router };
+        new(reads, null, cancellation) { IsUnrouted = true, NeedsMap = true, Router = Router };
 }

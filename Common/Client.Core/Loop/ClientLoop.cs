@@ -100,8 +100,8 @@ internal sealed class ClientLoop
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
         OperationKind kind, ReadOnlyMemory<byte> body, Endpoint? target, CancellationToken cancellation,
-        ReadMode reads = ReadMode.Server, long? earlierDeadlineMs = null, bool isUnrouted = false,
-        ShardRouter? router = null, Traffic traffic = Traffic.Other, long? timeoutMs = null)
+        ReadMode reads = ReadMode.Server, in ShardCall routing = default, Traffic traffic = Traffic.Other,
+        long? timeoutMs = null)
     {
         if (cancellation.IsCancellationRequested)
         {
@@ -117,8 +117,11 @@ internal sealed class ClientLoop
             deadlineMs = Environment.TickCount64 + timeoutMs.Value;
         operation.Traffic = traffic;
         operation.SilenceMs = timeoutMs ?? SilenceMsOf(traffic);
-        operation.Begin(kind, body, target, earlierDeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
-        (operation.IsUnrouted, operation.Router) = (isUnrouted, router);
+        operation.Begin(kind, body, target, routing.DeadlineMs ?? deadlineMs, _options.CompleteInline, reads);
+        operation.IsUnrouted = routing.IsUnrouted;
+        operation.NeedsMap = routing.NeedsMap;
+        operation.IsForMap = routing.IsForMap;
+        operation.Router = routing.Router;
         short version = operation.Version;
         ValueTask<ClientResult> task = new(operation, version);
         operation.WatchCancellation(cancellation);
@@ -222,8 +225,8 @@ internal sealed class ClientLoop
         if (_cluster.Work(nowMs))
             _dispatcher.LeaveSession();
         _dispatcher.RefuseInConflict();
-        if (_cluster.IsSharded && _search is { Leader: null, IsLeaderKnown: false })
-            _dispatcher.ReturnUnrouted();
+        if (_cluster.IsSharded)
+            _dispatcher.ReturnUnrouted(hasLeader: _search.Leader is not null || _search.IsLeaderKnown);
         // Checked first, because a diagnosis that ends a moment later wakes no one.
         bool isProbing = _options.FailsOnKeyMismatch
             && _connections.All.Exists(static connection => connection.Socket.Diagnosis is { IsProbing: true });

@@ -11,7 +11,7 @@ namespace Chorus.Common.Client;
 /// <remarks>
 /// The client chooses once, when the named servers have answered and agree. It changes only to a cluster that has
 /// replaced its own at an address, as a restored one does, and only if its own no longer answers. Of several groups of
-/// a sharded store it takes the first that has a leader.
+/// a sharded store it takes the first that has a leader and does not report that it hangs.
 /// </remarks>
 internal sealed class ClusterChoice(Connections connections, ChorusClientOptions options, ILogger logger)
 {
@@ -60,6 +60,9 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     /// <summary>The same, except for the other groups of a sharded store.</summary>
     internal bool IsStranger(Connection connection) =>
         IsForeign(connection) && !connection.IsGateway && !IsSibling(connection);
+
+    /// <summary>Whether a server belongs to a group of the same sharded store.</summary>
+    internal bool IsSibling(Connection connection) => _store != Guid.Empty && connection.Store == _store;
 
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
     internal ClientResult Foreign(Connection connection, Code code) => new ClientResult(
@@ -147,7 +150,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
                 continue;
             if (connection.Store == Guid.Empty || connection.Store != first.Store)
                 other = connection;
-            else if (!first.KnowsLeader && connection.KnowsLeader && other is null)
+            else if (!first.CanCommit && connection.CanCommit && other is null)
                 first = connection;
         }
         if (other is not null && Conflict is null)
@@ -157,8 +160,6 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         if (first is not null && other is null && (isComplete || nowMs >= _surveyUntilMs))
             Take(first);
     }
-
-    private bool IsSibling(Connection connection) => _store != Guid.Empty && connection.Store == _store;
 
     private void Take(Connection chosen)
     {

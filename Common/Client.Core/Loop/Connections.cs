@@ -255,8 +255,8 @@ internal sealed class Connection : IDisposable
     /// <summary>The sharded store that the server has named; empty if none.</summary>
     internal Guid Store { get; set; }
 
-    /// <summary>Whether the server knew a leader when it was last asked.</summary>
-    internal bool KnowsLeader { get; set; }
+    /// <summary>Whether the server knew a leader when it was last asked, and nothing was hanging.</summary>
+    internal bool CanCommit { get; set; }
 
     /// <summary>Whether the server announces another client address than this one.</summary>
     internal bool HasOtherAddress { get; set; }
@@ -314,7 +314,7 @@ internal sealed class Connection : IDisposable
 
     /// <summary>
     /// Requests about the server itself, its status or its faults. They do not wait for <see cref="Cluster"/>, which a
-    /// server that <c>Client chaos</c> has silenced never names.
+    /// server that <c>Client chaos</c> has silenced never names. Reads of the map at another group go here, too.
     /// </summary>
     internal Queue<(Operation Operation, uint Stamp)> NodeRequests { get; } = new();
 

@@ -37,6 +37,9 @@ internal sealed class Dispatcher(
     private long _probeDueMs = long.MaxValue;
     private long _reviewAtMs;
 
+    // Spares a client that has the map a pass over all operations in each round.
+    private bool _anyNeedsMap;
+
     /// <summary>Whether no operation waits.</summary>
     internal bool IsIdle => _all.Count == 0;
 
@@ -80,6 +83,7 @@ internal sealed class Dispatcher(
 
     internal void Accept(Operation operation)
     {
+        _anyNeedsMap |= operation.NeedsMap;
         _all.Add(operation);
         Enqueue(operation);
     }
@@ -232,12 +236,17 @@ internal sealed class Dispatcher(
     }
 
     /// <summary>Returns waiting requests to the router: the replicas have the map even without a leader.</summary>
-    internal void ReturnUnrouted()
+    /// <param name="hasLeader">Whether the group has one, so that only those return that need the map.</param>
+    internal void ReturnUnrouted(bool hasLeader)
     {
+        if (hasLeader && !_anyNeedsMap)
+            return;
+        _anyNeedsMap = false;
         for (Operation? at = _all.Oldest, next; at is not null; at = next)
         {
             next = at.Younger;
-            if (at is { IsUnrouted: true, State: OperationState.Ready, MayBeApplied: false, Target: null })
+            bool needsRoute = at.NeedsMap || (!hasLeader && at is { IsUnrouted: true, Target: null });
+            if (needsRoute && at is { State: OperationState.Ready, MayBeApplied: false })
                 End(at, Outcomes.Unrouted);
         }
     }
@@ -610,8 +619,12 @@ internal sealed class Dispatcher(
         if (operation.Target is not { } target)
             _ready.Enqueue(entry);
         else if (connections.GetOrOpen(target, search.Leader) is { } connection)
-            (operation.Kind == OperationKind.Read ? connection.Own : connection.NodeRequests).Enqueue(entry);
+            (NeedsOwnCluster(operation, connection) ? connection.Own : connection.NodeRequests).Enqueue(entry);
     }
+
+    private bool NeedsOwnCluster(Operation operation, Connection connection) =>
+        operation.Kind == OperationKind.Read
+        && !(operation.IsForMap && cluster.IsForeign(connection) && cluster.IsSibling(connection));
 
     private void Unsend(Operation operation)
     {

@@ -210,7 +210,8 @@ internal sealed class LeaderSearch(
         if (Status.Parser.ParseOrNull(answer) is not { } status)
             return null;
 
-        (connection.Store, connection.KnowsLeader) = (ShardSummaries.StoreOf(status), status.Leader.Length > 0);
+        connection.Store = ShardSummaries.StoreOf(status);
+        connection.CanCommit = status is { Leader.Length: > 0, DiskHangs: false, CommitsHang: false };
         (connection.Via ?? connection).Progress.NoteSlowDisk(status.SlowFlushMicros, Environment.TickCount64);
         cluster.Told(connection, status.ClusterId);
         if (connection is { IsGateway: true, IsRelay: false } && status.Relays)

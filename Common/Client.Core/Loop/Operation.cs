@@ -52,6 +52,12 @@ internal sealed class Operation(ClientLoop owner) : IValueTaskSource<ClientResul
     /// <summary>See <see cref="ShardCall.IsUnrouted"/>.</summary>
     internal bool IsUnrouted { get; set; }
 
+    /// <summary>See <see cref="ShardCall.NeedsMap"/>.</summary>
+    internal bool NeedsMap { get; set; }
+
+    /// <summary>See <see cref="ShardCall.IsForMap"/>.</summary>
+    internal bool IsForMap { get; set; }
+
     internal OperationState State { get; set; }
 
     /// <summary>

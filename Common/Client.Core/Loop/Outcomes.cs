@@ -67,7 +67,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
     }
 
     internal static ClientResult Unrouted => NotLeader(
-        "the group has no leader, and the shard map could not be read; nothing was done",
+        "the store is sharded, and its map could not be read; nothing was done",
         "List servers of another group, too") with
     { NeedsRoute = true };
 

@@ -41,6 +41,15 @@ internal readonly record struct ShardCall(
     /// <summary>Whether it ends unsent if the cluster turns out to be a group without a leader.</summary>
     public bool IsUnrouted { get; init; }
 
+    /// <summary>
+    /// Whether it ends unsent if the cluster turns out to be a group at all. A group that hangs would hold up a request
+    /// for another one, and a write that it has got cannot be sent elsewhere.
+    /// </summary>
+    public bool NeedsMap { get; init; }
+
+    /// <summary>Whether it only asks for the map, so that a server of any group of the store may answer.</summary>
+    public bool IsForMap { get; init; }
+
     /// <summary>Takes the request over if it needs another route; null: the caller gets that result.</summary>
     public ShardRouter? Router { get; init; }
 }

@@ -6,7 +6,8 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Sends each command of the key-value store to the group that serves its key. It begins without a map, and asks for
-/// one only when a group redirects it, so a store that is not sharded sees no difference. Thread-safe.
+/// one only when a server shows that it belongs to a group, so a store that is not sharded sees no difference.
+/// Thread-safe.
 /// </summary>
 /// <remarks>
 /// A write goes to another group only after a response that rules out its effect at the first. One without a response
@@ -96,6 +97,7 @@ internal sealed class ShardRouter
             }
             route = SlotOf(command.Span) is >= 0 and var slot ? Routes[slot] : null;
         }
+        call = call with { NeedsMap = route is null && Routes.AwaitsMap };
         RouteStamp stamp = route is null ? default : RouteStamp.Of(route.Group, route.Epoch, route.VersionOffset);
         ReadOnlyMemory<byte> sent = route is null ? command : stamp.AddTo(command.Span);
         ClientResult result = isWrite

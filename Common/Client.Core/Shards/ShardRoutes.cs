@@ -13,6 +13,7 @@ internal sealed class ShardRoutes(IShardNetwork network)
     private readonly Lock _lock = new();
     private volatile ShardRoute?[]? _routes;
     private volatile ShardLayout? _layout;
+    private volatile bool _isMapWithheld;
     private Task _refresh = Task.CompletedTask;
     private long _refreshedAtMs;
 
@@ -21,6 +22,12 @@ internal sealed class ShardRoutes(IShardNetwork network)
 
     /// <summary>The newest map that was read; null if there is none.</summary>
     public ShardLayout? Layout => _layout;
+
+    /// <summary>
+    /// Whether requests to a sharded store should wait for the map. They do not if the servers have responded without
+    /// one, as those of a restored group do: the request then gets their reason.
+    /// </summary>
+    public bool AwaitsMap => _layout is null && !_isMapWithheld;
 
     /// <summary>The route of a slot; null if none is known.</summary>
     public ShardRoute? this[int slot] => _routes?[slot];
@@ -83,13 +90,16 @@ internal sealed class ShardRoutes(IShardNetwork network)
 
     private async Task<bool> AskAsync(ShardGroup? group)
     {
-        ClientResult result =
-            await network.ReadAsync(group, ShardCommand.Report(), new ShardCall(ReadMode.Stale)).ConfigureAwait(false);
+        var call = new ShardCall(ReadMode.Stale) { IsForMap = true };
+        ClientResult result = await network.ReadAsync(group, ShardCommand.Report(), call).ConfigureAwait(false);
         if (!result.IsOk
             || ShardReport.Parser.ParseOrNull(result.Payload.Span)?.State is not { Unbound: false } state
             || (group is not null && state.ClusterId != group.ClusterId)
             || ShardLayout.Parse(state.Map) is not { } layout)
+        {
+            _isMapWithheld = result.Code is not (Code.NotLeader or Code.OutcomeUnknown or Code.Overloaded);
             return false;
+        }
         if (Adopt(layout, isFromOwnServers: group is null))
             network.Learn(layout);
         return true;
