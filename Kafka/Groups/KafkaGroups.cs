@@ -13,16 +13,18 @@ internal sealed class KafkaGroups : IKafkaGroupStore
 
     private readonly KafkaPort _port;
     private readonly RoutedClient _client;
+    private readonly ShardLookups _lookups;
 
-    private KafkaGroups(KafkaPort port, RoutedClient client) => (_port, _client) = (port, client);
+    private KafkaGroups(KafkaPort port, RoutedClient client, ShardLookups lookups) =>
+        (_port, _client, _lookups) = (port, client, lookups);
 
     /// <inheritdoc/>
     public long NowMicros => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
 
     /// <summary>Adds the requests to a port, and removes dead groups until it is closed.</summary>
-    public static void AddTo(KafkaPort port, RoutedClient client, int firstDelayMs)
+    public static void AddTo(KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs)
     {
-        var store = new KafkaGroups(port, client);
+        var store = new KafkaGroups(port, client, lookups);
         var topics = new TopicRequests(client);
         GroupConnection ConnectionOf(KafkaCall call) => call.Connection.State(() =>
             new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop)
@@ -96,8 +98,15 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     }
 
     /// <inheritdoc/>
-    public ValueTask<ClientResult> ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        _client.ReadAsync(query, reads, cancellation);
+    public ValueTask<ClientResult> ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation)
+    {
+        // A member can do without one of its topics, but not without its group. Stale reads need no leader, so their
+        // responses do not show that a group works.
+        var command = new StoreCommand(query);
+        ShardGroup? group =
+            command.Part == StorePart.Topics && reads != ReadMode.Stale ? _lookups.GroupOf(command.Slot) : null;
+        return _lookups.ReadAsync(group, token => _client.ReadAsync(query, reads, token), cancellation);
+    }
 
     /// <inheritdoc/>
     public Task DelayAsync(long ms, CancellationToken cancellation) =>

@@ -1,3 +1,4 @@
+using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
@@ -12,8 +13,10 @@ namespace Chorus.Kafka.Hosts;
 /// <param name="brokers">The ports of this cluster.</param>
 /// <param name="partitions">See <see cref="KafkaOptions.Partitions"/>.</param>
 /// <param name="pages">The messages.</param>
+/// <param name="lookups">Limits the waits for other groups.</param>
 internal sealed class KafkaClusterStore(
-    TopicRequests requests, KafkaBrokers brokers, int partitions, ClusterPages pages) : IKafkaStore
+    TopicRequests requests, KafkaBrokers brokers, int partitions, ClusterPages pages, ShardLookups lookups)
+    : IKafkaStore
 {
     private volatile string[] _listed = [];
 
@@ -25,8 +28,11 @@ internal sealed class KafkaClusterStore(
 
     public bool ServesHistory => pages.ServesHistory;
 
-    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
-        pages.FindAsync(topic, cancellation);
+    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+    {
+        ShardGroup? group = lookups.GroupOf(ShardSlots.Of(Encoding.ASCII.GetBytes(topic)));
+        return lookups.RunAsync(group, token => pages.FindAsync(topic, token), cancellation);
+    }
 
     public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         pages.FirstOffsetAsync(topic, partition, cancellation);
@@ -36,8 +42,9 @@ internal sealed class KafkaClusterStore(
     // Some clients begin by asking for all topics, so one group that is down must not fail the listing.
     public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation)
     {
-        ClientResult[] results = await requests
-            .ReadAllAsync(TopicCommand.Query("", new TopicQuery { Prefix = true }), cancellation).ConfigureAwait(false);
+        byte[] query = TopicCommand.Query("", new TopicQuery { Prefix = true });
+        ClientResult[] results =
+            await requests.ReadAllAsync(query, lookups.ReadAsync, cancellation).ConfigureAwait(false);
         ClientResult[] read = results.Any(result => result.IsOk) ? [.. results.Where(result => result.IsOk)] : results;
         TopicInfo[] topics =
         [

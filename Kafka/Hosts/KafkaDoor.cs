@@ -18,8 +18,9 @@ internal static class KafkaDoor
     {
         var requests = new TopicRequests(store.Routed);
         var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
-        var port = new KafkaPort(
-            new KafkaClusterStore(requests, brokers, options.Partitions, pages), replica.Tokens, replica.Loggers)
+        var lookups = new ShardLookups(store.Routed);
+        var cluster = new KafkaClusterStore(requests, brokers, options.Partitions, pages, lookups);
+        var port = new KafkaPort(cluster, replica.Tokens, replica.Loggers)
         {
             Limits = options.Limits,
         };
@@ -43,7 +44,7 @@ internal static class KafkaDoor
         port.Add(KafkaApi.DescribeConfigs, DescribeConfigsRequest.Read, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, AlterConfigsRequest.Read, configs.ReplaceAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, IncrementalAlterConfigsRequest.Read, configs.AlterAsync);
-        KafkaGroups.AddTo(port, store.Routed, options.GroupDelayMs);
+        KafkaGroups.AddTo(port, store.Routed, lookups, options.GroupDelayMs);
         replica.Tls?.CheckKafkaHost(options.Advertised.Host);
         port.Listen(options.Endpoint, replica.Tls);
         return port;

@@ -12,6 +12,10 @@ internal sealed class TopicRequests(ICommandClient client)
     private readonly TracedRequests _traced = new(client);
     private volatile bool _hasTopics;
 
+    /// <summary>Runs one group's part of a listing.</summary>
+    public delegate ValueTask<ClientResult> GroupRead(
+        ShardGroup group, Func<CancellationToken, ValueTask<ClientResult>> read, CancellationToken cancellation);
+
     /// <summary>The client.</summary>
     public ICommandClient Client => client;
 
@@ -137,7 +141,11 @@ internal sealed class TopicRequests(ICommandClient client)
     ];
 
     /// <summary>Sends a listing to every group of the store.</summary>
-    public async ValueTask<ClientResult[]> ReadAllAsync(byte[] query, CancellationToken cancellation)
+    public ValueTask<ClientResult[]> ReadAllAsync(byte[] query, CancellationToken cancellation) =>
+        ReadAllAsync(query, static (_, read, token) => read(token), cancellation);
+
+    /// <summary>The same, where the caller decides how long each group is waited for.</summary>
+    public async ValueTask<ClientResult[]> ReadAllAsync(byte[] query, GroupRead run, CancellationToken cancellation)
     {
         var routed = client as RoutedClient;
         if (routed is not { IsSharded: true })
@@ -151,9 +159,15 @@ internal sealed class TopicRequests(ICommandClient client)
         await Task.CompletedTask.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         ShardLayout layout = routed.Router.Routes.Layout
             ?? throw new TopicException(TopicError.Unavailable, "no group has sent the shard map; try again");
-        return await Task.WhenAll(layout.Present.Select(group => routed.Groups.ReadAsync(
-            group, RouteStamp.Of(group).AddTo(query), new ShardCall(Cancellation: cancellation)).AsTask()))
-            .ConfigureAwait(false);
+        return await Task.WhenAll(layout.Present.Select(ReadAtAsync)).ConfigureAwait(false);
+
+        Task<ClientResult> ReadAtAsync(ShardGroup group)
+        {
+            byte[] stamped = RouteStamp.Of(group).AddTo(query);
+            return run(
+                group, token => routed.Groups.ReadAsync(group, stamped, new ShardCall(Cancellation: token)),
+                cancellation).AsTask();
+        }
     }
 
     private static string OperationOf(Kind kind) => kind switch
