@@ -28,6 +28,9 @@ internal sealed class ClusterDiscovery(
     // Servers notice within two seconds that a key is trusted; an attempt takes as long.
     private const int RefusalsMax = 2;
 
+    private const long RoundTripMicrosMax = 2_000_000;
+    private const long ReconnectMicros = 1_000_000;
+
     private JoinAttempt? _attempt;
     private long _askAtMs;
     private int _refusals;
@@ -77,12 +80,19 @@ internal sealed class ClusterDiscovery(
     }
 
     /// <summary>
-    /// How long a single founder listens for a cluster that it may belong to. If it was their leader, the others are
-    /// silent for up to two election timeouts, and then take a moment to reconnect.
+    /// How long a single founder listens for a cluster that it may belong to.
     /// </summary>
-    internal static long QuietMicros(ReplicaHostOptions options) => options.QuietTime == TimeSpan.Zero
-        ? 0
-        : Math.Max((long)options.QuietTime.TotalMicroseconds, (20_000L * options.Raft.ElectionTimeoutTicks) + 400_000);
+    internal static long QuietMicros(ReplicaHostOptions options)
+    {
+        if (options.QuietTime == TimeSpan.Zero)
+            return 0;
+        // If it was their leader, the others are silent for up to two election timeouts.
+        long electionMicros = (20_000L * options.Raft.ElectionTimeoutTicks) + 400_000;
+        // A member that called just before the port opened needs a round trip to learn that it was refused, and another
+        // one to connect. Only members on this machine can use a loopback address.
+        long connectMicros = options.AdvertisedPeerEndpoint.IsLoopback ? 0 : (2 * RoundTripMicrosMax) + ReconnectMicros;
+        return Math.Max((long)options.QuietTime.TotalMicroseconds, Math.Max(electionMicros, connectMicros));
+    }
 
     // No cluster begins while somebody who may know one is being asked.
     private FoundingResult? AskAt(HostEndpoint target, JoinRequest request, Bootstrap founding)

@@ -55,7 +55,8 @@ public sealed record ReplicaHostOptions
 
     /// <summary>
     /// How long a node that is to begin a cluster alone listens whether one is there that takes it for a member, as
-    /// after the loss of its disk. Default 1 s.
+    /// after the loss of its disk. Default 1 s. A node that other machines can reach listens for at least 5 s, unless
+    /// this is zero.
     /// </summary>
     public TimeSpan QuietTime { get; init; } = TimeSpan.FromSeconds(1);
 

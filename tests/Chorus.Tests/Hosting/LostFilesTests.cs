@@ -52,6 +52,20 @@ public sealed class LostFilesTests : IDisposable
     }
 
     [Fact]
+    public void An_emptied_founder_on_a_network_listens_for_two_round_trips_of_two_seconds_and_a_reconnect()
+    {
+        var options = new ReplicaHostOptions
+        {
+            Id = "a",
+            DataDirectory = _folder.Path,
+            PeerEndpoint = new HostEndpoint("0.0.0.0", 12000),
+            AdvertisedHost = "a.example",
+        };
+        Assert.InRange(ClusterDiscovery.QuietMicros(options), 4_500_000, 5_000_000);
+        Assert.Equal(0, ClusterDiscovery.QuietMicros(options with { QuietTime = TimeSpan.Zero }));
+    }
+
+    [Fact]
     public async Task A_replica_whose_snapshot_is_removed_takes_another()
     {
         using var replica = new RunningReplica("a", _folder.Path, snapshots: new() { EveryBytes = 100_000 });

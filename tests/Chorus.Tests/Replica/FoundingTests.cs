@@ -60,11 +60,38 @@ public sealed class FoundingTests
     {
         Bootstrap a = Start("a", "a");
         a.HasConnections = true;
-        Turn(20_000, a);
+        Turn(50_000, a);
         Assert.Null(a.Result);
         Assert.Contains("is connected", a.Obstacle, StringComparison.Ordinal);
         Turn(11_000, a);
         Assert.Equal(FoundingOutcome.Founded, a.Result?.Outcome);
+    }
+
+    [Theory]
+    [InlineData(500, true)]
+    [InlineData(50, false)]
+    public void A_single_founder_listens_anew_after_a_failed_handshake_but_not_after_a_health_check(
+        int connectedMs, bool listensAnew)
+    {
+        Bootstrap a = Start("a", "a");
+        Turn(300, a);
+        a.HasConnections = true;
+        Turn(connectedMs, a);
+        a.HasConnections = false;
+        Turn(900, a);
+        Assert.Equal(listensAnew, a.Result is null);
+        Turn(200, a);
+        Assert.Equal(FoundingOutcome.Founded, a.Result?.Outcome);
+    }
+
+    [Fact]
+    public void A_single_founder_has_not_listened_while_its_process_was_suspended()
+    {
+        Bootstrap a = Start("a", "a");
+        _clock.MonotonicMicros += 10_000_000;
+        Turn(500, a);
+        Assert.Null(a.Result);
+        Assert.Contains("listening for 1 s", a.Obstacle, StringComparison.Ordinal);
     }
 
     [Fact]

@@ -26,8 +26,16 @@ internal sealed class Bootstrap
     // A member that speaks to this node and takes nobody in has no leader, or is of an older version.
     private const long AnswerPatienceMicros = 5_000_000;
 
-    // Members connect at once, but on slow disks they may wait this long before they campaign and so send anything.
-    private const long SilentMembersMicros = 30_000_000;
+    // A member that has connected may stay silent for an encrypted handshake on a long link, and then for the longest
+    // election timeout.
+    private const long SilentMembersMicros = 60_000_000;
+
+    // A health check connects and leaves at once. A connection that lasts this long may be a distant member's
+    // handshake, which fails if it tries the wrong one of two keys; the member then returns.
+    private const long HandshakeMicrosMin = 200_000;
+
+    // A process that was not running has heard nothing, so a longer pause between two rounds does not count in full.
+    private const long RoundMicrosMax = 100_000;
 
     private readonly FoundingOptions _options;
     private readonly IPeerTransport _peers;
@@ -36,12 +44,15 @@ internal sealed class Bootstrap
     private readonly byte[] _request;
     private readonly byte[] _header = new byte[PeerCodec.HeaderBytesMax];
     private readonly ulong _question;
-    private readonly long _beganAt;
     private readonly Dictionary<NodeId, long> _presentAt = [];
     private readonly Dictionary<string, NodeId> _asked = [];
     private PeerEnvelope? _member;
     private long _memberHeardAt;
     private bool _hasHeardAnything;
+    private long _workedAt;
+    private long _listenedMicros;
+    private long _connectedMicros;
+    private long _quietMicros;
     private long _askAt;
     private long _reportAt;
     private string _obstacle = "";
@@ -55,8 +66,8 @@ internal sealed class Bootstrap
         request.Founders.AddRange(options.Founders.Select(Text));
         _request = request.ToByteArray();
         _question = options.Question | 1;
-        _beganAt = clock.MonotonicMicros;
-        _reportAt = _beganAt + PresenceMicros;
+        _workedAt = clock.MonotonicMicros;
+        _reportAt = _workedAt + PresenceMicros;
         foreach (Member founder in options.Founders.Where(founder => founder.Id != Self))
             _asked[founder.PeerAddress] = founder.Id;
         peers.Retain(_asked.Keys);
@@ -80,6 +91,11 @@ internal sealed class Bootstrap
                 return $"{member.From} at {member.PeerAddress} treats this node as a member, but has no leader";
             if (AwaitsSilentMembers)
                 return "something is connected to its Raft port, which may be a member of an existing cluster";
+            if (IsListening)
+            {
+                return $"listening for {(_options.QuietMicros + 500_000) / 1_000_000} s for members of an existing "
+                    + "cluster, before it founds a new one";
+            }
             string missing = string.Join(", ", _options.Founders.Where(one => !IsPresent(one)).Select(Text));
             return _obstacle.Length > 0 ? _obstacle
                 : missing.Length > 0 ? "a new cluster starts when all its initial voters are running; missing: "
@@ -92,9 +108,13 @@ internal sealed class Bootstrap
 
     private bool IsFounder => _options.Founders.Any(founder => founder.Id == Self);
 
-    private bool AwaitsSilentMembers => HasConnections && !_hasHeardAnything
-        && _options is { Founders.Count: 1, QuietMicros: > 0 }
-        && _clock.MonotonicMicros - _beganAt < SilentMembersMicros;
+    // Several founders vouch for each other. A single one can only wait for members to call.
+    private bool IsAlone => IsFounder && _options is { Founders.Count: 1, QuietMicros: > 0 };
+
+    private bool IsListening => IsAlone && _listenedMicros < _options.QuietMicros;
+
+    private bool AwaitsSilentMembers => IsAlone && !_hasHeardAnything && _listenedMicros < SilentMembersMicros
+        && (HasConnections || (!IsListening && _quietMicros < _options.QuietMicros));
 
     /// <summary>Takes what has arrived, asks again, begins. To be called every few milliseconds.</summary>
     public void DoWork()
@@ -102,7 +122,8 @@ internal sealed class Bootstrap
         long now = _clock.MonotonicMicros;
         for (int i = 0; i < FramesPerRound && Result is null && _peers.TryReceive(out PeerFrame frame); i++)
             Take(frame, now);
-        if (Result is null && MayBegin && IsComplete(now))
+        CountTime(now);
+        if (Result is null && MayBegin && IsComplete())
             Result = new FoundingResult(FoundingOutcome.Founded, _options.DrawClusterId());
         if (Result is null && _member is { } member && !_options.WaitsForLeader
             && now - _memberHeardAt >= AnswerPatienceMicros)
@@ -124,11 +145,18 @@ internal sealed class Bootstrap
 
     private static string Text(Member founder) => $"{founder.Id}={founder.PeerAddress}";
 
+    private void CountTime(long now)
+    {
+        long passed = Math.Min(now - _workedAt, RoundMicrosMax);
+        _workedAt = now;
+        _listenedMicros += passed;
+        _connectedMicros = HasConnections ? _connectedMicros + passed : 0;
+        _quietMicros = _connectedMicros >= HandshakeMicrosMin ? 0 : _quietMicros + passed;
+    }
+
     // The first of them by name draws the id, so that there is one.
-    private bool IsComplete(long now) =>
-        _member is null && IsFounder && _options.Founders[0].Id == Self
-        && now - _beganAt >= (_options.Founders.Count == 1 ? _options.QuietMicros : 0)
-        && !AwaitsSilentMembers
+    private bool IsComplete() =>
+        _member is null && IsFounder && _options.Founders[0].Id == Self && !IsListening && !AwaitsSilentMembers
         && (Mutants.FoundersNotAwaited || _options.Founders.All(IsPresent));
 
     private bool IsPresent(Member founder) =>
@@ -221,7 +249,8 @@ internal sealed class Bootstrap
 
     private void Report(long now)
     {
-        if (now < _reportAt || (_options.Founders.Count + _asked.Count <= 1 && !AwaitsSilentMembers))
+        bool listensLong = IsListening && _options.QuietMicros > PresenceMicros;
+        if (now < _reportAt || (_options.Founders.Count + _asked.Count <= 1 && !AwaitsSilentMembers && !listensLong))
             return;
         string obstacle = Obstacle;
         _reportAt = now + (obstacle == _reported ? ReportMicros : PresenceMicros);
@@ -244,7 +273,7 @@ internal sealed record FoundingOptions
 
     /// <summary>
     /// How long a single founder listens whether a cluster takes it for a member, before it begins another one.
-    /// Members connect again within 250 ms, and speak every 50 ms, or every 600 ms without a leader. Default 1 s.
+    /// Members on the same machine connect again within 250 ms; distant ones need two round trips more. Default 1 s.
     /// </summary>
     public long QuietMicros { get; init; } = 1_000_000;
 
