@@ -20,6 +20,9 @@ internal static partial class LogMessages
         "listening for clients at {Clients}, peers at {Peers}, joins: {Joins}; data in {Data}")]
     public static partial void Listening(this ILogger logger, string clients, string peers, string joins, string data);
 
+    [LoggerMessage(149, LogLevel.Information, "memory quota (-maxmemory): {Quota}; heap limit: {HeapMiB} MiB")]
+    public static partial void MemoryQuotaIs(this ILogger logger, string quota, long heapMiB);
+
     [LoggerMessage(103, LogLevel.Warning,
         "-inmem: nothing is written to disk; a restarted node loses everything that it acknowledged")]
     public static partial void InMemory(this ILogger logger);

@@ -10,6 +10,7 @@ using Chorus.Common.Relaying;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
+using Chorus.Common.Storage;
 using Chorus.Common.Store;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -31,7 +32,12 @@ public sealed class ReplicaHost(
     ReplicaHostOptions options, Func<StateSetting, HostedState> open, ILoggerFactory loggers)
 {
     private const int DrainTimeoutMs = 2_000;
-    private const long HandOverMicrosMax = 15_000_000;
+
+    // Enough for a successor to flush two batches on the slowest supported disk, and to be told to campaign.
+    private const long HandOverMicrosMax = 5_000_000;
+
+    // A node that no longer leads stays only to vote, and to tell its clients who leads now.
+    private const long SuccessorMicrosMax = 2_000_000;
     private const long LastSnapshotMicrosMax = 1_000_000;
     private const long LastAnswersMicros = 50_000;
     private const long IdleAfterMicros = 200_000;
@@ -227,6 +233,8 @@ public sealed class ReplicaHost(
             CheckBegin(log, LogIndex.Zero);
         using HostedState state = OpenState(node, directory, log, snapshots, disks);
         CheckBegin(log, snapshots.Restored!.Index);
+        if (!_hasStarted && state.Machine.Find<IStateSize>() is not null)
+            AnnounceQuota(own.MemoryQuotaBytes);
         // A state in a file must not be ahead of the own log, which the loop's thread would not wait for.
         bool onThread = options.AppliesOnThread || options.KeepsStateInFile;
         using DiskThread? apply = onThread ? new DiskThread("apply", wakeup.Signal, disks) : null;
@@ -320,15 +328,8 @@ public sealed class ReplicaHost(
         MemoryTrimmer? trimmer = _inUse?.Find<IStateSize>() is { } size ? new(size, MemoryTrimmer.Collect) : null;
         RunWhile(GoesOn, replica, wakeup, poller);
         TakeLastSnapshot(replica, wakeup, poller);
-        // The last answers need a moment to leave the process.
-        long end = _clock.MonotonicMicros + HandOverMicrosMax;
         if (replica.Installed is null && replica.Node.Role == Role.Leader)
-        {
-            replica.BeginHandOver();
-            RunWhile(() => replica.IsHandingOver && _clock.MonotonicMicros < end, replica, wakeup, poller);
-            end = _clock.MonotonicMicros + LastAnswersMicros;
-            RunWhile(() => _clock.MonotonicMicros < end, replica, wakeup, poller);
-        }
+            HandOver(replica, wakeup, poller);
 
         bool GoesOn()
         {
@@ -341,6 +342,20 @@ public sealed class ReplicaHost(
                 worker.Update(shards, replica.Node.Role == Role.Leader);
             return !stop.IsCancellationRequested && replica.Installed is null;
         }
+    }
+
+    private void HandOver(Replica.Replica replica, Wakeup wakeup, Poller poller)
+    {
+        long end = _clock.MonotonicMicros + HandOverMicrosMax;
+        bool Waits() => replica.IsHandingOver && _clock.MonotonicMicros < end;
+        replica.BeginHandOver();
+        RunWhile(() => Waits() && replica.Node.Role == Role.Leader, replica, wakeup, poller);
+        end = Math.Min(end, _clock.MonotonicMicros + SuccessorMicrosMax);
+        RunWhile(Waits, replica, wakeup, poller);
+        replica.Loop.RefuseHeldWrites();
+        // The last answers need a moment to leave the process.
+        end = _clock.MonotonicMicros + LastAnswersMicros;
+        RunWhile(() => _clock.MonotonicMicros < end, replica, wakeup, poller);
     }
 
     // The replica goes on serving meanwhile.
@@ -619,6 +634,9 @@ public sealed class ReplicaHost(
         if (ZeroMq.Library == ZmqLibrary.Managed && !options.ClientEndpoint.IsLoopback)
             _logger.ExposedNetMQ(options.ClientEndpoint.ToString());
     }
+
+    private void AnnounceQuota(long bytes) => _logger.MemoryQuotaIs(
+        bytes == 0 ? "none" : $"{bytes >> 20} MiB", MemoryBudget.LimitBytes >> 20);
 
     private static Endpoint At(HostEndpoint endpoint) => new(endpoint.Host, endpoint.Port);
 }

@@ -14,7 +14,7 @@ namespace Chorus.Common.Hosting;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers)
 {
-    private const long DrainSecondsMax = 10;
+    private const long DrainSecondsMax = 5;
     private const int DrainWaitMs = 10;
     private const long WaitMicrosMax = 1_000_000;
 
@@ -58,6 +58,7 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
         finally
         {
             groups?.Dispose();
+            FinishUploads(clusters);
             foreach (RecordedCluster cluster in clusters)
                 cluster.Dispose();
         }
@@ -141,6 +142,13 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
         while (!isDrained && _clock.MonotonicMicros < until);
         foreach (RecordedCluster cluster in clusters)
             cluster.SayEnd(cluster.Drain(), DrainSecondsMax);
+    }
+
+    // All at once, because a bucket that does not respond holds each of them for seconds.
+    private static void FinishUploads(List<RecordedCluster> clusters)
+    {
+        Task[] uploads = [.. clusters.Select(cluster => cluster.FinishUploads())];
+        Task.WaitAll(uploads);
     }
 
     private static int ExitCodeOf(List<RecordedCluster> clusters)

@@ -281,6 +281,19 @@ internal sealed class RecordedCluster : IDisposable
         _directory?.Dispose();
     }
 
+    /// <summary>Ends the recording, and uploads the rest on another thread. Await it before disposal.</summary>
+    public Task FinishUploads()
+    {
+        EndOpening();
+        CloseRecorder();
+        IRemoteCopy? remote = _remote;
+        _remote = null;
+        return remote is null
+            ? Task.CompletedTask
+            : Task.Factory.StartNew(
+                remote.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+    }
+
     private NodeDirectory OpenDirectory()
     {
         try

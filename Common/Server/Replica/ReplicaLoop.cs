@@ -136,6 +136,9 @@ internal sealed class ReplicaLoop
     /// <summary>Hands the leadership over, if this node has it and another can take it.</summary>
     public void BeginHandOver() => _leadershipTransfers.Begin(NodeId.None, _ => { });
 
+    /// <summary>Sends the clients whose writes still wait for a new leader to other servers, before a stop.</summary>
+    public void RefuseHeldWrites() => _writes.RefuseHeld();
+
     /// <summary>Queues what was heard from peers for the disk, after the last round.</summary>
     public void SaveHeardStarts() => _starts.Finish(_clock.MonotonicMicros);
 

@@ -82,7 +82,8 @@ public sealed class LostFilesTests : IDisposable
     {
         using var replica = new RunningReplica(
             "a", _folder.Path, snapshots: new() { EveryBytes = 100_000 }, make: () => new Forgetful(claimsRightDigest));
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [$"{replica.Client}"] });
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [$"{replica.Client}"], Timeout = Waiting.Patience });
         // The node may stop before its response has left.
         _ = Task.Run(async () => await new KvClient(client).SetAsync("k"u8.ToArray(), new byte[110_000]));
         LogCorruptionException error = Assert.IsType<LogCorruptionException>(await Task.Run(replica.AwaitEnd));

@@ -27,6 +27,13 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
             Resume(write.Target, write.Envelope, write.Command);
     }
 
+    /// <summary>Refuses the writes that wait. Otherwise their clients could not know that none was applied.</summary>
+    public void RefuseHeld()
+    {
+        while (_held.TryTake(out ReplyTarget target, out _, out _))
+            _responder.Fail(target, Code.NotLeader, $"{replica.Options.Id} is stopping", Responder.TryLater);
+    }
+
     /// <summary>Takes a write that its caller may send.</summary>
     public void Take(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
     {
