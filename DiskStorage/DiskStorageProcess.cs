@@ -18,7 +18,7 @@ internal static class DiskStorageProcess
     private static HostedState Open(DiskStorageOptions options, StateSetting setting)
     {
         ReplicaHostOptions host = options.Process.Host;
-        var storage = new PosixStorage(
+        PosixStorage storage = PosixStorage.OpenPrivate(
             options.File is { } path ? Path.GetDirectoryName(Path.GetFullPath(path))! : host.DataDirectory);
         string name = options.File is null ? SlotFile.DefaultName : Path.GetFileName(options.File);
         IDisposable watch = setting.Files!.Add(

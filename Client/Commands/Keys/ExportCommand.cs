@@ -44,7 +44,7 @@ internal sealed class ExportCommand(CommandContext context)
         // Before the file is opened: a cluster that does not answer must not cost the last export.
         bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
         using WholeFile? file = parsed.GetValue(_file) is { } path
-            ? new WholeFile(context.Terminal.PathOfFile(path))
+            ? new WholeFile(context.Terminal.PathOfFile(path), isPrivate: true)
             : null;
         TextWriter output = file?.Writer ?? context.Terminal.Out;
         for (; hasMore; hasMore = await entries.MoveNextAsync().ConfigureAwait(false))

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Log;
 
 namespace Chorus.Client.Commands;
 
@@ -12,14 +13,17 @@ internal sealed class WholeFile : IDisposable
     private readonly FileStream _file;
     private bool _mustBeEmptied;
 
-    public WholeFile(string path)
+    /// <summary>Begins to write. A file that exists keeps its mode.</summary>
+    /// <param name="path">Where.</param>
+    /// <param name="isPrivate">Whether a new file is closed to other accounts.</param>
+    public WholeFile(string path, bool isPrivate = false)
     {
         _path = path;
         var old = new FileInfo(path);
         // Devices and pipes look like empty files. They and links, such as /dev/stdout, must stay what they are.
         _mustBeEmptied = old is { LinkTarget: null, Exists: true, Length: 0 };
         _temporary = old.LinkTarget is null && !_mustBeEmptied ? $"{path}.{Random.Shared.Next():x8}.part" : null;
-        _file = Create(path, _temporary ?? path);
+        _file = Create(path, _temporary ?? path, isPrivate);
         Writer = new StreamWriter(_file, bufferSize: BufferChars) { NewLine = "\n" };
         if (_temporary is not null && old.Exists && !OperatingSystem.IsWindows())
             File.SetUnixFileMode(_temporary, old.UnixFileMode);
@@ -28,12 +32,15 @@ internal sealed class WholeFile : IDisposable
     public StreamWriter Writer { get; }
 
     /// <summary>Creates the temporary file for a path. An error names the path, which is what the user knows.</summary>
-    public static FileStream Create(string path, string temporary)
+    public static FileStream Create(string path, string temporary, bool isPrivate = false)
     {
         try
         {
             // Only the writer buffers, so closing the file cannot fail on a full disk.
-            return new FileStream(temporary, FileMode.Create, FileAccess.Write, FileShare.Read, bufferSize: 0);
+            var options = new FileStreamOptions { Mode = FileMode.Create, Access = FileAccess.Write, BufferSize = 0 };
+            if (isPrivate && !OperatingSystem.IsWindows())
+                options.UnixCreateMode = PrivatePaths.ModeOfFile(temporary);
+            return new FileStream(temporary, options);
         }
         catch (DirectoryNotFoundException error)
         {

@@ -53,7 +53,7 @@ internal sealed class StoreBackupFolder : IDisposable
     /// <exception cref="ChorusException">The directory is in use, or holds something else.</exception>
     public static StoreBackupFolder Open(string path, ShardLayout layout)
     {
-        var storage = new PosixStorage(path);
+        PosixStorage storage = PosixStorage.OpenPrivate(path);
         bool isKnown = Exists(path) || NodeDirectory.Exists(path);
         if (!isKnown && Directory.EnumerateFileSystemEntries(path).Select(Path.GetFileName).FirstOrDefault(
             name => name is not (LockName or TemporaryName) && !EmptyFolder.IsOfVolume(name)) is { } other)

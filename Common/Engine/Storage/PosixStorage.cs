@@ -159,6 +159,13 @@ public sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public void SyncDirectory() => _syncsNames = LibC.SyncDirectory(Location);
 
+    /// <summary>Opens a directory. If it is missing, it is made and closed to other accounts.</summary>
+    internal static PosixStorage OpenPrivate(string path)
+    {
+        Translated(() => PrivatePaths.CreateFolder(path));
+        return new PosixStorage(path);
+    }
+
     /// <summary>From now on notes what is done to files, so that changes by other processes can be found.</summary>
     /// <param name="isWatched">Whether the loss of a file matters, by its name.</param>
     internal FileLedger KeepLedger(Func<string, bool> isWatched) => _ledger = new FileLedger(this, isWatched);

@@ -68,7 +68,7 @@ public sealed class AppliedLog : IStateMachine, IStateParts, IDisposable
         FileLock? @lock = null;
         try
         {
-            Directory.CreateDirectory(folder);
+            PrivatePaths.CreateFolder(folder);
             @lock = FileLock.TryTake(System.IO.Path.Combine(folder, $"{node}-applied.lock"))
                 ?? throw ChorusException.Failed(
                     "applied_log", $"-logfolder: another process writes the log of '{node}' in {folder}",

@@ -76,7 +76,7 @@ public sealed class NodeDirectory : IDisposable
         PosixStorage storage;
         try
         {
-            storage = new PosixStorage(path);
+            storage = PosixStorage.OpenPrivate(path);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

@@ -1,0 +1,47 @@
+namespace Chorus.Common.Log;
+
+/// <summary>
+/// Closes new folders and files with users' data to other accounts. In a folder with the set-group-ID bit, by which an
+/// administrator shares it with a group, that group keeps the access that it has there. On Windows, the access list of
+/// the parent applies.
+/// </summary>
+/// <remarks>
+/// What a closed folder contains follows the umask, so that one <c>chmod</c> of the folder opens or closes all of it.
+/// </remarks>
+internal static class PrivatePaths
+{
+    private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+    private const UnixFileMode Group = UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
+
+    /// <summary>Creates a folder durably, unless it exists. Missing parents get the usual mode.</summary>
+    public static void CreateFolder(string path)
+    {
+        string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+        if (Directory.Exists(full))
+            return;
+        string parent = Path.GetDirectoryName(full) ?? full;
+        Directory.CreateDirectory(parent);
+        if (OperatingSystem.IsWindows())
+        {
+            Directory.CreateDirectory(full);
+        }
+        else
+        {
+            UnixFileMode shared = SharedMode(parent) & (Group | UnixFileMode.GroupExecute);
+            Directory.CreateDirectory(full, Owner | UnixFileMode.UserExecute | shared);
+        }
+        LibC.SyncDirectory(parent);
+    }
+
+    /// <summary>The mode for a new file outside such a folder.</summary>
+    public static UnixFileMode ModeOfFile(string path) =>
+        Owner | (SharedMode(Path.GetDirectoryName(Path.GetFullPath(path)) ?? path) & Group);
+
+    private static UnixFileMode SharedMode(string folder)
+    {
+        if (OperatingSystem.IsWindows() || !Directory.Exists(folder))
+            return UnixFileMode.None;
+        UnixFileMode mode = File.GetUnixFileMode(folder);
+        return mode.HasFlag(UnixFileMode.SetGroup) ? mode : UnixFileMode.None;
+    }
+}
