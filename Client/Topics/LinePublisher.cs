@@ -28,6 +28,7 @@ internal sealed class LinePublisher(
     private long _acknowledged;
     private long _duplicates;
     private long _lines;
+    private long _blankLines;
     private int? _partitions;
 
     public async Task<int> RunAsync()
@@ -42,6 +43,11 @@ internal sealed class LinePublisher(
             when (error is ChorusClientException or ChorusException or OperationCanceledException or IOException)
         {
             throw Explain(error);
+        }
+        if (_blankLines > 0)
+        {
+            topics.Warn($"note: blank lines became empty messages ({Units.Count(_blankLines)} of "
+                + $"{Units.Count(_lines)} lines). To leave them out, pipe the input through 'grep .'");
         }
         long added = _acknowledged - _duplicates;
         topics.Answer.Tell(
@@ -92,6 +98,8 @@ internal sealed class LinePublisher(
             line = WithoutByteOrderMark(line);
         if ((line.Length > format.LineBytesMax ? throw TooLarge(number) : format.Read(line, number)) is not { } read)
             return;
+        if (line.Length == 0)
+            _blankLines++;
         int bytes = read.Message.CalculateSize() + FramingBytes;
         if (bytes > TopicLimits.BatchBytesMax)
             throw TooLarge(number);

@@ -8,6 +8,7 @@ using Chorus.Client.Settings;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Toml;
 
 namespace Chorus.Client.Commands;
 
@@ -76,10 +77,18 @@ internal sealed class LoadCommand
 
     private bool IsOnlyForLoads(Option flag) => _context.ClusterFlags.All(common => common.Name != flag.Name);
 
-    // Such a line may be an attempt to get a prompt, or come from a script whose command variable was empty.
-    private bool IsImplied(ParseResult parsed) => parsed.CommandResult.Command is RootCommand
-        && !_settings.Where(IsOnlyForLoads).Append(_context.Configuration)
-            .Any(flag => parsed.GetResult(flag) is { Implicit: false });
+    // Such a line may be an attempt to get a prompt, or come from a script whose command variable was empty. A file
+    // that describes no load may have been emptied by accident.
+    private bool IsImplied(ParseResult parsed, LoadSettings settings)
+    {
+        bool IsGiven(Option flag) => parsed.GetResult(flag) is { Implicit: false };
+        return parsed.CommandResult.Command is RootCommand
+            && !_settings.Where(IsOnlyForLoads).Any(IsGiven)
+            && !(IsGiven(_context.Configuration) && IsDescribedByFile(settings));
+    }
+
+    private static bool IsDescribedByFile(LoadSettings settings) => settings.All.Any(setting =>
+        setting.Origin == SettingOrigin.File && setting.Spec.Key.StartsWith("load.", StringComparison.Ordinal));
 
     private IEnumerable<Option> Flags => [_context.Configuration, .. _settings, _context.Output];
 
@@ -87,8 +96,8 @@ internal sealed class LoadCommand
     {
         Answer answer = _context.AnswerFor(parsed);
         Terminal terminal = _context.Terminal;
-        LoadSettings settings = new LoadSettingsReader(
-            _context.ReadFile(parsed), terminal.Variable, Given(parsed)).Read();
+        TomlDocument? file = _context.ReadFile(parsed);
+        LoadSettings settings = new LoadSettingsReader(file, terminal.Variable, Given(parsed)).Read();
         foreach (string note in settings.Notes)
             terminal.Error.WriteLine($"note: {note}");
         List<ClusterAccess> connections = [];
@@ -98,10 +107,15 @@ internal sealed class LoadCommand
                 connections.Add(_context.Connect(
                     settings.Servers, settings.Timeout, true, settings.UseSession, settings.Reads, default));
             await ProbeAsync(settings, connections[0]).ConfigureAwait(false);
-            if (IsImplied(parsed))
+            if (IsImplied(parsed, settings))
             {
                 settings = await ImpliedLoad.ProtectAsync(settings, connections[0].Send, terminal.Error, stop)
                     .ConfigureAwait(false);
+            }
+            else if (file is { Root.Entries.Count: 0 } && settings.Plan is { KeyPrefix: "", ReadShare: < 1 })
+            {
+                terminal.Error.WriteLine(
+                    $"note: {file.File} is empty; this load overwrites the keys 0 to {settings.Plan.Keys - 1}");
             }
             RunFolder folder = RunFolder.Create(terminal.Folder, settings.Folder, DateTime.UtcNow);
             LoadResult result = await MeasureAsync(terminal, settings, connections, stop)

@@ -35,6 +35,21 @@ public sealed class AccidentTests : IDisposable
         Assert.Equal(isImplied, _program.Error.Contains(ImpliedLoad.KeyPrefix, StringComparison.Ordinal));
     }
 
+    [Theory]
+    [InlineData(true, "-config", "client-config.toml")]
+    [InlineData(false, "load")]
+    public void An_empty_file_asks_for_no_load_on_the_plain_keys(bool isImplied, params string[] args)
+    {
+        _program.WriteConfiguration("");
+        _program.Set("CHORUS_REQ", "200");
+        _program.Set("CHORUS_KEY", "5");
+        _program.Cluster.Values["3"] = Customer;
+        Assert.Equal(0, _program.Run(args));
+        Assert.Equal(isImplied, _program.Cluster.Values["3"] == Customer);
+        Assert.Contains(
+            isImplied ? ImpliedLoad.KeyPrefix : "overwrites the keys 0 to 4", _program.Error, StringComparison.Ordinal);
+    }
+
     [Fact]
     public void An_implied_load_writes_slots_only_while_they_hold_no_data()
     {

@@ -18,6 +18,16 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     private ProgramRun Program => Store.Program;
 
     [Fact]
+    public void Blank_lines_are_published_with_a_note()
+    {
+        Assert.Equal(0, WithInput("a\n\nb\n\r\n", "publish", "blanks"));
+        Assert.Equal("published 4 messages\n", Program.Out);
+        Assert.Contains("empty messages (2 of 4 lines)", Program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, WithInput("c\n", "publish", "blanks"));
+        Assert.Equal("", Program.Error);
+    }
+
+    [Fact]
     public void A_message_keeps_its_parts_and_its_value_stays_one_line()
     {
         Assert.Equal("published to partition 0 at offset 0\n", Store.Run("publish", "parts", "a\tb °"));
