@@ -115,6 +115,7 @@ internal sealed class LoggerCommand
             AdvertisedHost = parsed.GetValue(_advertise),
             Chaos = parsed.GetValue(_chaos),
         },
+        Settings = StartSettings.Read(parsed),
         Format = parsed.GetValue(_format),
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),

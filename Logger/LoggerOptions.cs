@@ -16,6 +16,9 @@ internal sealed record LoggerOptions
     /// <summary>The clusters, in the order of the flags, and how they are recorded.</summary>
     public required LoggerHostOptions Host { get; init; }
 
+    /// <summary>What the start logs about the command line; null: there was none.</summary>
+    public StartSettings? Settings { get; init; }
+
     /// <summary>What is written.</summary>
     public LoggerFormat Format { get; init; }
 

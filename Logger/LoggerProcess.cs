@@ -18,26 +18,28 @@ internal static class LoggerProcess
         using Profiler profiler = Profiler.Start(options.CpuProfile, options.MemoryProfile);
         string name = options.Host.Clusters.Count == 1 ? options.Host.Clusters[0].Id : "logger";
         Keyring.UsualName = options.Host.Clusters[0].Id;
-        string folder = Path.Combine(options.Host.Clusters[0].Folder, "log");
-        using HostLogging logging = HostLogging.Open(name, folder, options.Verbose, options.Quiet, options.LogForm);
-        return logging.Guard(() =>
+        using var daemon = new Daemon(
+            name, options.Host.Clusters[0].Folder, options.Verbose, options.Quiet, options.LogForm);
+        return daemon.Run(options.Settings, () =>
         {
             LoggerHostOptions host = options.Host with
             {
-                RemoteCopy = options.Bucket?.Open(logging.Factory.CreateLogger("bucket"), stop),
+                Keys = options.Host.Keys ?? Keyring.OfProcess(),
+                RemoteCopy = options.Bucket?.Open(daemon.Loggers.CreateLogger("bucket"), stop),
             };
             using var scribe = new Scribe(
-                options.Format == LoggerFormat.Text, logging.Factory.CreateLogger("scribe"), options.Host.KeepBytes);
+                options.Format == LoggerFormat.Text, daemon.Loggers.CreateLogger("scribe"), options.Host.KeepBytes);
             var view = new LoggerView();
-            using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
-            using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, logging.Factory);
+            using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
+            using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, daemon.Loggers);
+            daemon.ReloadAtHangUp(host.Keys, tls, tokens);
             using IDisposable? web =
-                LoggerWeb.Start(name, options.Http, tls, tokens, view, logging.Factory, stop, GuardOf(options));
-            using var kafka = LoggerKafka.Start(options.Kafka, tls, tokens, view, logging.Factory);
+                LoggerWeb.Start(name, options.Http, tls, tokens, view, daemon.Loggers, stop, GuardOf(options));
+            using var kafka = LoggerKafka.Start(options.Kafka, tls, tokens, view, daemon.Loggers);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
-            return new LoggerHost(host, logging.Factory) { Opened = scribe.Add, View = view }.Run(stop);
+            return new LoggerHost(host, daemon.Loggers) { Opened = scribe.Add, View = view }.Run(stop);
         });
     }
 

@@ -57,6 +57,8 @@ internal sealed class RecoveryCommand
         RootCommand root = command.Declare();
         root.SetAction((parsed, stop) =>
         {
+            foreach (string warning in MisspeltVariables.Find(root))
+                Console.Error.WriteLine($"warning: {warning}");
             RecoveryOptions options = command.Read(parsed);
             options.Validate();
             return run(options, stop);

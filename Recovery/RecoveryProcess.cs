@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -8,7 +9,18 @@ internal static class RecoveryProcess
 {
     /// <summary>Recovers and prints the result.</summary>
     /// <returns>The exit code.</returns>
-    public static int Run(RecoveryOptions options, CancellationToken stop) => Run(options, Console.Out, stop);
+    public static int Run(RecoveryOptions options, CancellationToken stop)
+    {
+        // It has nothing to reload, so SIGHUP stops it in order, and it removes its temporary files.
+        using PosixSignalRegistration? hangUp = StopSignals.OfProcess is { } signals && !OperatingSystem.IsWindows()
+            ? PosixSignalRegistration.Create(PosixSignal.SIGHUP, context =>
+            {
+                context.Cancel = true;
+                signals.Stop("SIGHUP");
+            })
+            : null;
+        return Run(options, Console.Out, stop);
+    }
 
     internal static int Run(RecoveryOptions options, TextWriter output, CancellationToken stop)
     {

@@ -44,11 +44,12 @@ public static class CommandHost
     public static int Run(RootCommand root, string[] args, Func<ParseResult, bool>? asJson = null)
     {
         StandardStreams.Prepare();
-        return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson);
+        return Run(root, ProcessArguments.Read(args), Console.Out, Console.Error, asJson, ownsProcess: true);
     }
 
     internal static int Run(
-        RootCommand root, string[] args, TextWriter output, TextWriter error, Func<ParseResult, bool>? asJson = null)
+        RootCommand root, string[] args, TextWriter output, TextWriter error, Func<ParseResult, bool>? asJson = null,
+        bool ownsProcess = false)
     {
         CommandHelp.Install(root, output);
         FlagOption<ZmqLibrary?> zmq = ZmqFlag.AddTo(root);
@@ -59,6 +60,8 @@ public static class CommandHost
             words.Ordered, new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
         bool json = asJson is not null && asJson(parsed);
         using var signals = new StopSignals();
+        if (ownsProcess)
+            StopSignals.OfProcess = signals;
         try
         {
             if (parsed.Action is not { ClearsParseErrors: true })

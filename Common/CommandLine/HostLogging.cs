@@ -20,11 +20,13 @@ public sealed class HostLogging : IDisposable
     private const string FileTime = "yyyy-MM-ddTHH:mm:ss.ffffffzzz";
 
     private readonly string? _folder;
+    private readonly Action? _reopen;
 
-    private HostLogging(ILoggerFactory factory, string? folder)
+    private HostLogging(ILoggerFactory factory, string? folder, Action? reopen)
     {
         Factory = factory;
         _folder = folder;
+        _reopen = reopen;
     }
 
     /// <summary>Makes the loggers.</summary>
@@ -57,18 +59,21 @@ public sealed class HostLogging : IDisposable
                 FormatterOf(ConsoleTime), consoleLevel, standardErrorFromLevel: LogEventLevel.Verbose));
         if (!isJson)
             configuration.Enrich.With<EnumWords>();
+        Action? reopen = null;
         if (folder is not null)
         {
-            configuration.WriteTo.Async(sinks => sinks.File(
+            var file = new LogFile(() => new LoggerConfiguration().MinimumLevel.Is(level).WriteTo.File(
                 FormatterOf(FileTime),
                 Path.Combine(folder, $"{node}-{(isJson ? ".json" : ".txt")}"),
                 rollingInterval: RollingInterval.Day,
                 rollOnFileSizeLimit: true,
                 fileSizeLimitBytes: FileBytesMax,
-                retainedFileCountLimit: FilesMax));
+                retainedFileCountLimit: FilesMax).CreateLogger());
+            configuration.WriteTo.Async(sinks => sinks.Sink(file));
+            reopen = file.Reopen;
         }
         Logger logger = configuration.CreateLogger();
-        return new HostLogging(new SerilogLoggerFactory(logger, dispose: true), folder);
+        return new HostLogging(new SerilogLoggerFactory(logger, dispose: true), folder, reopen);
     }
 
     /// <summary>
@@ -91,6 +96,9 @@ public sealed class HostLogging : IDisposable
             throw ChorusException.Failed("internal_logged", known.Message, cure, error);
         }
     }
+
+    /// <summary>Opens the file again before the next line, in case it was moved. Any thread.</summary>
+    internal void ReopenFile() => _reopen?.Invoke();
 
     /// <summary>Writes out what is waiting.</summary>
     public void Dispose() => Factory.Dispose();

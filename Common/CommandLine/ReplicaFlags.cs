@@ -173,6 +173,7 @@ public sealed class ReplicaFlags
         return new ReplicaProcessOptions
         {
             Host = complete(host),
+            Settings = StartSettings.Read(parsed),
             LogFolder = logFolder,
             FlushesLogByBatch = parsed.GetValue(_logBatch),
             Http = parsed.GetValue(_http),

@@ -21,25 +21,26 @@ public static class ReplicaProcess
         ReplicaHostOptions host = options.Host;
         Keyring.UsualName = host.Id;
         using Profiler profiler = Profiler.Start(options.CpuProfile, options.MemoryProfile);
-        string? folder = host.InMemory ? null : Path.Combine(host.DataDirectory, "log");
-        using HostLogging logging = HostLogging.Open(host.Id, folder, options.Verbose, options.Quiet, options.LogForm);
+        using var daemon = new Daemon(
+            host.Id, host.InMemory ? null : host.DataDirectory, options.Verbose, options.Quiet, options.LogForm);
         Func<StateSetting, HostedState> openLogged = options.LogFolder is { } logFolder
             ? setting => WithLog(open(setting), logFolder, options)
             : open;
-        return logging.Guard(() =>
+        return daemon.Run(options.Settings, () =>
         {
             // A missing key ends the start before any port is opened.
-            _ = host.Keys ?? Keyring.OfProcess(host.Id);
+            host = host with { Keys = host.Keys ?? Keyring.OfProcess(host.Id) };
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
-            using ServerTls? tls = ServerTls.Open(options.Tls, logging.Factory);
-            using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, logging.Factory);
+            using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
+            using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, daemon.Loggers);
+            daemon.ReloadAtHangUp(host.Keys, tls, tokens);
             LocalPages? localPages = null;
             var surroundings = new ReplicaSurroundings
             {
                 Options = options,
                 View = view,
-                Loggers = logging.Factory,
+                Loggers = daemon.Loggers,
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
@@ -52,7 +53,7 @@ public static class ReplicaProcess
                 if (tls?.Problem is { } problem)
                     (status.TlsProblem, status.TlsCure) = (problem.Cause, problem.Cure);
             }
-            return new ReplicaHost(host with { AddToStatus = host.AddToStatus + Describe }, openLogged, logging.Factory)
+            return new ReplicaHost(host with { AddToStatus = host.AddToStatus + Describe }, openLogged, daemon.Loggers)
             {
                 MakeState = makeState,
                 View = beside is null ? null : view,
@@ -90,6 +91,9 @@ public sealed record ReplicaProcessOptions
 {
     /// <summary>The replica.</summary>
     public required ReplicaHostOptions Host { get; init; }
+
+    /// <summary>What the start logs about the command line; null: there was none.</summary>
+    internal StartSettings? Settings { get; init; }
 
     /// <summary>Folder of the application-level log; null: none.</summary>
     public string? LogFolder { get; init; }

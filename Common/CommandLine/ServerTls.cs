@@ -121,15 +121,23 @@ internal sealed partial class ServerTls : IDisposable
         LogRefusal(TlsRefusal.MissingCertificate, peer, "it sent no certificate, which -tls-client-ca requires");
 
     /// <summary>Checks the files now. New connections use what it loads; open ones are not affected.</summary>
-    public void Reload()
+    public void Reload() => Reload(isRequested: false);
+
+    /// <summary>As <see cref="Reload()"/>, but logs the outcome at once, even if nothing has changed.</summary>
+    public void ReloadOnRequest() => Reload(isRequested: true);
+
+    /// <summary>Stops watching the files.</summary>
+    public void Dispose() => _timer.Dispose();
+
+    private void Reload(bool isRequested)
     {
         // A file system that hangs must not take one pool thread each second.
-        if (!_reloading.TryEnter())
+        if (!_reloading.TryEnter(isRequested ? ReloadInterval : TimeSpan.Zero))
             return;
         try
         {
             TlsContent content = _files.Read();
-            if (content != _loaded)
+            if (content != _loaded || isRequested)
             {
                 (_credentials, _loaded) = (_files.Parse(content), content);
                 Announce();
@@ -141,7 +149,7 @@ internal sealed partial class ServerTls : IDisposable
             // Any exception that left a timer would end the process.
             string cause = Failures.Sentences(Failures.Explain(error));
             _failures = (cause, cause == _failures.Cause ? _failures.Count + 1 : 1);
-            if (_failures.Count == FailuresBeforeWarning)
+            if (_failures.Count == FailuresBeforeWarning || isRequested)
                 ReloadFailed(_logger, cause);
         }
         finally
@@ -150,9 +158,6 @@ internal sealed partial class ServerTls : IDisposable
             _reloading.Exit();
         }
     }
-
-    /// <summary>Stops watching the files.</summary>
-    public void Dispose() => _timer.Dispose();
 
     private static string FaultOf(X509Chain? chain)
     {

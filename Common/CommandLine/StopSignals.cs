@@ -28,11 +28,26 @@ internal sealed class StopSignals : IDisposable
         _registrations = [.. signals.Select(signal => PosixSignalRegistration.Create(signal, Handle))];
     }
 
+    /// <summary>Those that belong to the program's entry point; null if it is not <see cref="CommandHost"/>.</summary>
+    public static StopSignals? OfProcess { get; set; }
+
+    /// <summary>Why the process is stopping, such as "SIGTERM"; set before <see cref="Token"/> is cancelled.</summary>
+    public string Cause { get; private set; } = "";
+
+    /// <summary>Called just before <see cref="Token"/> is cancelled, so that the command cannot end first.</summary>
+    public Action? Stopping { get; set; }
+
+    /// <summary>Called with the name of a second signal, just before that ends the process.</summary>
+    public Action<string>? Forced { get; set; }
+
     /// <summary>Cancelled by the first signal.</summary>
     public CancellationToken Token => _stop.Token;
 
     /// <summary>Whether the first signal was Ctrl-C.</summary>
     public bool IsInterrupted { get; private set; }
+
+    /// <summary>Asks the command to stop, unless it has been asked already.</summary>
+    public void Stop(string cause) => TryStop(cause, isInterrupt: false);
 
     public void Dispose()
     {
@@ -47,14 +62,31 @@ internal sealed class StopSignals : IDisposable
         // A handler that was registered later runs first, and may have passed the signal on to another process.
         if (context.Cancel)
             return;
-        bool isFirst = Interlocked.CompareExchange(ref _firstTimestamp, Stopwatch.GetTimestamp(), 0) == 0;
+        bool isFirst = TryStop($"{context.Signal}", isInterrupt: context.Signal == PosixSignal.SIGINT);
         context.Cancel = isFirst || Stopwatch.GetElapsedTime(_firstTimestamp) < Patience;
+        if (!context.Cancel)
+            Forced?.Invoke($"{context.Signal}");
         if (!isFirst)
             return;
-        IsInterrupted = context.Signal == PosixSignal.SIGINT;
-        _stop.Cancel();
         // These two cannot be cancelled on Windows: the process ends as soon as the handler returns.
         if (OperatingSystem.IsWindows() && context.Signal is PosixSignal.SIGTERM or PosixSignal.SIGHUP)
             _ended.Task.Wait(CloseTimeout);
+    }
+
+    private bool TryStop(string cause, bool isInterrupt)
+    {
+        if (Interlocked.CompareExchange(ref _firstTimestamp, Stopwatch.GetTimestamp(), 0) != 0)
+            return false;
+        (Cause, IsInterrupted) = (cause, isInterrupt);
+        Stopping?.Invoke();
+        try
+        {
+            _stop.Cancel();
+        }
+        catch (ObjectDisposedException)
+        {
+            // The command has ended meanwhile.
+        }
+        return true;
     }
 }

@@ -65,16 +65,21 @@ internal sealed partial class TrustedTokens : IDisposable
     public void Dispose() => _timer.Dispose();
 
     /// <summary>Applies what has changed in the folder, and logs new problems.</summary>
-    internal void Read()
+    internal void Read() => Read(isRequested: false);
+
+    /// <summary>As <see cref="Read()"/>, but also repeats the problems that were logged before.</summary>
+    internal void ReadOnRequest() => Read(isRequested: true);
+
+    private void Read(bool isRequested)
     {
-        if (!_reading.TryEnter())
+        if (!_reading.TryEnter(isRequested ? TrustedFiles.ReadAgainMs : 0))
             return;
         try
         {
             List<string> troubles = [];
             if (List(troubles) is { } found)
                 Apply(found, troubles);
-            foreach (string trouble in troubles.Except(_troubles))
+            foreach (string trouble in isRequested ? troubles : troubles.Except(_troubles))
                 LogTrouble(_logger, trouble);
             _troubles = troubles;
         }

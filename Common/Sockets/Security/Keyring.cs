@@ -83,12 +83,16 @@ public sealed class Keyring
     /// <summary>The file of the secret half of a key.</summary>
     internal string SecretFileOf(string name) => Path.Combine(Folder, name + KeyFile.SecretEnd);
 
+    /// <summary>Reads the folder again, for the connections that are made from now on.</summary>
+    /// <exception cref="KeyringException">A key is missing or damaged; the previous keys stay in use.</exception>
+    internal void Reload() => _held = Read();
+
     /// <summary>Reads the folder again. What can no longer be read stays as it was.</summary>
     internal void Refresh()
     {
         try
         {
-            _held = Read();
+            Reload();
         }
         catch (KeyringException)
         {

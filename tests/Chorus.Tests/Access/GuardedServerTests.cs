@@ -30,6 +30,24 @@ public sealed class GuardedServerTests(GuardedServer server)
         Assert.Equal(status, response.StatusCode);
     }
 
+    [LinuxFact]
+    public async Task SIGHUP_names_a_damaged_key_and_the_server_goes_on_with_the_old_one()
+    {
+        string path = Path.Combine(server.Keys.Path, "a" + KeyFile.SecretEnd);
+        string key = await File.ReadAllTextAsync(path);
+        await File.WriteAllTextAsync(path, "half");
+        try
+        {
+            server.Process.Signal("HUP");
+            Waiting.Poll(() => server.Process.HasWarnedOf($"stay in use: {path} holds no secret key"), "the warning");
+        }
+        finally
+        {
+            await File.WriteAllTextAsync(path, key);
+        }
+        (await server.Store.SetAsync("own/k", "1")).EnsureAnswered();
+    }
+
     [Fact]
     public async Task A_challenge_says_what_is_wrong_with_the_token()
     {

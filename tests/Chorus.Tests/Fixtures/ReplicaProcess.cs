@@ -50,6 +50,21 @@ internal sealed class ReplicaProcess(string id, string folder) : IDisposable
             return _warnings.Any(line => line.Contains(text, StringComparison.Ordinal));
     }
 
+    /// <summary>Sends it a signal, such as HUP.</summary>
+    public void Signal(string name)
+    {
+        using Process kill = Process.Start("sh", ["-c", $"kill -s {name} {_process!.Id}"]);
+        kill.WaitForExit();
+        Assert.Equal(0, kill.ExitCode);
+    }
+
+    /// <summary>Waits until it ends, and returns its exit code.</summary>
+    public int AwaitExit()
+    {
+        Assert.True(_process!.WaitForExit(Waiting.Patience), "the process does not end");
+        return _process.ExitCode;
+    }
+
     /// <summary>SIGKILL.</summary>
     public void Kill()
     {

@@ -90,6 +90,16 @@ public sealed class TlsFileTests : IDisposable
     }
 
     [Fact]
+    public void A_requested_reload_warns_of_a_bad_file_at_once_and_keeps_the_old_certificate()
+    {
+        using ServerTls tls = Unwatched(Files);
+        File.WriteAllText(In("tls.crt"), "half");
+        tls.ReloadOnRequest();
+        Assert.Contains("the previous ones stay in use", Assert.Single(_log.Warnings), StringComparison.Ordinal);
+        Assert.Equal("CN=first", SubjectOf(tls));
+    }
+
+    [Fact]
     public void A_half_replaced_pair_leaves_the_old_one_in_use_and_warns_once_if_it_stays()
     {
         using ServerTls tls = Unwatched(Files);
