@@ -38,6 +38,9 @@ public sealed class ReplicaFlags
     private readonly FlagOption<bool> _restored = Flag.Switch(
         "restored", "the data directory was restored from an older copy: do not vote until it has caught up; for one "
             + "start");
+    private readonly FlagOption<bool> _trustClock = Flag.Switch(
+        "trust-clock", "let a single voter believe its clock after a pause of more than three days, and delete what "
+            + "has expired by it; for one start");
     private readonly FlagOption<string?> _logFolder = Flag.Text(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
             + "responding");
@@ -63,7 +66,7 @@ public sealed class ReplicaFlags
         "nonvoter", "join as a replica that serves reads and gets no vote, also when it is replaced");
     private readonly FlagOption<int> _election = Flag.Milliseconds(
         "election", "minimum election timeout: a follower campaigns after one to two times this long without a "
-            + "leader; must be the same on every replica", 300, ElectionMsMin, 60_000);
+            + "leader; should be the same on every replica", 300, ElectionMsMin, 60_000);
     private readonly FlagOption<int> _heartbeat = Flag.Milliseconds(
         "heartbeat", "heartbeat interval; at most a third of -election", 50, TickMs, 20_000);
     private readonly FlagOption<int> _batchWait = Flag.Milliseconds(
@@ -96,10 +99,10 @@ public sealed class ReplicaFlags
         _id.Required = true;
         Option[] options =
         [
-            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _logFolder,
-            _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _nonVoter, _election, _heartbeat,
-            _batchWait, _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet,
-            .. _tls.Options, _auth,
+            _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _trustClock,
+            _logFolder, _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _nonVoter, _election,
+            _heartbeat, _batchWait, _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat,
+            _verbose, _quiet, .. _tls.Options, _auth,
         ];
         var root = new RootCommand(description);
         foreach (Option option in options)
@@ -159,6 +162,7 @@ public sealed class ReplicaFlags
             AdvertisedHost = parsed.GetValue(_advertise),
             InMemory = parsed.GetValue(_inMemory),
             Restored = parsed.GetValue(_restored),
+            TrustClock = parsed.GetValue(_trustClock),
             Insecure = parsed.GetValue(_insecure),
             Chaos = parsed.GetValue(_chaos),
             Priority = parsed.GetValue(_priority),

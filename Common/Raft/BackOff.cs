@@ -33,6 +33,9 @@ internal sealed class BackOff(int baseTicks)
             Raise();
     }
 
+    /// <summary>Takes back what was raised beyond a factor.</summary>
+    public void LowerTo(int factor) => Factor = Math.Min(Factor, factor);
+
     /// <summary>A tick has passed with a known leader.</summary>
     public void TickCalm()
     {

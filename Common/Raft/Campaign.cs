@@ -80,9 +80,8 @@ internal sealed class Campaign(NodeState state)
     /// <summary>Counts what a voter would do.</summary>
     public void OnPreVoteResponse(PreVoteResponse m)
     {
-        // The leader was heard again before its response came. So the round trip is long, and TCP can pause for one.
         if (m.From == state.Leader && state.Term == _askedInTerm)
-            state.Timeouts.Contact.RaiseTo(2 * (state.Now - _askedUntil));
+            state.Timeouts.ResponseCameLate(state.Now - _askedUntil, state.Now);
         if (state.Role != Role.PreCandidate || (m.Granted && m.Term != state.Term.Next))
             return;
         switch (_preVotes.Count(m.From, m.Granted))

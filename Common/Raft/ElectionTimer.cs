@@ -12,10 +12,18 @@ namespace Chorus.Raft;
 /// so it outlives a term, a leader that is forgotten, and a restart, after which it is unknown whom it was given to.
 /// </para>
 /// </remarks>
-internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, bool mayHaveHeard)
+/// <param name="electionTimeoutTicks">E.</param>
+/// <param name="random">Draws the timeouts.</param>
+/// <param name="mayHaveHeard">Whether the node has run before.</param>
+/// <param name="inheritedTicks">The E of its previous process, which may have been longer.</param>
+internal sealed class ElectionTimer(
+    int electionTimeoutTicks, SplitMix random, bool mayHaveHeard, int inheritedTicks = 0)
 {
     /// <summary>Most election timeouts that priority adds.</summary>
     public const int RanksMax = 3;
+
+    private int _inheritedTicks =
+        inheritedTicks > electionTimeoutTicks && !Mutants.LongerPromiseLostAtRestart ? inheritedTicks : 0;
 
     private long _elapsed;
     private int _rankTicks;
@@ -25,7 +33,10 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
     /// <summary>
     /// Whether the minimum election timeout has not passed since a leader was heard, in this life or an earlier one.
     /// </summary>
-    public bool HeardRecently => _sinceHeard < electionTimeoutTicks;
+    public bool HeardRecently => _sinceHeard < electionTimeoutTicks || KeepsLongerPromise;
+
+    /// <summary>Whether a promise of the previous process, which had a longer timeout, may still hold.</summary>
+    public bool KeepsLongerPromise => _inheritedTicks > 0;
 
     /// <summary>Ticks since a leader was heard.</summary>
     public int SinceHeard => _sinceHeard;
@@ -35,12 +46,15 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
 
     /// <summary>Whether it is time to campaign.</summary>
     /// <param name="backOff">Stretches the timeout and its random range.</param>
-    public bool HasExpired(BackOff backOff) => _elapsed >= _rankTicks + ((long)_timeout * backOff.Factor);
+    public bool HasExpired(BackOff backOff) =>
+        _elapsed >= _rankTicks + ((long)_timeout * backOff.Factor) && !KeepsLongerPromise;
 
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
         _elapsed++;
+        if (_inheritedTicks > 0)
+            _inheritedTicks--;
         if (_sinceHeard < int.MaxValue)
             _sinceHeard++;
     }
@@ -51,6 +65,9 @@ internal sealed class ElectionTimer(int electionTimeoutTicks, SplitMix random, b
         _elapsed = _sinceHeard = 0;
         HeardFrom = leader;
     }
+
+    /// <summary>This node was elected, so the lease of every earlier leader has ended.</summary>
+    public void EndLongerPromise() => _inheritedTicks = 0;
 
     /// <summary>Starts to wait again, as long as before.</summary>
     public void Restart() => _elapsed = 0;

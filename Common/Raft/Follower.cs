@@ -55,15 +55,17 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     }
 
     /// <summary>Entries, or a probe, from a leader.</summary>
-    public void OnAppendRequest(AppendRequest m)
+    /// <param name="m">The request.</param>
+    /// <param name="bytes">Size of its records.</param>
+    public void OnAppendRequest(AppendRequest m, long bytes)
     {
         if (m.Term < state.Term)
         {
-            NoteLateEntries(m);
+            NoteLateEntries(m, bytes);
             RefuseStaleLeader(m);
             return;
         }
-        if (!Follow(m))
+        if (!Follow(m, bytes))
             return;
         state.NoteLeaderCommit(m.Commit);
         // What was cut off here is committed, so the leader of this term has the very same.
@@ -111,7 +113,10 @@ internal sealed class Follower(NodeState state, Campaign campaign)
                 last = state.Verified;
         }
         state.Send(
-            new HeartbeatResponse(state.Self, state.Incarnation, m.From, state.Term, m.Round, last),
+            new HeartbeatResponse(state.Self, state.Incarnation, m.From, state.Term, m.Round, last)
+            {
+                LeaseMicros = state.Options.LeaseMicros,
+            },
             afterHardState: true);
     }
 
@@ -120,7 +125,8 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     {
         if (term != state.Term || term != _heardTerm)
             return;
-        Hear(term, state.Timer.HeardFrom);
+        // A message that arrives in parts is a large one.
+        Hear(term, state.Timer.HeardFrom, state.Options.MessageBytes);
         if (state.Now - _signOfLifeAt < (ulong)state.Options.HeartbeatTicks)
             return;
         _signOfLifeAt = state.Now;
@@ -220,7 +226,7 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     /// <summary>
     /// Accepts the sender as the leader of its term. False for a second leader in one term: it lies.
     /// </summary>
-    private bool Follow(Message m)
+    private bool Follow(Message m, long bytes = 0)
     {
         bool another = !state.Leader.IsNone && state.Leader != m.From;
         if (m.Term == state.Term && (state.Role == Role.Leader || another))
@@ -228,26 +234,26 @@ internal sealed class Follower(NodeState state, Campaign campaign)
             state.Refused++;
             return false;
         }
-        Hear(m.Term, m.From);
+        Hear(m.Term, m.From, bytes);
         return true;
     }
 
-    private void Hear(Term term, NodeId leader)
+    private void Hear(Term term, NodeId leader, long bytes)
     {
-        if (term == _heardTerm && (ulong)state.Timer.SinceHeard >= state.Timeouts.Contact.Ticks)
-            state.Timeouts.Contact.Raise();
+        if (term == _heardTerm)
+            state.Timeouts.SilenceEnded((ulong)state.Timer.SinceHeard, bytes);
         _heardTerm = term;
         state.BecomeFollower(term, leader);
         state.Timer.Heard(leader);
     }
 
     /// <summary>A leader that was replaced while its entries were under way was given up too early.</summary>
-    private void NoteLateEntries(AppendRequest m)
+    private void NoteLateEntries(AppendRequest m, long bytes)
     {
         if (m.Entries.Count == 0 || m.Term <= _lateTerm)
             return;
         _lateTerm = m.Term;
-        state.Timeouts.Contact.Raise();
+        state.Timeouts.EntriesCameLate(bytes);
     }
 
     /// <summary>

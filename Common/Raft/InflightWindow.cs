@@ -18,6 +18,18 @@ internal sealed class InflightWindow
     /// <summary>Messages on their way.</summary>
     public int Count => _count;
 
+    /// <summary>Size of the largest message on its way; 0 when there is none.</summary>
+    public long LargestBytes
+    {
+        get
+        {
+            long largest = 0;
+            for (int i = 0; i < _count; i++)
+                largest = Math.Max(largest, _ring[(_head + i) & (_ring.Length - 1)].Bytes);
+            return largest;
+        }
+    }
+
     /// <summary>Notes a message that has been sent.</summary>
     public void Add(LogIndex last, long bytes)
     {

@@ -102,7 +102,7 @@ internal sealed class Leader
         }
         if (!HasQuorum())
         {
-            _state.Timeouts.Contact.Raise();
+            _state.Timeouts.QuorumLost(_replication.LargestMessageBytes);
             StepDown(RaftEventKind.LostQuorum);
             return;
         }
@@ -132,7 +132,7 @@ internal sealed class Leader
     public void ClockRead() => _reads.ClockRead();
 
     /// <inheritdoc cref="RaftNode.LeaseEndMicros"/>
-    public long LeaseEndMicros => LeaseEnd(AnsweredRound());
+    public long LeaseEndMicros => LeaseEnd();
 
     /// <summary>A member asks for what its clients read.</summary>
     public void OnReadIndexRequest(ReadIndexRequest m)
@@ -184,7 +184,7 @@ internal sealed class Leader
                 break;
             case HeartbeatResponse { Round: > 0 } m:
                 _replication.OnHeartbeatResponse(peer, m);
-                _lease.CountFromReceipt(m.Round, _state.NowMicros);
+                peer.PromiseEndMicros = Math.Max(peer.PromiseEndMicros, _lease.EndOf(m, _state.NowMicros));
                 _watch.Answered(AnsweredRound(), _state.Now);
                 break;
         }
@@ -236,16 +236,18 @@ internal sealed class Leader
     {
         if (!_reads.AwaitsQuorum)
             return;
-        ulong answered = AnsweredRound();
-        _reads.Grant(answered, _state.NowMicros < LeaseEnd(answered), _replication.TermStart);
+        _reads.Grant(AnsweredRound(), _state.NowMicros < LeaseEnd(), _replication.TermStart);
     }
 
     /// <summary>
     /// When the lease ends. It is over for good once a voter may campaign although it hears this leader.
     /// </summary>
-    private long LeaseEnd(ulong answered)
+    private long LeaseEnd()
     {
-        long end = _transfer.HasBegun && !Mutants.LeaseSurvivesTransfer ? 0 : _lease.EndMicros(answered);
+        if (_transfer.HasBegun && !Mutants.LeaseSurvivesTransfer)
+            return 0;
+        ulong own = (ulong)_lease.OwnEndMicros;
+        long end = (long)_replication.ReachedByQuorum(own, static p => (ulong)p.PromiseEndMicros);
         if (end > 0 && SlowMutants.LeaseUsesRaisedTimeout)
             end += (_state.Timeouts.Longer.Factor - 1) * _state.Options.LeaseMicros;
         return end;

@@ -4,9 +4,9 @@ namespace Chorus.Raft;
 /// Until when the voters that answered the leader's heartbeats have promised to elect nobody else.
 /// </summary>
 /// <remarks>
-/// The lease counts from when a round was sent, by the leader's own monotonic clock, and only as long as a
-/// voter keeps its promise (<see cref="ElectionTimer.HeardRecently"/>) even if its clock runs faster, by as much as
-/// the caller has allowed for in <see cref="RaftOptions.LeaseMicros"/>. Nothing is remembered of a quorum: what
+/// A promise counts from when its round was sent, by the leader's own monotonic clock. It lasts for as long as the
+/// voter says in its response, so the members need not have the same election timeout. That length already allows for
+/// a voter's clock that runs faster (<see cref="RaftOptions.LeaseMicros"/>). Nothing is remembered of a quorum: what
 /// counts is asked anew each time, of the configuration that is in force then. Ticks do not do for it: after a pause
 /// they make up for less time than has passed.
 /// </remarks>
@@ -17,6 +17,9 @@ internal sealed class LeaderLease(long leaseMicros)
 
     private readonly long[] _sentAtMicros = new long[RoundsKept];
     private ulong _newest;
+
+    /// <summary>The latest end that any promise can have; 0 when there is no lease.</summary>
+    public long OwnEndMicros => EndMicros(_newest, leaseMicros);
 
     /// <summary>A leadership begins, without a lease.</summary>
     public void Start() => _newest = 0;
@@ -30,19 +33,21 @@ internal sealed class LeaderLease(long leaseMicros)
         _sentAtMicros[round % RoundsKept] = nowMicros;
     }
 
-    /// <summary>When the lease ends, by the leader's clock; 0 when there is none.</summary>
-    /// <param name="answered">Newest round that a quorum has answered; 0 when none was.</param>
-    public long EndMicros(ulong answered)
-    {
-        if (leaseMicros == 0 || answered == 0 || _newest - answered >= RoundsKept)
-            return 0;
-        return _sentAtMicros[answered % RoundsKept] + leaseMicros;
-    }
-
-    /// <summary>Breaks the rule on purpose: the lease counts from when an answer arrived.</summary>
-    public void CountFromReceipt(ulong round, long nowMicros)
+    /// <summary>When the promise in a response ends, by the leader's clock; 0 when it makes none.</summary>
+    /// <param name="response">The response to a round.</param>
+    /// <param name="nowMicros">The clock as it was read last.</param>
+    public long EndOf(HeartbeatResponse response, long nowMicros)
     {
         if (Mutants.LeaseFromReceipt)
-            _sentAtMicros[round % RoundsKept] = nowMicros;
+            _sentAtMicros[response.Round % RoundsKept] = nowMicros;
+        long promisedMicros = Mutants.LeaseByLeadersTimeout ? leaseMicros : response.LeaseMicros;
+        return EndMicros(response.Round, Math.Min(leaseMicros, promisedMicros));
+    }
+
+    private long EndMicros(ulong round, long lengthMicros)
+    {
+        if (lengthMicros <= 0 || round == 0 || _newest - round >= RoundsKept)
+            return 0;
+        return _sentAtMicros[round % RoundsKept] + lengthMicros;
     }
 }

@@ -10,6 +10,11 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     // The successor flushes two batches and then its vote, perhaps after a save of its commit index.
     private const ulong CommitsPerTransfer = 8;
 
+    // In units of RaftOptions.DiskStallTicks: far longer than a flush of the slowest disk that is supported.
+    private const ulong StalledUnits = 10;
+
+    // The last attempt in which the successor did not catch up in time.
+    private (NodeId Target, LogIndex Match, ulong TimeoutTicks) _failed = (NodeId.None, LogIndex.Zero, 0);
     private ulong _since;
     private bool _asked;
 
@@ -36,6 +41,7 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
     {
         Target = NodeId.None;
         HasBegun = false;
+        _failed.Target = NodeId.None;
     }
 
     /// <summary>Begins a transfer.</summary>
@@ -50,10 +56,15 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
             return TransferProposal.NotVoter;
         if ((target.IsNone ? MostUpToDate() : Answering(target)) is not { } peer)
             return TransferProposal.Silent;
+        if (HasStalled(peer))
+            return TransferProposal.Stalled;
         Target = peer.Id;
         HasBegun = true;
         _since = state.Now;
         TimeoutTicks = Math.Max(state.Timeouts.Longer.Ticks, ExpectedTicks);
+        // Writes wait meanwhile, so only a successor that has made progress since its last attempt gets more time.
+        if (_failed.Target == peer.Id && peer.Match > _failed.Match)
+            TimeoutTicks = Math.Max(TimeoutTicks, Math.Min(2 * _failed.TimeoutTicks, state.Timeouts.TicksMax));
         _asked = false;
         state.Emit(RaftEventKind.TransferBegun, Target, state.Log.Last);
         return TransferProposal.Accepted;
@@ -68,9 +79,10 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
         TimeoutTicks = Math.Max(TimeoutTicks, ExpectedTicks);
         if (state.Now - _since < TimeoutTicks)
             return;
-        // A successor that is alive but slower than the majority gets more time at the next attempt.
-        if (Answering(Target) is not null)
-            state.Timeouts.Election.RaiseTo(2 * TimeoutTicks);
+        // A successor that lacked nothing and still did not campaign would not do so with more time either.
+        _failed = !_asked && Answering(Target) is { } peer
+            ? (Target, peer.Match, TimeoutTicks)
+            : (NodeId.None, LogIndex.Zero, 0);
         state.Emit(RaftEventKind.TransferAborted, Target, state.Log.Last);
         Target = NodeId.None;
     }
@@ -94,6 +106,9 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
         if (MostUpToDate() is { } peer)
             Ask(peer.Id);
     }
+
+    private bool HasStalled(Progress peer) =>
+        peer.Match < state.Commit && state.Now - peer.StoredAt >= StalledUnits * (ulong)state.Options.DiskStallTicks;
 
     private void Ask(NodeId target) =>
         state.Send(new TimeoutNow(state.Self, state.Incarnation, target, state.Term), afterHardState: false);

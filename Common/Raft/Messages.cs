@@ -177,4 +177,11 @@ public sealed record ReadIndexResponse(
 /// </param>
 public sealed record HeartbeatResponse(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, ulong Round, LogIndex LastIndex)
-    : Message(From, FromIncarnation, To, Term);
+    : Message(From, FromIncarnation, To, Term)
+{
+    /// <summary>
+    /// The sender's <see cref="RaftOptions.LeaseMicros"/>: the longest lease that the leader may base on this response.
+    /// 0 if the sender does not say, as releases before 0.7.0 do not.
+    /// </summary>
+    internal long LeaseMicros { get; init; }
+}

@@ -82,6 +82,8 @@ internal static class Mutants
         FarTermsBelieved = false,
         // The time in the log follows every step of the leader's wall clock, and waits for it.
         LogTimeFollowsClock = false,
+        // A node that has heard no time since its start takes that of its own wall clock.
+        OwnClockBelievedAtStart = false,
         // A command that was sent again is applied again.
         RepeatsApplied = false,
         // Reads are served by answers of a heartbeat round begun before the read.
@@ -100,6 +102,10 @@ internal static class Mutants
         LeaseNotCheckedAgain = false,
         // A voter that restarts votes at once, whatever it promised before.
         PromiseLostAtRestart = false,
+        // A lease lasts for the leader's election timeout, whatever the voters have promised.
+        LeaseByLeadersTimeout = false,
+        // A voter that restarts with a shorter election timeout keeps its promise only for that.
+        LongerPromiseLostAtRestart = false,
         // A voter that knows a candidate's term votes, however lately it heard a leader.
         PromiseLostWithTerm = false,
         // A follower of the feed takes a batch although records before it are missing.

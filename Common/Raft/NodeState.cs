@@ -30,7 +30,8 @@ internal sealed class NodeState
         Incarnation = incarnation;
         Options = options;
         Sizes = sizes;
-        Timer = new ElectionTimer(options.ElectionTimeoutTicks, new SplitMix(seed), !recovered.IsFirstStart);
+        Timer = new ElectionTimer(
+            options.ElectionTimeoutTicks, new SplitMix(seed), !recovered.IsFirstStart, options.InheritedPromiseTicks);
         Timeouts = new Timeouts(options);
         Saves = new SaveSchedule(new SplitMix(seed + 1));
         Disk = new DiskWatch(options.DiskStallTicks);
@@ -225,6 +226,7 @@ internal sealed class NodeState
             Role is Role.Candidate or Role.PreCandidate && VotedFor == Self, "a leader was a candidate of its term");
         _isElectionOpen = false;
         Role = Role.Leader;
+        Timer.EndLongerPromise();
         Leader = Self;
         Emit(RaftEventKind.BecameLeader, Self, Log.Last);
     }

@@ -16,6 +16,7 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
 {
     private ulong _trickleSince;
     private long _trickled;
+    private long _probeBytes;
 
     // A heartbeat round whose response shows whether the entries up to an index have arrived; 0: none is awaited.
     private ulong _checkRound;
@@ -61,6 +62,15 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
 
     /// <summary>How many of the others had answered that round before: 0 for the first.</summary>
     public int RoundPlace { get; private set; }
+
+    /// <summary>Until when it has promised to elect nobody else, by the leader's monotonic clock.</summary>
+    public long PromiseEndMicros { get; set; }
+
+    /// <summary>Tick at which it last acknowledged more, or at which entries began to wait for it.</summary>
+    public ulong StoredAt { get; private set; } = now;
+
+    /// <summary>Size of the largest message with entries that is on its way.</summary>
+    public long LargestMessageBytes => State == ProgressState.Probe ? _probeBytes : Window.LargestBytes;
 
     /// <summary>Tick of the last sign that sent entries arrive.</summary>
     public ulong AdvancedAt { get; private set; } = now;
@@ -169,16 +179,17 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
     {
         Check.That(State == ProgressState.Replicate && until > Next, "entries stream only while replicating");
         if (Next == Match.Next)
-            AdvancedAt = now;
+            AdvancedAt = StoredAt = now;
         Next = until;
         Window.Add(until.Previous, bytes);
     }
 
     /// <summary>A probe leaves.</summary>
-    public void SentProbe(ulong now)
+    public void SentProbe(long bytes, ulong now)
     {
         Check.That(State == ProgressState.Probe && !ProbeOutstanding, "one probe at a time");
         ProbeOutstanding = true;
+        _probeBytes = bytes;
         _checkRound = 0;
         AdvancedAt = now;
     }
@@ -200,7 +211,7 @@ internal sealed class Progress(NodeId id, LogIndex next, ulong now)
         if (rose)
         {
             Match = match;
-            AdvancedAt = now;
+            AdvancedAt = StoredAt = now;
             Window.Acknowledge(match);
         }
         // Only the answer to the probe ends probing: by an older one a whole window would leave for each message that

@@ -139,6 +139,9 @@ public sealed class RaftNode
     /// <summary>How long the current or the last transfer of the leadership may take.</summary>
     internal long TransferTimeoutTicks => (long)_leader.Transfer.TimeoutTicks;
 
+    /// <summary>Whether the node still keeps a promise of its previous process, whose timeout was longer.</summary>
+    internal bool KeepsLongerPromise => _state.Timer.KeepsLongerPromise;
+
     /// <summary>The current interval between saves of the commit index.</summary>
     internal long CommitSaveTicks => (long)_state.Saves.IntervalTicks;
 
@@ -174,7 +177,11 @@ public sealed class RaftNode
     /// A message has arrived. Take the effects before the next one, and those of earlier proposals before
     /// this one. A message that makes no sense is dropped and counted.
     /// </summary>
-    public void Receive(Message message)
+    public void Receive(Message message) =>
+        ReceiveSized(message, message is AppendRequest { Entries.Count: > 0 } ? _state.Options.MessageBytes : 0);
+
+    /// <summary>The same, with the size of its records, which shows whether it may have been long on its way.</summary>
+    internal void ReceiveSized(Message message, long bytes)
     {
         BeginInput();
         Check.That(!_received && !_state.HasUntakenAppend, "effects are taken before the next message");
@@ -197,7 +204,7 @@ public sealed class RaftNode
                 _elector.OnVoteRequest(m);
                 break;
             case AppendRequest m:
-                _follower.OnAppendRequest(m);
+                _follower.OnAppendRequest(m, bytes);
                 break;
             case HeartbeatRequest m:
                 _follower.OnHeartbeatRequest(m);
@@ -547,4 +554,7 @@ public enum TransferProposal : byte
     /// The node named, or every other voter, has been silent for an election timeout; or there is no other one.
     /// </summary>
     Silent,
+
+    /// <summary>The successor responds, but has long stored none of the entries that it lacks.</summary>
+    Stalled,
 }

@@ -55,9 +55,16 @@ public sealed record RaftOptions
     /// <summary>
     /// How long a leader may answer reads by its lease, in microseconds of its own monotonic clock from when it sent a
     /// heartbeat round that a quorum has answered. Must end, by any voter's clock, before that voter has counted <see
-    /// cref="ElectionTimeoutTicks"/> since it heard the round. Default 0: no lease, such reads go by ReadIndex.
+    /// cref="ElectionTimeoutTicks"/> since it heard the round. A voter names its own value in its responses, and the
+    /// smaller of the two counts. Default 0: no lease, such reads go by ReadIndex.
     /// </summary>
     public long LeaseMicros { get; init; }
+
+    /// <summary>
+    /// The election timeout of the node's previous process. The promise that it gave its leader lasts that long, so
+    /// the node keeps it after a restart with a shorter timeout, too.
+    /// </summary>
+    internal int InheritedPromiseTicks { get; init; }
 
     /// <summary>Checks the settings once, at the start.</summary>
     /// <exception cref="ArgumentException">

@@ -17,6 +17,9 @@ internal sealed class Replication(NodeState state)
     /// <summary>The other voters and the learners, ordered by id.</summary>
     public ReadOnlySpan<Progress> Peers => _peers;
 
+    /// <summary>Size of the largest message with entries that is on its way to any member.</summary>
+    public long LargestMessageBytes => _peers.Select(peer => peer.LargestMessageBytes).DefaultIfEmpty().Max();
+
     /// <summary>Ticks without any sign of progress after which something is held to be lost.</summary>
     private ulong ResendTicks => 2 * (ulong)state.Options.HeartbeatTicks;
 
@@ -272,14 +275,15 @@ internal sealed class Replication(NodeState state)
     {
         LogIndex until = peer.Next;
         LogIndex end = EndFor(peer);
+        long bytes = 0;
         // A probe asks where the logs part; for that, nothing is read from the disk.
         if (!peer.ProbeRetried && until < end && state.Sizes.IsAtHand(until))
         {
             end = LogIndex.Min(end, peer.Next + (ulong)state.Options.WindowEntries);
-            until = state.Sizes.Fit(peer.Next, end, state.Options.MessageBytes, out _);
+            until = state.Sizes.Fit(peer.Next, end, state.Options.MessageBytes, out bytes);
         }
         SendEntries(peer, until);
-        peer.SentProbe(state.Now);
+        peer.SentProbe(bytes, state.Now);
     }
 
     private void Stream(Progress peer)

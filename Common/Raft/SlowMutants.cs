@@ -13,6 +13,8 @@ internal static class SlowMutants
         NoBackOff = false,
         // Timeouts never shrink again.
         BackOffNeverDecays = false,
+        // Every silence raises a timeout, however long it was.
+        OutagesRaiseTimeouts = false,
         // An election times out while the node's own vote is being saved.
         TimerRunsDuringSave = false,
         // Responses wait for a save of the commit index.

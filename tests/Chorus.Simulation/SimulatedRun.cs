@@ -31,6 +31,7 @@ internal sealed class SimulatedRun
     private readonly SlowScenario? _slow;
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
+    private readonly OddStarts? _oddStarts;
     private readonly TopicWorkload? _topics;
     private readonly ArchiveWorkload? _archives;
 
@@ -53,6 +54,8 @@ internal sealed class SimulatedRun
             _links = new LinkFaults(_cluster, _operator, seed);
         if (_context.Plan.HasLateVoter)
             _lateVoter = new LateVoter(_cluster, _operator, seed);
+        if (seed % Plan.LastUnshardedSeed > Plan.LastSeedWithoutOddStarts)
+            _oddStarts = new OddStarts(_cluster, seed);
         if (_context.Topics is not null)
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
         if (_context.Topics is not null && seed % 2 == 1)
@@ -97,6 +100,7 @@ internal sealed class SimulatedRun
         _context.Trace.Add("", "faults end");
         _links?.Stop();
         _lateVoter?.Stop();
+        _oddStarts?.Stop();
         _topics?.StopFaults();
         _archives?.StopFaults();
         _nemesis!.Stop();

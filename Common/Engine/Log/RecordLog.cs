@@ -120,6 +120,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>What is stored about starts with that hard state; null: nothing.</summary>
     internal StartRecord? DurableStarts { get; private set; }
 
+    /// <summary>What the previous process has stored with its hard state; null: nothing.</summary>
+    internal RunRecord? PreviousRun => _hardState.PreviousRun;
+
     /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
     internal SegmentCheck Skipped { get; }
 
@@ -236,6 +239,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
 
     /// <summary>Sets what hard states store about starts from now on.</summary>
     internal void Note(StartNotes notes) => _hardState.Note(notes);
+
+    /// <summary>Sets what hard states store for the next process from now on.</summary>
+    internal void NoteRun(RunRecord run) => _hardState.NoteRun(run);
 
     /// <summary>Drops entries from an index on, in memory at once, on disk in order.</summary>
     public void Truncate(LogIndex from)

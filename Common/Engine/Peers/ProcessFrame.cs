@@ -5,7 +5,9 @@ namespace Chorus.Common.Protocol;
 
 /// <summary>
 /// The second frame of a message between replicas that carries no records. Version 1 is a <see cref="ProcessMark"/>.
-/// Version 2 continues with flags u64 (1: the sender has lost entries) and the sender's <see cref="StartHistory"/>.
+/// Version 2 continues with a u64 of bit fields and the sender's <see cref="StartHistory"/>. Bit 0 says that the sender
+/// has lost entries. Bits 1 to 17 are <see cref="LeaseMicros"/> and bits 18 to 63 <see cref="WallMicros"/>, both in
+/// milliseconds. Releases before 0.7.0 send these as 0 and ignore them, whereas they would not check a longer frame.
 /// </summary>
 /// <param name="mark">Which process sends.</param>
 /// <param name="history">The starts of its data directory; absent in version 1.</param>
@@ -18,6 +20,10 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
     private const int HistoryAt = ProcessMark.SizeBytes + sizeof(ulong);
     private const uint Version = 2;
     private const ulong LostFlag = 1;
+    private const int LeaseShift = 1;
+    private const long LeaseMsMax = (1L << 17) - 1;
+    private const int WallShift = 18;
+    private const long WallMsMax = (1L << 46) - 1;
 
     // The top bits of a process number say that the process reads version 2, even in a frame of version 1.
     private const ulong Tag = 0xC4_0A_03UL << 40;
@@ -31,6 +37,12 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
 
     /// <summary>Whether it does not vote at present.</summary>
     public bool HasLostEntries { get; } = hasLostEntries;
+
+    /// <summary>The longest lease that a leader may base on this message; 0: none.</summary>
+    public long LeaseMicros { get; init; }
+
+    /// <summary>The sender's wall clock, in microseconds since 1970; 0: unknown.</summary>
+    public long WallMicros { get; init; }
 
     /// <summary>Whether the sender keeps a history and reads those of others. Version 0.2.0 does not.</summary>
     public bool KnowsHistories => (Mark.Process & ~RandomBits) == Tag;
@@ -50,7 +62,11 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
         if (!StartHistory.IsValid(bytes.Length - HistoryAt) || !ProcessMark.TryRead(bytes, Version, out mark))
             return false;
         ulong flags = BinaryPrimitives.ReadUInt64LittleEndian(bytes[ProcessMark.SizeBytes..]);
-        frame = new ProcessFrame(mark, new StartHistory(bytes[HistoryAt..]), (flags & LostFlag) != 0);
+        frame = new ProcessFrame(mark, new StartHistory(bytes[HistoryAt..]), (flags & LostFlag) != 0)
+        {
+            LeaseMicros = ((long)(flags >> LeaseShift) & LeaseMsMax) * 1_000,
+            WallMicros = (long)(flags >> WallShift) * 1_000,
+        };
         return true;
     }
 
@@ -64,7 +80,10 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
             Mark.Encode(into);
             return ProcessMark.SizeBytes;
         }
-        BinaryPrimitives.WriteUInt64LittleEndian(into[ProcessMark.SizeBytes..], HasLostEntries ? LostFlag : 0);
+        ulong flags = HasLostEntries ? LostFlag : 0;
+        flags |= (ulong)Math.Clamp(LeaseMicros / 1_000, 0, LeaseMsMax) << LeaseShift;
+        flags |= (ulong)Math.Clamp(WallMicros / 1_000, 0, WallMsMax) << WallShift;
+        BinaryPrimitives.WriteUInt64LittleEndian(into[ProcessMark.SizeBytes..], flags);
         History.Bytes.CopyTo(into[HistoryAt..]);
         int length = HistoryAt + History.Bytes.Length;
         Mark.Write(into[..length], Version);

@@ -421,6 +421,7 @@ public sealed class ReplicaHost(
             : join.At(join.IsWildcard ? options.AdvertisedPeerEndpoint.Host : options.AdvertisedHost).ToString(),
         Bootstrap = bootstrap,
         IsRestored = options.Restored && !_hasStarted,
+        TrustsClock = options.TrustClock,
         Raft = options.Raft,
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,

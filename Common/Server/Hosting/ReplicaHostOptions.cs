@@ -78,6 +78,12 @@ public sealed record ReplicaHostOptions
     /// </summary>
     public bool Restored { get; init; }
 
+    /// <summary>
+    /// Lets a single voter believe its clock although that says that it was off for more than three days. Whatever has
+    /// expired by that clock is then deleted. Set it for one start. Default false.
+    /// </summary>
+    public bool TrustClock { get; init; }
+
     /// <summary>How reads are answered that do not say. Default <see cref="ReadMode.Index"/>.</summary>
     public ReadMode Reads { get; init; } = ReadMode.Index;
 

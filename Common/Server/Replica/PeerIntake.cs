@@ -28,6 +28,9 @@ internal sealed class PeerIntake(
     private bool _saidMalformed;
     private bool _saidForeign;
 
+    /// <summary>Takes the wall clocks that messages carry.</summary>
+    public VoterClocks? Clocks { get; init; }
+
     /// <summary>Decodes a message; false when it is dropped.</summary>
     /// <param name="frame">As it came.</param>
     /// <param name="node">Says whom this node leads and follows.</param>
@@ -59,8 +62,15 @@ internal sealed class PeerIntake(
         }
         if (message.Message is null && !forwarding.Expects(message))
             return false;
-        if (message.Message is not (null or AppendRequest) && !MaySpeak(message, frame.Records, node))
-            return false;
+        if (message.Message is not (null or AppendRequest)
+            && ProcessFrame.TryDecode(frame.Records, out ProcessFrame sender))
+        {
+            if (!MaySpeak(message, sender, node))
+                return false;
+            Clocks?.Note(envelope.From, sender.WallMicros);
+            if (message.Message is HeartbeatResponse response)
+                message = message with { Message = response with { LeaseMicros = sender.LeaseMicros } };
+        }
         if (message.Message is AppendRequest append && (append.From, append.Term) == _refusedLeader)
         {
             counters.PeerFramesOfCopies++;
@@ -70,10 +80,8 @@ internal sealed class PeerIntake(
         return true;
     }
 
-    private bool MaySpeak(in PeerMessage message, ReadOnlySpan<byte> bytes, RaftNode node)
+    private bool MaySpeak(in PeerMessage message, ProcessFrame frame, RaftNode node)
     {
-        if (!ProcessFrame.TryDecode(bytes, out ProcessFrame frame))
-            return true;
         (PeerEnvelope envelope, ProcessMark mark) = (message.Envelope, frame.Mark);
         link.NoteVersion(envelope.From, frame.KnowsHistories);
         // The sender has not heard this node since its upgrade. The response to a heartbeat tells it to send a history.

@@ -50,6 +50,9 @@ internal sealed class PeerLink
     /// <summary>Number of this process, by which others tell it from one on a copy of its data directory.</summary>
     public ulong Process => ProcessFrame.ProcessNumber(~_options.Seed);
 
+    /// <summary>The clock whose wall time the messages carry; null: they carry none.</summary>
+    public IClock? Clock { get; init; }
+
     /// <summary>Whether messages say that this node has lost entries.</summary>
     public bool HasLostEntries { get; set; }
 
@@ -277,7 +280,11 @@ internal sealed class PeerLink
         var frame = new ProcessFrame(
             new ProcessMark(Process, _found, _log.DurableHardStateNumber),
             new StartHistory(_withoutHistories.Contains(message.To) ? null : _log.DurableStarts?.History),
-            HasLostEntries);
+            HasLostEntries)
+        {
+            LeaseMicros = (message as HeartbeatResponse)?.LeaseMicros ?? 0,
+            WallMicros = Clock?.UnixMicros ?? 0,
+        };
         return _mark.AsSpan(0, frame.Encode(_mark));
     }
 

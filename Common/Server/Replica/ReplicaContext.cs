@@ -23,16 +23,17 @@ internal sealed record ReplicaContext(
     {
         IClock clock = ports.Clock;
         var counters = new ReplicaCounters { WriteTimes = new WriteTimes(clock) };
-        var time = new LogClock(options.Id, clock, log, logger);
+        var time = new LogClock(options.Id, clock, log, logger) { TrustsOwnClock = options.TrustsClock };
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
         RaftOptions raft = options.Raft with
         {
             LeaseMicros = LeaseLength.Micros(options, TickSchedule.LateTicksMax),
+            InheritedPromiseTicks = RunKeeper.InheritedPromiseTicks(log, options.TickMicros),
             // The leader sees a larger lag than the follower does, by what is under way.
             NearEntries = 2 * options.CatchUpLagEntries,
         };
         var node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
-        var link = new PeerLink(ports.Peers, options, log);
+        var link = new PeerLink(ports.Peers, options, log) { Clock = clock };
         link.HardStateQueued(hardStates);
 
         var responder = new Responder(ports.Clients, counters);

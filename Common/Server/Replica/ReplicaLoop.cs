@@ -38,6 +38,7 @@ internal sealed class ReplicaLoop
     private readonly FeedPublisher? _feed;
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
+    private readonly RunKeeper _run;
     private readonly PeerLiveness _liveness;
     private readonly LeaderConnection _leaderConnection;
     private readonly MembershipChangeHandler _membership;
@@ -72,8 +73,12 @@ internal sealed class ReplicaLoop
 
         Processes = new ProcessGate(_log.DurableStarts?.Heard ?? []);
         _starts = new StartKeeper(_log, _link, Processes);
+        _run = new RunKeeper(context);
         _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
-        _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger);
+        _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger)
+        {
+            Clocks = _time.Voters,
+        };
         _liveness = new PeerLiveness(_clock);
         _leaderConnection = new LeaderConnection(_node);
         if (_ports.Snapshots is not null)
@@ -401,7 +406,7 @@ internal sealed class ReplicaLoop
         LogIndex commit = _node.Commit;
         try
         {
-            _node.Receive(message);
+            _node.ReceiveSized(message, message is AppendRequest ? records.Length : 0);
         }
         catch (InvariantViolationException) when (_node.ContradictedIndex > LogIndex.Zero)
         {
@@ -483,6 +488,7 @@ internal sealed class ReplicaLoop
         Introduce(now);
         _rejoin?.Work(now);
         _starts.Work(now, _node.CommitSaveTicks * _options.TickMicros);
+        _run.Work();
         _context.Survey.Work();
         _log.MaintainRoom(now);
         _lines.NoteWait(_log.WaitsFor);
@@ -621,6 +627,7 @@ internal sealed class ReplicaLoop
     private void UseConfiguration()
     {
         _link.Use(_node.Configuration);
+        _time.Voters.Use(_node.Configuration);
         _ports.View?.Show(_node.Configuration);
         _extension.Use(_node.Configuration);
         // Who sends reports under many names could fill the table; those who are members must find room in it.

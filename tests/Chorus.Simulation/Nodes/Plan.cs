@@ -47,6 +47,9 @@ internal sealed class Plan
     /// <summary>In seeds after this one, reads can be slow, and other files can hang while the log works.</summary>
     public const ulong LastSeedWithoutHungFiles = 80_000;
 
+    /// <summary>Seeds this far into their million may have <see cref="Faults.OddStarts"/>.</summary>
+    public const ulong LastSeedWithoutOddStarts = 70_000;
+
     /// <summary>Seeds after this one have a lasting slow disk or link: see <see cref="Slow.SlowScenario"/>.</summary>
     public const ulong LastSeedWithoutSlowParts = 900_000;
 

@@ -353,7 +353,11 @@ internal sealed class Process : IMachineProcess
         ClientAddress = _node.ClientAddress,
         Bootstrap = _node.Bootstrap,
         IsRestored = _node.IsRestored,
-        Raft = plan.Raft,
+        Raft = plan.Raft with
+        {
+            ElectionTimeoutTicks = plan.Raft.ElectionTimeoutTicks * _node.ElectionFactor,
+            DiskStallTicks = plan.Raft.DiskStallTicks * _node.ElectionFactor,
+        },
         TickMicros = plan.TickMicros,
         BatchWaitMicros = plan.BatchWaitMicros,
         IdleAfterMicros = plan.IdleAfterMicros,

@@ -25,6 +25,9 @@ internal sealed class SimulatedNode(SimulationContext context, string name) : Ma
     /// <summary>Whether its next start skips no segments, because the last process found one damaged.</summary>
     public bool ReadsWholeLog { get; set; }
 
+    /// <summary>By how much the election timeout of its next process is longer than the plan's.</summary>
+    public int ElectionFactor { get; set; } = 1;
+
     /// <summary>The running process; null while there is none.</summary>
     public Process? Process => (Process?)Running;
 

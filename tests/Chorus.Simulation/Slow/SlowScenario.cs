@@ -84,6 +84,8 @@ internal sealed class SlowScenario
             FailOverAfterCalm();
         else if (_context.Plan.Voters > 1)
             ReturnToSlowReads();
+        if (_context.Plan.Voters > 1 && _context.Seed % 4 == 0)
+            SufferOutages();
     }
 
     public override string ToString() => _condition.ToString();
@@ -164,12 +166,7 @@ internal sealed class SlowScenario
     // It stays in office for a while, and must not serve reads by its lease.
     private void IsolateLeader()
     {
-        string leader = _cluster.Leader!.Name;
-        foreach (SimulatedNode node in _cluster.Nodes)
-        {
-            _context.Network.Block(leader, node.Name);
-            _context.Network.Block(node.Name, leader);
-        }
+        CutOff(_cluster.Leader!.Name);
         AwaitNewLeader();
     }
 
@@ -284,6 +281,41 @@ internal sealed class SlowScenario
             Cores.All(core => core.Leader.Value != leader.Name), "fail-over is fast again after a calm",
             $"{leader.Name} is still followed");
         leader.Start();
+    }
+
+    // An outage says nothing about disks or round trips. Only a leader that has lost its quorum waits twice as long.
+    private void SufferOutages()
+    {
+        for (int outage = 0; outage < 6; outage++)
+        {
+            AwaitCommonLeader();
+            SimulatedNode follower = _cluster.Nodes.First(node => !node.IsLeader);
+            foreach (SimulatedNode node in outage % 2 == 0 ? _cluster.Nodes : [follower])
+                CutOff(node.Name);
+            Pass(20 * _context.Plan.ElectionMicros);
+            _context.Network.HealAll();
+        }
+        AwaitCommonLeader();
+        long ticks = Cores.Max(core => core.ElectionTimeoutTicks);
+        Require(
+            ticks <= 2 * _context.Plan.Raft.ElectionTimeoutTicks, "outages do not slow the next fail-over",
+            $"a node waits for {ticks} ticks");
+    }
+
+    private void AwaitCommonLeader()
+    {
+        Pass(3 * _context.Plan.ElectionMicros);
+        Await("all follow one leader", RecoveryUnits, () =>
+            _cluster.Leader is { } leader && Cores.All(core => core.Leader.Value == leader.Name));
+    }
+
+    private void CutOff(string name)
+    {
+        foreach (SimulatedNode node in _cluster.Nodes)
+        {
+            _context.Network.Block(name, node.Name);
+            _context.Network.Block(node.Name, name);
+        }
     }
 
     private bool HasVoters(int count) =>

@@ -7,7 +7,9 @@ namespace Chorus.Simulation.World;
 /// </summary>
 internal sealed class SimulatedClock(EventQueue world, double rate, long wallSkewMicros) : IClock
 {
-    private const long UnixAtStart = 1_750_000_000_000_000;
+    /// <summary>The true wall time at which a run begins.</summary>
+    public const long UnixAtStart = 1_750_000_000_000_000;
+
     private readonly long _bootMicros = 1_000_000 + Math.Abs(wallSkewMicros % 1_000_000_007);
     private long _wallSkewMicros = wallSkewMicros;
 

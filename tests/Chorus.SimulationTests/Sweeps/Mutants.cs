@@ -36,13 +36,16 @@ internal static class Mutants
         ["JointLeftEarly"] = 8,
         ["LeaderCountsItselfEarly"] = 1,
         ["LearnersCounted"] = 8,
+        ["LeaseByLeadersTimeout"] = 70_020,
         ["LeaseFromReceipt"] = 2,
         ["LeaseNotCheckedAgain"] = 66,
         ["LeaseSurvivesTransfer"] = 104,
         ["LogTimeFollowsClock"] = 8,
+        ["LongerPromiseLostAtRestart"] = 70_029,
         ["LossIgnored"] = 3,
         ["ObserversCounted"] = 1,
         ["OverlappingChanges"] = 8,
+        ["OwnClockBelievedAtStart"] = 2_200_006,
         ["PinsIgnored"] = 146,
         ["PromiseLostAtRestart"] = 346,
         ["PromiseLostWithTerm"] = 86,
@@ -71,7 +74,11 @@ internal static class Mutants
     public static void AssertFound(string mutant)
     {
         if (!LastFoundBy.TryGetValue(mutant, out int seed) || !IsFound(mutant, $"{seed}..{seed}", out _))
-            Assert.True(IsFound(mutant, Seeds, out string said), said);
+        {
+            // Lower seeds lack the faults that such a mutant needs.
+            string seeds = (ulong)seed > Plan.LastSeedWithoutOddStarts ? $"{seed}..{seed + 1_500}" : Seeds;
+            Assert.True(IsFound(mutant, seeds, out string said), said);
+        }
     }
 
     // Mutants are static, so each runs in a process of its own.

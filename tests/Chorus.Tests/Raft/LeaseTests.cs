@@ -152,6 +152,42 @@ public sealed class LeaseTests
         Assert.Equal(ticket, Assert.Single(leader.Reads).Ticket);
     }
 
+    [Theory]
+    [InlineData(10, 20, 20L)]
+    [InlineData(10, 5 * Lease, Lease)]
+    [InlineData(0, 0, null)]
+    public void The_lease_lasts_for_as_long_as_a_majority_has_promised(long ofB, long ofC, long? lasts)
+    {
+        var cluster = new TestCluster(3, options: Options);
+        TestNode leader = cluster.Elect("a");
+        foreach ((string id, long micros) in new[] { ("b", ofB), ("c", ofC) })
+        {
+            cluster[id].Options = Options with { LeaseMicros = micros };
+            cluster[id].Start();
+        }
+        leader.Node.ClockRead(10_000);
+        cluster.Tick(Options.HeartbeatTicks);
+        Assert.Equal((10_000 + lasts) ?? 0, leader.Node.LeaseEndMicros);
+    }
+
+    [Fact]
+    public void Voters_that_restart_with_a_shorter_timeout_keep_the_longer_promise()
+    {
+        var cluster = new TestCluster(3, options: Options);
+        TestNode leader = cluster.Elect("a");
+        Term term = leader.Node.Term;
+        leader.Crash();
+        foreach (string id in new[] { "b", "c" })
+        {
+            // One of them has promised nothing, and keeps asking the other for its vote.
+            cluster[id].Options = Options with { InheritedPromiseTicks = id == "b" ? 2_000 : 0 };
+            cluster[id].Start();
+        }
+        cluster.Tick(1_999);
+        Assert.All(cluster.Nodes, node => Assert.Equal(term, node.Node.Term));
+        cluster.TickUntil(() => cluster.Leader is not null, "a leader", ticksMax: 300);
+    }
+
     private static (TestCluster Cluster, TestNode Leader) LeaderWithRoundSentAt(long micros)
     {
         var cluster = new TestCluster(3, options: Options);

@@ -77,7 +77,7 @@ public sealed class SlowTests
     }
 
     [Theory]
-    [InlineData(0, 60)]
+    [InlineData(0, 30)]
     [InlineData(200, 480)]
     public void After_a_gap_a_follower_waits_for_twice_the_round_trip_to_its_leader(int tripTicks, int timeoutTicks)
     {
@@ -93,6 +93,70 @@ public sealed class SlowTests
         follower.Receive(new PreVoteResponse(leader.Id, leader.Incarnation, follower.Id, leader.Node.Term, false));
 
         Assert.Equal(timeoutTicks, follower.Node.ElectionTimeoutTicks);
+    }
+
+    [Fact]
+    public void Responses_that_arrive_together_after_an_outage_say_nothing_about_the_round_trip()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        TestNode follower = cluster["b"];
+        cluster.Isolate(follower);
+        cluster.Tick(600);
+        cluster.Heal();
+        cluster.Tick(300);
+        for (int i = 0; i < 5; i++)
+            follower.Receive(new PreVoteResponse(leader.Id, leader.Incarnation, follower.Id, leader.Node.Term, false));
+        Assert.Equal(30, follower.Node.ElectionTimeoutTicks);
+    }
+
+    [Theory]
+    [InlineData(100, 120)]
+    [InlineData(600, 30)]
+    public void Only_brief_silences_raise_a_followers_timeout(int silenceTicks, int timeoutTicks)
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        for (int i = 0; i < 9; i++)
+        {
+            cluster.Isolate(cluster["b"]);
+            cluster.Tick(silenceTicks);
+            cluster.Heal();
+            cluster.TickUntil(() => cluster["b"].Node.Leader == leader.Id, "the leader");
+            cluster.Tick(10);
+        }
+        Assert.Equal(timeoutTicks, cluster["b"].Node.ElectionTimeoutTicks);
+    }
+
+    [Fact]
+    public void A_long_silence_that_ends_with_a_large_message_raises_the_timeout()
+    {
+        var cluster = new TestCluster(3, options: new RaftOptions { MessageBytes = TestNode.EntryBytes });
+        TestNode leader = cluster.Elect("a");
+        cluster.Deliver();
+        cluster.Isolate(cluster["b"]);
+        cluster.Tick(600);
+        cluster.Heal();
+        leader.Propose(1);
+        cluster.Deliver();
+        Assert.Equal(60, cluster["b"].Node.ElectionTimeoutTicks);
+    }
+
+    [Fact]
+    public void Outages_of_the_whole_network_do_not_slow_the_next_fail_over()
+    {
+        var cluster = new TestCluster(3);
+        for (int i = 0; i < 9; i++)
+        {
+            cluster.Elect();
+            cluster.Tick(100);
+            cluster.Drops = _ => true;
+            cluster.Tick(600);
+            cluster.Drops = null;
+        }
+        cluster.Elect();
+        cluster.Tick(10);
+        Assert.All(cluster.Nodes, node => Assert.InRange(node.Node.ElectionTimeoutTicks, 30, 60));
     }
 
     [Fact]

@@ -9,7 +9,6 @@ internal sealed class TestNode : ILogSizes
 {
     public const int EntryBytes = 100;
 
-    private readonly RaftOptions _options;
     private readonly Action<TestNode, Message, IReadOnlyList<TestEntry>> _send;
     private readonly Queue<ulong> _proposed = new();
     private readonly Queue<Action> _diskWork = new();
@@ -25,7 +24,7 @@ internal sealed class TestNode : ILogSizes
     {
         Id = new NodeId(id);
         Incarnation = incarnation;
-        _options = options;
+        Options = options;
         _seed = seed;
         _send = send;
         Node = null!;
@@ -35,6 +34,9 @@ internal sealed class TestNode : ILogSizes
     public ulong Incarnation { get; private set; }
     public RaftNode Node { get; private set; }
     public bool IsUp { get; private set; }
+
+    /// <summary>The settings of its next start.</summary>
+    public RaftOptions Options { get; set; }
 
     /// <summary>Whether the disk does its work as soon as it is asked to.</summary>
     public bool DiskIsPrompt { get; set; } = true;
@@ -83,7 +85,7 @@ internal sealed class TestNode : ILogSizes
         var recovered = new RecoveredState(
             DurableState, RangeOf(Log, (int)Base + 1, Log.Count + 1), Node is null,
             Base == 0 ? Term.Zero : Log[(int)Base - 1].Term, Base == 0 ? null : MarkAt(Log, (int)Base));
-        Node = new RaftNode(Id, Incarnation, recovered, _options, this, _seed++);
+        Node = new RaftNode(Id, Incarnation, recovered, Options, this, _seed++);
         IsUp = true;
         Take();
     }
@@ -167,7 +169,7 @@ internal sealed class TestNode : ILogSizes
 
     public void Receive(Message message, IReadOnlyList<TestEntry>? entries = null)
     {
-        Node.Receive(message);
+        Node.ReceiveSized(message, (entries?.Count ?? 0) * EntryBytes);
         Take(entries ?? []);
     }
 

@@ -22,6 +22,44 @@ public sealed class TransferTests
     }
 
     [Fact]
+    public void Attempts_with_a_voter_whose_disk_hangs_stay_short_and_are_then_refused()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        cluster.Deliver();
+        cluster["c"].DiskIsPrompt = false;
+        leader.Propose(1);
+        for (int attempt = 0; attempt < 6; attempt++)
+        {
+            Assert.Equal(TransferProposal.Accepted, Transfer(leader, "c"));
+            cluster.Tick(cluster.Options.ElectionTimeoutTicks);
+            Assert.True(leader.Node.TransferTarget.IsNone);
+        }
+        cluster.Tick(10 * cluster.Options.DiskStallTicks);
+        Assert.Equal(TransferProposal.Stalled, Transfer(leader, "c"));
+        Assert.True(leader.Propose(2));
+    }
+
+    [Fact]
+    public void A_voter_that_is_slow_but_makes_progress_gets_more_time_at_the_next_attempt()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        cluster.Deliver();
+        cluster["c"].DiskIsPrompt = false;
+        foreach (long ticks in new[] { 30, 60, 120 })
+        {
+            leader.Propose(1);
+            cluster.Deliver();
+            Assert.Equal(TransferProposal.Accepted, Transfer(leader, "c"));
+            Assert.Equal(ticks, leader.Node.TransferTimeoutTicks);
+            cluster.Tick((int)ticks);
+            cluster["c"].Flush();
+            cluster.Deliver();
+        }
+    }
+
+    [Fact]
     public void Without_a_name_the_voter_with_most_of_the_log_is_taken_and_of_those_the_preferred_one()
     {
         var cluster = new TestCluster(4);

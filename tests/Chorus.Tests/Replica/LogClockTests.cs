@@ -2,6 +2,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
+using Chorus.Tests.Raft;
 using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -12,6 +13,8 @@ public sealed class LogClockTests : IDisposable
 {
     private const long Second = 1_000_000;
     private const long Hour = 3_600 * Second;
+    private const long Day = 24 * Hour;
+    private const long Year = 365 * Day;
     private static readonly Term One = new(1);
 
     private readonly ManualClock _clock = new();
@@ -66,7 +69,7 @@ public sealed class LogClockTests : IDisposable
     [Fact]
     public void The_log_reaches_a_clock_that_stays_where_it_was_set()
     {
-        LogClock time = Clock();
+        LogClock time = Leading(Clock());
         long first = time.NowMicros;
         _clock.WallAheadMicros = 60 * Second;
         Pass(time, 5 * 60 * Second);
@@ -78,15 +81,95 @@ public sealed class LogClockTests : IDisposable
     }
 
     [Fact]
-    public void A_clock_that_begins_years_behind_is_believed_once_it_has_been_right_for_a_while()
+    public void Clocks_that_begin_years_behind_are_believed_once_a_majority_has_been_right_for_a_while()
     {
-        LogClock time = Clock();
-        _ = time.NowMicros;
-        _clock.WallAheadMicros = 50L * 365 * 24 * Hour;
-        Pass(time, 9 * 60 * Second);
+        LogClock time = Leading(Clock(voters: 3));
+        _clock.WallAheadMicros = 50 * Year;
+        Pass(time, 9 * 60 * Second, 50 * Year, 0);
         Assert.True(_clock.UnixMicros - time.NowMicros > Hour);
-        Pass(time, 2 * 60 * Second);
+        Pass(time, 2 * 60 * Second, 50 * Year, 0);
         Assert.Equal(_clock.UnixMicros, time.NowMicros);
+    }
+
+    [Theory]
+    [InlineData(Year, new long[] { 0, 0 })]
+    [InlineData(Year, new long[] { 0 })]
+    [InlineData(Hour, new long[] { 0 })]
+    [InlineData(-Hour, new long[] { 0, 0 })]
+    [InlineData(0, new long[] { Year, 0 })]
+    [InlineData(0, new long[] { Year })]
+    public void One_wrong_clock_of_three_does_not_move_the_time(long own, long[] others)
+    {
+        _log.Append(One, RecordKind.NoOp, _clock.UnixMicros, default);
+        _clock.MonotonicMicros += 30 * Day;
+        _clock.WallAheadMicros = own;
+        LogClock time = Clock(voters: 3);
+        Hear(time, others);
+        Assert.Equal(_clock.MonotonicMicros, time.ReachedMicros);
+        Pass(time, Hour, others);
+        Assert.Equal(_clock.MonotonicMicros, time.NowMicros);
+        Assert.Equal(own, time.WallAheadMicros);
+    }
+
+    [Fact]
+    public void A_quiet_follower_is_not_drawn_ahead_by_its_wrong_clock()
+    {
+        LogClock time = Clock(voters: 3);
+        _log.Append(One, RecordKind.NoOp, _clock.UnixMicros, default);
+        time.Work(LogIndex.Zero, leads: false);
+        _clock.WallAheadMicros = Year;
+        for (int second = 0; second < 3_600; second++)
+        {
+            _clock.MonotonicMicros += Second;
+            Hear(time, 0, 0);
+            time.Work(_log.LastIndex, leads: false);
+        }
+        Assert.Equal(_clock.MonotonicMicros, Leading(time).NowMicros);
+    }
+
+    [Fact]
+    public void A_single_voter_does_not_jump_to_a_clock_that_is_set_far_ahead()
+    {
+        LogClock time = Leading(Clock());
+        long before = time.NowMicros;
+        _clock.WallAheadMicros = Year;
+        Pass(time, Hour);
+        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / LogClock.CorrectionPart));
+    }
+
+    [Theory]
+    [InlineData(0, 2 * Day, false, true)]
+    [InlineData(0, 4 * Day, false, false)]
+    [InlineData(0, Year, false, false)]
+    [InlineData(0, Year, true, true)]
+    [InlineData(30 * Day, Hour, false, true)]
+    public void A_single_voter_believes_only_a_short_pause(long idle, long pause, bool isTrusted, bool isBelieved)
+    {
+        using var world = new SessionWorld();
+        world.Ask(new Request { Write = SessionWorld.Set("k", "1") });
+        world.Clock.MonotonicMicros += idle;
+        world.Run(10);
+        long stopped = world.Clock.UnixMicros;
+        world.Clock.WallAheadMicros = pause;
+        world.TrustsClock = isTrusted;
+        world.Restart();
+        world.Ask(new Request { Write = SessionWorld.Set("k", "2") });
+        long expected = isBelieved ? stopped + pause : stopped;
+        Assert.InRange(world.Log.LastTimeMicros, expected - (60 * Second), expected + (60 * Second));
+    }
+
+    [Fact]
+    public void A_longer_election_timeout_is_remembered_until_its_promise_has_ended()
+    {
+        using var world = new SessionWorld();
+        world.Log.NoteRun(new RunRecord(20 * Second, 0));
+        world.Log.SaveHardStateAgain();
+        world.Run(3);
+        world.Restart();
+        Assert.Equal(20 * Second, world.Log.PreviousRun!.PromiseMicros);
+        world.Run(10);
+        world.Restart();
+        Assert.Equal(300_000, world.Log.PreviousRun!.PromiseMicros);
     }
 
     [Fact]
@@ -114,7 +197,7 @@ public sealed class LogClockTests : IDisposable
     [Fact]
     public void Time_passes_after_catching_up_with_a_leader_whose_clock_was_ahead()
     {
-        LogClock time = Clock();
+        LogClock time = Leading(Clock());
         long written = time.NowMicros + Hour;
         LogIndex committed = _log.Append(One, RecordKind.NoOp, written, default);
         time.Work(committed, leads: false);
@@ -127,13 +210,14 @@ public sealed class LogClockTests : IDisposable
     public void Time_in_the_log_never_falls()
     {
         var random = new Random(11);
-        LogClock time = Clock();
+        LogClock time = Leading(Clock());
         long last = 0;
         for (int i = 0; i < 20_000; i++)
         {
             _clock.MonotonicMicros += random.Next(3) * random.Next(20_000);
             if (random.Next(50) == 0)
                 _clock.WallAheadMicros = random.NextInt64(-Hour, Hour);
+            time.Work(_log.LastIndex, leads: true);
             long now = time.NowMicros;
             _log.Append(One, RecordKind.NoOp, now, default);
             Assert.Equal(now, _log.LastTimeMicros);
@@ -142,13 +226,33 @@ public sealed class LogClockTests : IDisposable
         }
     }
 
-    private LogClock Clock() => new(new NodeId("a"), _clock, _log, NullLogger.Instance);
+    private LogClock Clock(int voters = 1)
+    {
+        var time = new LogClock(new NodeId("a"), _clock, _log, NullLogger.Instance);
+        time.Voters.Use(new Configuration(
+            [.. Enumerable.Range(0, voters).Select(i => TestCluster.MemberOf(TestCluster.Name(i), 1))]));
+        return time;
+    }
 
-    private void Pass(LogClock time, long micros)
+    private LogClock Leading(LogClock time)
+    {
+        time.Work(_log.LastIndex, leads: true);
+        return time;
+    }
+
+    // The other voters tell their clocks, which are ahead of the true time by so much.
+    private void Hear(LogClock time, params long[] ahead)
+    {
+        for (int i = 0; i < ahead.Length; i++)
+            time.Voters.Note(new NodeId(TestCluster.Name(i + 1)), _clock.MonotonicMicros + ahead[i]);
+    }
+
+    private void Pass(LogClock time, long micros, params long[] othersAhead)
     {
         for (long passed = 0; passed < micros; passed += Second)
         {
             _clock.MonotonicMicros += Second;
+            Hear(time, othersAhead);
             time.Work(_log.LastIndex, leads: true);
         }
     }

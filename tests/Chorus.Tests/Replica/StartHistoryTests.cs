@@ -134,6 +134,19 @@ public sealed class StartHistoryTests
         Assert.Equal(StartHistory.BytesMax, again.Starts.History.Length);
     }
 
+    [Fact]
+    public void A_frame_carries_the_lease_and_the_clock_in_bits_that_older_releases_ignore()
+    {
+        const long WallMicros = 1_800_000_000_123_000;
+        Life life = Run(null);
+        byte[] bytes = new byte[ProcessFrame.BytesMax];
+        var plain = new ProcessFrame(life.Mark, new StartHistory(life.History));
+        int length = plain.Encode(bytes);
+        Assert.Equal(length, (plain with { LeaseMicros = 53_973_999, WallMicros = WallMicros }).Encode(bytes));
+        Assert.True(ProcessFrame.TryDecode(bytes.AsSpan(0, length), out ProcessFrame frame));
+        Assert.Equal((53_973_000, WallMicros, false), (frame.LeaseMicros, frame.WallMicros, frame.HasLostEntries));
+    }
+
     private void RestartPeer() => _gate = new ProcessGate(_gate.Heard);
 
     private bool Admits(Life life)

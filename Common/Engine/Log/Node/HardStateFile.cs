@@ -8,7 +8,8 @@ namespace Chorus.Common.Log;
 /// Term, vote and commit in the file <c>hard-state</c>: two slots of 4096 bytes, each with magic u32, crc32c u32,
 /// format u32, length of the vote u32, sequence u64, term u64, commit u64, vote (64 bytes, padded with zeros). Format 2
 /// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64. From
-/// byte 120 on a replica stores a <see cref="StartRecord"/>, which older versions ignore.
+/// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end a <see cref="RunRecord"/>. Older versions
+/// ignore both.
 /// </summary>
 /// <remarks>
 /// Every state is written to both slots, one after the other, each durable before the next is touched: a crash
@@ -21,6 +22,7 @@ internal sealed class HardStateFile : IDisposable
     private const int SlotBytes = 4096;
     private const int BaseBytes = 104;
     private const int UsedBytes = 120;
+    private const int RunAt = SlotBytes - RunRecord.SizeBytes;
     private const uint LostFlag = 1;
     private const uint Magic = 0x5348_4331; // "1CHS"
     private const uint BaseFormat = 1;
@@ -31,6 +33,7 @@ internal sealed class HardStateFile : IDisposable
     private ulong _sequence;
     private HardState _state;
     private volatile StartNotes? _notes;
+    private volatile RunRecord? _run;
 
     private HardStateFile(IStorageFile file) => _file = file;
 
@@ -48,6 +51,9 @@ internal sealed class HardStateFile : IDisposable
 
     /// <summary>What is stored about starts with the newest state; null: nothing.</summary>
     public StartRecord? Starts { get; private set; }
+
+    /// <summary>What the previous process has stored; null if it stored nothing, or there was none.</summary>
+    public RunRecord? PreviousRun { get; private set; }
 
     /// <summary>Opens the file, or makes it where there is none.</summary>
     /// <param name="storage">The directory.</param>
@@ -93,6 +99,9 @@ internal sealed class HardStateFile : IDisposable
 
     /// <summary>Sets what the following writes store about starts. May be called by any thread.</summary>
     public void Note(StartNotes notes) => _notes = notes;
+
+    /// <summary>Sets what the following writes store for the next process. May be called by any thread.</summary>
+    public void NoteRun(RunRecord run) => _run = run;
 
     /// <summary>Makes a state durable with which the node goes on instead of the one that was found.</summary>
     public void Recover(HardState state)
@@ -177,6 +186,7 @@ internal sealed class HardStateFile : IDisposable
         // If the newest write was torn it was never reported, so the record before it holds all that peers know.
         Slot other = useFirst ? secondSlot : firstSlot;
         Starts = newest.Starts ?? (other.Sequence + 1 >= newest.Sequence ? other.Starts : null);
+        _run = PreviousRun = RunRecord.Merge(firstSlot.Run, secondSlot.Run);
         if (first && second && firstSlot.Sequence == secondSlot.Sequence)
             return null;
         int repaired = useFirst ? 1 : 0;
@@ -201,6 +211,7 @@ internal sealed class HardStateFile : IDisposable
         BinaryPrimitives.WriteUInt64LittleEndian(slot[32..], _state.Commit.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[4..], Crc32C.Compute(slot[8..BaseBytes]));
         Starts?.Encode(slot[UsedBytes..], _sequence);
+        _run?.Encode(slot[RunAt..]);
         if (!isExtended)
             return;
         BinaryPrimitives.WriteUInt32LittleEndian(slot[108..], _state.HasLostEntries ? LostFlag : 0);
@@ -234,9 +245,10 @@ internal sealed class HardStateFile : IDisposable
         ulong sequence = BinaryPrimitives.ReadUInt64LittleEndian(slot[16..]);
         found = new Slot(
             sequence, state, isExtended ? BinaryPrimitives.ReadUInt64LittleEndian(slot[112..]) : 0,
-            StartRecord.Decode(slot[UsedBytes..], sequence));
+            StartRecord.Decode(slot[UsedBytes..], sequence), RunRecord.Decode(slot[Math.Min(RunAt, slot.Length)..]));
         return true;
     }
 
-    private readonly record struct Slot(ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts);
+    private readonly record struct Slot(
+        ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts, RunRecord? Run);
 }

@@ -39,6 +39,12 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
                 Code.Refused,
                 target.IsNone ? "no other voter answers the leader" : $"{target} does not answer the leader",
                 "Start it, see Client status, then try again"),
+            TransferProposal.Stalled => new(
+                Code.Refused,
+                target.IsNone
+                    ? "no other voter stores new entries"
+                    : $"{target} responds, but does not store new entries; its disk may be hung or full",
+                "See Client status, and name a voter that does not lag"),
             _ => OperatorAnswer.NotLeader,
         });
     }

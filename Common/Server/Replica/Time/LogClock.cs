@@ -1,0 +1,224 @@
+using Chorus.Common.Log;
+using Chorus.Raft;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Replica;
+
+/// <summary>
+/// The time that records bear. It goes on by the monotonic clock, from one leader to the next, and is drawn slowly
+/// towards the wall clocks of a majority of the voters. It jumps only to a time that a majority has reached. Used by
+/// the loop's thread.
+/// </summary>
+/// <remarks>
+/// Keys, sessions and messages expire by this time, so a jump ahead deletes data. A time that waits for a clock which
+/// was set back would keep all sessions and show no lag. A follower takes the time from records that come as they are
+/// made, so that it goes on from there when it leads. See <c>docs/design/time.md</c>.
+/// </remarks>
+internal sealed class LogClock
+{
+    /// <summary>
+    /// The time runs faster or slower than it passes by one part in so many while it differs from the wall clocks.
+    /// </summary>
+    public const int CorrectionPart = 4;
+
+    /// <summary>From this difference on the node says that its clock and the log's time differ.</summary>
+    public const long DifferenceMaxMicros = 60_000_000;
+
+    /// <summary>
+    /// A majority of clocks that has been ahead by more than this for <see cref="FarPatienceMicros"/> is believed at
+    /// once, for the way there would take too long: a machine without a battery begins in 1970.
+    /// </summary>
+    public const long FarMicros = 86_400_000_000;
+
+    /// <summary>How long the clocks must be far ahead before they are believed.</summary>
+    public const long FarPatienceMicros = 600_000_000;
+
+    /// <summary>
+    /// The longest pause that is believed without a majority of two or more clocks. It covers a weekend, and is less
+    /// than half of the default retention of topics.
+    /// </summary>
+    public const long PauseMicrosMax = 3 * FarMicros;
+
+    // The clocks of others seem behind by the travel time of their messages. So where the node's own clock is this
+    // close to the majority's time, it is taken as the more exact one: to jump to, and to be drawn towards.
+    private const long JumpToleranceMicros = 1_000_000;
+    private const long AimToleranceMicros = 10_000_000;
+
+    private const long AnchorMicros = 10_000;
+    private const long LookMicros = 1_000_000;
+    private const long SayAgainMicros = 600_000_000;
+
+    private readonly NodeId _self;
+    private readonly IClock _clock;
+    private readonly RecordLog _log;
+    private readonly ILogger _logger;
+    private (long Time, long Monotonic)? _anchor;
+    private (long Time, long Monotonic)? _heard;
+
+    // The range that the time is drawn into, as distances from the monotonic clock; null without a majority of clocks.
+    private (long From, long To)? _aim;
+    private LogIndex _seen;
+    private long _lookAt;
+    private long? _farSince;
+    private long? _saidAt;
+
+    /// <summary>Makes a clock that knows no time but the wall clock's and that of the last record.</summary>
+    public LogClock(NodeId self, IClock clock, RecordLog log, ILogger logger)
+    {
+        (_self, _clock, _log, _logger) = (self, clock, log, logger);
+        _seen = log.LastIndex;
+        Voters = new VoterClocks(self, clock);
+    }
+
+    /// <summary>The wall clocks of the voters.</summary>
+    public VoterClocks Voters { get; }
+
+    /// <summary>Whether the operator vouches for this node's clock, however long the pause before the start.</summary>
+    public bool TrustsOwnClock { get; init; }
+
+    /// <summary>Whether the node has led or heard a new record since its start. Until then it can only guess.</summary>
+    public bool IsRunning => _anchor is not null;
+
+    /// <summary>
+    /// How far the wall clock is ahead of the log's time, as it was looked at last; negative where it is behind.
+    /// </summary>
+    public long WallAheadMicros { get; private set; }
+
+    /// <summary>The time of the log now; what a record bears that this node, as the leader, appends next.</summary>
+    public long NowMicros
+    {
+        get
+        {
+            if (Mutants.LogTimeFollowsClock)
+                return Math.Max(_clock.UnixMicros, _log.LastTimeMicros);
+            if (_anchor is not { } anchor)
+                return TimeAfterStart();
+            long now = _clock.MonotonicMicros;
+            long passed = now - anchor.Monotonic;
+            long time = anchor.Time + passed;
+            if (_aim is { } aim)
+            {
+                long wanted = Math.Clamp(time, now + aim.From, now + aim.To);
+                long correction = passed / CorrectionPart;
+                time += Math.Clamp(wanted - time, -correction, correction);
+            }
+            // Records received while catching up can be far ahead. Time would stand still until it reached them.
+            if (_log.LastTimeMicros - time > AnchorMicros)
+                _anchor = (_log.LastTimeMicros, now);
+            else if (passed >= AnchorMicros)
+                _anchor = (time, now);
+            return Math.Max(time, _log.LastTimeMicros);
+        }
+    }
+
+    /// <summary>
+    /// A time that the leader's has reached. On a follower it is not drawn ahead by the wall clocks, so that no value
+    /// expires there before it does at the leader.
+    /// </summary>
+    public long ReachedMicros =>
+        _heard is { } heard ? Math.Min(NowMicros, heard.Time + _clock.MonotonicMicros - heard.Monotonic) : NowMicros;
+
+    /// <summary>Once a round of the loop: takes the time over from the leader, and says where clocks differ.</summary>
+    /// <param name="known">
+    /// How far the log is committed, as this node knows. A record behind that has just been made; one before it may
+    /// have been made long ago.
+    /// </param>
+    /// <param name="leads">Whether this node leads: then its own time counts.</param>
+    public void Work(LogIndex known, bool leads)
+    {
+        long now = _clock.MonotonicMicros;
+        LogIndex last = _log.LastIndex;
+        if (last != _seen)
+        {
+            _seen = last;
+            if (!leads && last > known && _log.LastTimeMicros > 0)
+                _heard = _anchor = (_log.LastTimeMicros, now);
+        }
+        if (leads)
+            _heard = null;
+        if (leads && _anchor is null)
+        {
+            _anchor = (TimeAfterStart(), now);
+            _lookAt = now;
+        }
+        if (now < _lookAt)
+            return;
+        _lookAt = now + LookMicros;
+        Aim(now);
+        if (_anchor is null && _aim is null)
+            return;
+        BelieveFar(now);
+        WallAheadMicros = _clock.UnixMicros - NowMicros;
+        Say(now);
+    }
+
+    // Nobody knows how long nothing was written: the process has just started, perhaps the whole cluster.
+    private long TimeAfterStart()
+    {
+        long wall = _clock.UnixMicros;
+        if (Mutants.OwnClockBelievedAtStart)
+            return Math.Max(wall, _log.LastTimeMicros);
+        if (!Voters.IsAlone && Voters.Agreed() is { } agreed)
+            return Math.Max(OwnIfNear(wall, agreed.ReachedMicros, JumpToleranceMicros), _log.LastTimeMicros);
+
+        // A directory that no replica of this release has run on has no record of when it was last in use.
+        long unconfirmed = OwnIfNear(wall, Voters.EarliestMicros, JumpToleranceMicros);
+        long lastKnown = Math.Max(_log.PreviousRun?.LogTimeMicros ?? 0, _log.LastTimeMicros);
+        bool isBelieved = TrustsOwnClock || _log.PreviousRun is null || lastKnown == 0
+            || unconfirmed - lastKnown <= PauseMicrosMax;
+        return isBelieved ? Math.Max(unconfirmed, _log.LastTimeMicros) : lastKnown;
+    }
+
+    private void Aim(long now)
+    {
+        // What has passed so far is corrected by the former aim.
+        _ = NowMicros;
+        if (Voters.Agreed() is not { } agreed)
+        {
+            _aim = null;
+            return;
+        }
+        long wall = _clock.UnixMicros;
+        long from = OwnIfNear(wall, agreed.ReachedMicros, AimToleranceMicros);
+        long to = OwnIfNear(wall, agreed.NotPassedMicros, AimToleranceMicros);
+        _aim = (from - now, Math.Max(from, to) - now);
+    }
+
+    private static long OwnIfNear(long wall, long agreed, long toleranceMicros) =>
+        Math.Abs(wall - agreed) <= toleranceMicros ? wall : agreed;
+
+    private void BelieveFar(long now)
+    {
+        if (_aim is not { } aim || Voters.IsAlone || now + aim.From - NowMicros <= FarMicros)
+        {
+            _farSince = null;
+            return;
+        }
+        _farSince ??= now;
+        if (now - _farSince < FarPatienceMicros)
+            return;
+        _anchor = (now + aim.From, now);
+        _farSince = null;
+    }
+
+    private void Say(long now)
+    {
+        if (Math.Abs(WallAheadMicros) <= DifferenceMaxMicros)
+        {
+            if (_saidAt is not null)
+                _logger.ClockAgrees(_self);
+            _saidAt = null;
+            return;
+        }
+        if (_saidAt is { } said && now - said < SayAgainMicros)
+            return;
+        _saidAt = now;
+        if (Voters.IsAlone && WallAheadMicros > PauseMicrosMax)
+        {
+            _logger.ClockUnconfirmed(_self, WallAheadMicros / FarMicros);
+            return;
+        }
+        _logger.ClockDiffers(
+            _self, Math.Abs(WallAheadMicros) / 1_000_000, WallAheadMicros > 0 ? "ahead of" : "behind");
+    }
+}
