@@ -39,10 +39,12 @@ internal static class LinuxProcess
     /// <param name="folder">Its working directory.</param>
     /// <param name="variables">Added to the environment.</param>
     /// <param name="input">A file for its standard input; null: that of this process.</param>
+    /// <param name="errors">A descriptor for its standard error; null: that of this process.</param>
     /// <returns>The id of the process.</returns>
     /// <exception cref="Win32Exception">It cannot be started.</exception>
     public static int Start(
-        string[] words, string folder, IReadOnlyDictionary<string, string> variables, string? input = null)
+        string[] words, string folder, IReadOnlyDictionary<string, string> variables, string? input = null,
+        int? errors = null)
     {
         KeepExitCodes();
         string[] inherited = ByteText.Decode(File.ReadAllBytes("/proc/self/environ"))
@@ -54,10 +56,10 @@ internal static class LinuxProcess
         ];
         return NativeRuntime.WithInheritedLimits(() =>
         {
-            int error = Spawn(words, folder, environment, input, out int id);
+            int error = Spawn(words, folder, environment, input, errors, out int id);
             // A script without #!.
             if (error == NotAnExecutable)
-                error = Spawn([.. ThroughShell, .. words], folder, environment, input, out id);
+                error = Spawn([.. ThroughShell, .. words], folder, environment, input, errors, out id);
             return error == 0 ? id : throw new Win32Exception(error);
         });
     }
@@ -96,7 +98,8 @@ internal static class LinuxProcess
             _ = SignalAction(ChildEnded, new nint[StructureWords], null);
     }
 
-    private static int Spawn(string[] words, string folder, string[] environment, string? input, out int id)
+    private static int Spawn(
+        string[] words, string folder, string[] environment, string? input, int? errors, out int id)
     {
         nint[] arguments = [.. words.Select(Allocate), 0];
         nint[] variables = [.. environment.Select(Allocate), 0];
@@ -108,6 +111,8 @@ internal static class LinuxProcess
         _ = InitAttributes(attributes);
         _ = SetDefaultSignals(attributes, signals);
         _ = SetFlags(attributes, SetSignalDefaults);
+        if (errors is { } source)
+            _ = AddDuplicate(actions, source, descriptor: 2);
         if (input is not null)
             _ = AddOpen(actions, descriptor: 0, Terminated(input), flags: 0, mode: 0);
         if (folder != Environment.CurrentDirectory)
@@ -143,6 +148,9 @@ internal static class LinuxProcess
 
     [DllImport("libc", EntryPoint = "posix_spawn_file_actions_addopen")]
     private static extern int AddOpen([In, Out] nint[] actions, int descriptor, byte[] path, int flags, uint mode);
+
+    [DllImport("libc", EntryPoint = "posix_spawn_file_actions_adddup2")]
+    private static extern int AddDuplicate([In, Out] nint[] actions, int source, int descriptor);
 
     [DllImport("libc", EntryPoint = "posix_spawn_file_actions_destroy")]
     private static extern int DestroyActions([In, Out] nint[] actions);

@@ -38,10 +38,13 @@ internal sealed class JobCommands(CommandContext context)
             Flag.Integer("limit", "N", "most jobs to print", ListedJob.DefaultLimit, 1, 1_000_000).WithoutVariable();
         return Named(
             "jobs", "Lists the jobs of a consumer that were handed out and are not done. TIME is when the lease or the "
-                + "delay ends, or when the job has died.")
+                + "delay ends, or when the job has died. ERROR says why its last attempt has failed.")
             .Does(
                 context, [state, limit, _deadLetters],
-                [new("Client consumer jobs jobs mail -state dead", "the dead letters, with their errors")],
+                [
+                    new("Client consumer jobs jobs mail -state delayed", "the jobs that wait for a retry, and why"),
+                    new("Client consumer jobs jobs mail -state dead", "the dead letters"),
+                ],
                 (parsed, topics) => ListAsync(parsed, topics, parsed.GetValue(state), parsed.GetValue(limit)));
     }
 
@@ -123,10 +126,12 @@ internal sealed class JobCommands(CommandContext context)
             table.Add(
                 job.State, $"{job.Partition}", $"{job.Offset}", job.Attempt is null ? "-" : $"{job.Attempt}",
                 (job.Due ?? job.Died)?.ToString("yyyy-MM-ddTHH:mm:ssZ", CultureInfo.InvariantCulture) ?? "-",
-                KeyText.Printable(job.Error ?? "-"));
+                KeyText.Printable(OnOneLine(job.Error ?? "-")));
         }
         return table.ToString();
     }
+
+    private static string OnOneLine(string text) => text.ReplaceLineEndings(" ").Replace('\t', ' ');
 
     private Command Named(string name, string description) => new(name, description) { _topic, _name };
 

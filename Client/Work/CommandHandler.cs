@@ -43,18 +43,19 @@ internal sealed class CommandHandler(
         {
             using JobFiles files = JobFiles.Write(message);
             long start = Stopwatch.GetTimestamp();
-            int? code = await RunAsync(files.Input, VariablesOf(message, job, files), job).ConfigureAwait(false);
+            var errors = new ErrorTail();
+            int? code =
+                await RunAsync(files.Input, VariablesOf(message, job, files), errors, job).ConfigureAwait(false);
             if (code is not (null or 0 or RejectCode))
                 await AwaitSignalAsync(code.Value, Stopwatch.GetElapsedTime(start)).ConfigureAwait(false);
             if (code is null && job.Lost.IsCancellationRequested)
                 topics.Warn($"warning: {NameOf(message)} is no longer this worker's, and its command was ended");
-            return code switch
-            {
-                0 => await CommitAsync(job, files).ConfigureAwait(false),
-                null => FailedAttempt.Of(
-                    $"the command has run past its time limit of {TopicWords.AgeText(options.Timeout)}"),
-                _ => FailedAttempt.Of($"the command has ended with code {code}") with { IsFinal = code == RejectCode },
-            };
+            if (code == 0)
+                return await CommitAsync(job, files).ConfigureAwait(false);
+            string cause = code is null
+                ? $"the command has run past its time limit of {TopicWords.AgeText(options.Timeout)}"
+                : $"the command has ended with code {code}";
+            return FailedAttempt.Of(cause) with { IsFinal = code == RejectCode, Output = errors.Text };
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -122,13 +123,13 @@ internal sealed class CommandHandler(
     private Task AwaitSignalAsync(int code, TimeSpan runTime) =>
         Task.Delay(code > SignalCodeBase ? SignalPatience : RetrySchedule.Min(runTime, SignalPatience), topics.Stop);
 
-    private async Task<int?> RunAsync(string input, Dictionary<string, string> variables, HeldJob job)
+    private async Task<int?> RunAsync(string input, Dictionary<string, string> variables, ErrorTail errors, HeldJob job)
     {
         using var end = CancellationTokenSource.CreateLinkedTokenSource(job.Lost);
         end.CancelAfter(options.Timeout);
         // The lease is not renewed after the time limit.
         TimeSpan grace = options.Lease / 3 < GraceMax ? options.Lease / 3 : GraceMax;
-        return await processes.RunAsync(input, variables, grace, end.Token).ConfigureAwait(false);
+        return await processes.RunAsync(input, variables, errors, grace, end.Token).ConfigureAwait(false);
     }
 
     private async Task<FailedAttempt?> CommitAsync(HeldJob job, JobFiles files)

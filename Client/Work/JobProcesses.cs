@@ -14,6 +14,8 @@ internal sealed class JobProcesses : IDisposable
     private const int NoSuchFile = 2;
     private const int FileBeingWritten = 26;
 
+    private static readonly TimeSpan RelayPatience = TimeSpan.FromSeconds(1);
+
     private readonly Terminal _terminal;
     private readonly string[] _words;
     private readonly Lock _gate = new();
@@ -48,18 +50,19 @@ internal sealed class JobProcesses : IDisposable
     /// <summary>Runs the command.</summary>
     /// <param name="input">The file for its standard input.</param>
     /// <param name="variables">Added to its environment.</param>
+    /// <param name="errors">Gets its standard error.</param>
     /// <param name="grace">The time between SIGTERM and SIGKILL.</param>
     /// <param name="end">Ends it with all its processes.</param>
     /// <returns>Its exit code; null if it was ended.</returns>
     /// <exception cref="Common.Hosting.ChorusException">It has never been possible to start it.</exception>
     /// <exception cref="IOException">It cannot be started now, perhaps because it is being replaced.</exception>
     public async Task<int?> RunAsync(
-        string input, Dictionary<string, string> variables, TimeSpan grace, CancellationToken end)
+        string input, Dictionary<string, string> variables, ErrorTail errors, TimeSpan grace, CancellationToken end)
     {
         try
         {
-            return await (_guard is null ? RunPortableAsync(input, variables, end)
-                : RunGuardedAsync(input, variables, grace, end)).ConfigureAwait(false);
+            return await (_guard is null ? RunPortableAsync(input, variables, errors, end)
+                : RunGuardedAsync(input, variables, errors, grace, end)).ConfigureAwait(false);
         }
         catch (Win32Exception error)
         {
@@ -89,15 +92,16 @@ internal sealed class JobProcesses : IDisposable
     }
 
     private async Task<int?> RunGuardedAsync(
-        string input, Dictionary<string, string> variables, TimeSpan grace, CancellationToken end)
+        string input, Dictionary<string, string> variables, ErrorTail errors, TimeSpan grace, CancellationToken end)
     {
         string mark = $"{_mark}_{Interlocked.Increment(ref _startedCount)}_";
         variables[mark] = "1";
+        using var pipe = new ErrorPipe();
         int id;
         lock (_gate)
         {
             ObjectDisposedException.ThrowIf(_isDisposed, this);
-            id = LinuxProcess.Start(_words, _terminal.Folder, variables, input);
+            id = LinuxProcess.Start(_words, _terminal.Folder, variables, input, pipe.Writer);
             _running.Add(id);
             _hasStarted = true;
             _guard!.Watch(_running);
@@ -105,6 +109,9 @@ internal sealed class JobProcesses : IDisposable
         var processes = new CommandProcesses(id, mark);
         Task<int> exit = Task.Factory.StartNew(
             () => LinuxProcess.Wait(id, isOnlyChild: false), CancellationToken.None, TaskCreationOptions.LongRunning,
+            TaskScheduler.Default);
+        Task relay = Task.Factory.StartNew(
+            () => pipe.Relay(exit, errors), CancellationToken.None, TaskCreationOptions.LongRunning,
             TaskScheduler.Default);
         await ((Task)exit).WaitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool isEnded = !exit.IsCompleted;
@@ -115,6 +122,7 @@ internal sealed class JobProcesses : IDisposable
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             processes.Kill();
         }
+        await relay.ConfigureAwait(false);
         int code = await exit.ConfigureAwait(false);
         Forget(id);
         return isEnded ? null : code;
@@ -134,26 +142,42 @@ internal sealed class JobProcesses : IDisposable
         }
     }
 
-    private async Task<int?> RunPortableAsync(string input, Dictionary<string, string> variables, CancellationToken end)
+    private async Task<int?> RunPortableAsync(
+        string input, Dictionary<string, string> variables, ErrorTail errors, CancellationToken end)
     {
         string[] line = OperatingSystem.IsWindows() ? _words : [.. LinuxProcess.ThroughShell, .. _words];
         var start = new ProcessStartInfo(line[0], line[1..])
         {
             WorkingDirectory = _terminal.Folder,
             RedirectStandardInput = true,
+            RedirectStandardError = true,
         };
         foreach ((string name, string value) in variables)
             start.Environment[name] = value;
         using Process process = Process.Start(start)!;
         _hasStarted = true;
         Task feeding = FeedAsync(process.StandardInput.BaseStream, input, end);
+        Task relay = RelayAsync(process.StandardError.BaseStream, errors);
         await process.WaitForExitAsync(end).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         bool isEnded = !process.HasExited;
         if (isEnded)
             process.Kill(entireProcessTree: true);
         // A command need not read its input.
         await feeding.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        // Its background processes may keep the pipe open.
+        await relay.WaitAsync(RelayPatience, CancellationToken.None)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return isEnded ? null : process.ExitCode;
+    }
+
+    private static async Task RelayAsync(Stream pipe, ErrorTail errors)
+    {
+        await using (pipe.ConfigureAwait(false))
+        {
+            byte[] buffer = new byte[4 << 10];
+            for (int length; (length = await pipe.ReadAsync(buffer).ConfigureAwait(false)) > 0;)
+                errors.Add(buffer.AsSpan(0, length));
+        }
     }
 
     private static async Task FeedAsync(Stream pipe, string input, CancellationToken end)

@@ -151,6 +151,10 @@ internal static class TopicMutants
         LeavingCountsAsCrash = false,
         // Leaders let the other readers of a dead-letter topic use its letters up.
         DeadLettersUsedUp = false,
+        // Jobs keep their errors before command version 7 is switched on.
+        JobErrorsBeforeSwitch = false,
+        // The errors in a snapshot do not count for the cluster's limit.
+        LoadedJobErrorsUncounted = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

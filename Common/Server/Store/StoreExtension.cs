@@ -19,6 +19,7 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly TopicAdmission? _topicAdmission;
     private readonly PublishCompressor? _compressor;
     private readonly VersionSwitch? _versions;
+    private readonly JobErrorQuota? _jobErrors;
     private readonly ClientWatchers? _watchers;
     private readonly KafkaSessions? _kafkaSessions;
 
@@ -50,6 +51,7 @@ internal sealed class StoreExtension : IReplicaExtension
         if (replica.Machine.Find<KafkaGroupMachine>() is { } groups)
             _kafkaSessions = new KafkaSessions(replica, groups);
         _versions = new VersionSwitch(replica, topics);
+        _jobErrors = new JobErrorQuota(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         if (_gate is not null)
             Topics.Cleaner.Route = _gate.RouteOwn;
@@ -103,6 +105,8 @@ internal sealed class StoreExtension : IReplicaExtension
             return false;
         if (_topicAdmission?.TryAdoptRules(target, command, version) == false)
             return false;
+        if (_jobErrors is not null)
+            command = _jobErrors.Fit(command, version);
         if (target.Text is not null && _gate is not null)
             command = _gate.WithRoute(command);
         return !ShardMutants.GateBeforeSessions || _gate is not { IsOpen: true }
@@ -154,7 +158,11 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public void Use(Configuration members) => Topics?.Use(members);
 
-    public bool Work(LogIndex applied) => (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
+    public bool Work(LogIndex applied)
+    {
+        _jobErrors?.Work();
+        return (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
+    }
 
     public void Describe(Status status)
     {

@@ -53,8 +53,12 @@ internal sealed record PostedReceipt(TakenJob Job, TakeSettings Settings)
     }
 
     /// <summary>The receipt for a SETTLE.</summary>
-    public JobReceipt For(JobAction action, TimeSpan after = default) =>
-        new(Job.Receipt) { Action = action, AfterMs = (uint)Math.Ceiling(after.TotalMilliseconds) };
+    public JobReceipt For(JobAction action, TimeSpan after = default, string error = "") => new(Job.Receipt)
+    {
+        Action = action,
+        AfterMs = (uint)Math.Ceiling(after.TotalMilliseconds),
+        Error = JobErrors.Encode(error),
+    };
 
     private static PostedReceipt? TryParse(string? text, string topic, string consumer)
     {

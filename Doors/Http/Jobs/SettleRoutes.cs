@@ -41,7 +41,7 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
     {
         Settlement request = await ReadAsync(context, "delay", "error", "refund").ConfigureAwait(false);
         TimeSpan? delay = JobTimes.DelayOf(JobTimes.TextOf(request.Fields, "delay"));
-        string cause = request.Fields.Text("error") ?? NoCause;
+        string? cause = request.Fields.Text("error");
         bool refunds = request.Fields.Boolean("refund") ?? false;
         JobAction action = refunds ? JobAction.Refund : JobAction.Release;
         Dictionary<PostedReceipt, JobOutcome> outcomes = [];
@@ -49,7 +49,7 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         {
             try
             {
-                outcomes[last] = await GiveUpAsync(request.Queue, last, cause).ConfigureAwait(false);
+                outcomes[last] = await GiveUpAsync(request.Queue, last, cause ?? NoCause).ConfigureAwait(false);
             }
             catch (Exception error) when (Problem.Of(error) is not null)
             {
@@ -59,9 +59,9 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
         PostedReceipt[] rest = [.. request.Receipts.Where(one => !outcomes.ContainsKey(one))];
         if (rest.Length > 0)
         {
-            TopicResult result = await request.Queue
-                .SettleAsync(rest.Select(one => one.For(action, DelayOf(one))))
-                .ConfigureAwait(false);
+            JobReceipt[] receipts = [.. rest.Select(one => one.For(action, DelayOf(one), cause ?? ""))];
+            JobErrors.Fit(receipts);
+            TopicResult result = await request.Queue.SettleAsync(receipts).ConfigureAwait(false);
             foreach ((PostedReceipt receipt, JobOutcome outcome) in rest.Zip(result.Outcomes))
                 outcomes[receipt] = outcome;
         }

@@ -16,6 +16,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 {
     private const int ResponseBytesMax = 4 << 20;
     private const int QuestionMsMax = 1_000;
+    private const string LetterRefused = "its dead letter was refused";
 
     // How many takes may follow the end of the wait because those before have brought only dead letters.
     private const int LateTakesMax = 16;
@@ -114,7 +115,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 bytes += message.Value.Bytes.Length;
             }
             else if (!await TryGiveUpAsync(queue, receipt, message.Value).ConfigureAwait(false))
-                back.Add(receipt.For(JobAction.Release, JobTimes.DelayAfter(receipt)));
+                back.Add(receipt.For(JobAction.Release, JobTimes.DelayAfter(receipt), LetterRefused));
         }
         await GiveBackAsync(queue, back).ConfigureAwait(false);
         return jobs.Count > 0 || unreadable is null ? jobs : throw unreadable;

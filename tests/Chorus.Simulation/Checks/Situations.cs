@@ -86,6 +86,7 @@ internal enum Situation : byte
     JobsTrimmedByOperator,
     RetryAheadOfNewJob,
     PausedQueueAsked,
+    JobErrorKept,
     RunningJobClaimed,
     DelayEndedByOperator,
     AttemptExcused,

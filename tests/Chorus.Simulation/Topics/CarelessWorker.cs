@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
@@ -36,9 +37,11 @@ internal sealed class CarelessWorker(TopicCaller caller, string topic)
         JobAction action = caller.Random.Pick([JobAction.Ack, JobAction.Ack, JobAction.Release, JobAction.Extend]);
         TopicStep settle = StepOf(Kind.Settle);
         List<TopicStep> steps = [settle];
+        // It is too long and no text, and is also sent where it has no meaning.
+        ByteString error = ByteString.CopyFrom([.. Enumerable.Repeat((byte)0xff, caller.SendsErrors ? 40 : 0)]);
         foreach (JobReceipt receipt in taken.Jobs.Skip(caller.Random.Next(taken.Jobs.Count)).Select(job => job.Receipt))
         {
-            settle.Receipts.Add(new JobReceipt(receipt) { Action = action, AfterMs = 300 });
+            settle.Receipts.Add(new JobReceipt(receipt) { Action = action, AfterMs = 300, Error = error });
             string stream =
                 TopicMember.EffectsOf(caller.Ledger.Find(taken.TopicId), settle.Consumer, (int)receipt.Partition);
             // Also before the acknowledgement, which must then undo nothing when it fails.

@@ -3,6 +3,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
+using Google.Protobuf;
 using JobAction = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -54,7 +55,19 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                 if (actual.Consumers[consumer].Queue!.FloorOf(partition) is var stored && stored != floor)
                     throw new Violation("the floor is the oldest unfinished job", $"{where}: {stored}, not {floor}");
             }
+            foreach (Job job in actual.Consumers[consumer].Queue!.Jobs)
+                CheckError(queue, job.Info, index);
         }
+    }
+
+    // It may be shortened, and the end of a lease replaces it.
+    private static void CheckError(ModelQueue queue, TopicRecord.Types.Job job, ulong index)
+    {
+        ByteString sent = queue.JobOf(new JobReceipt { Partition = job.Partition, Offset = job.Offset }).Error;
+        bool Keeps(ByteString error) => job.Error.Equals(JobErrors.Cut(error, JobErrors.BytesMax))
+            || job.Error.Equals(JobErrors.Cut(error, JobErrors.ShortBytesMax));
+        if (!Keeps(sent) && !(job.Lapses > 0 && Keeps(JobErrors.Lapsed)))
+            throw new Violation("a job keeps its last error", $"{job} at {index} should have {sent.ToBase64()}");
     }
 
     private void Take(ModelQueue queue, TopicStep step, TopicResult result, Command command)
@@ -186,6 +199,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                 job.Receipt = 0;
             if (receipt.Action == JobAction.Refund)
                 job.Attempts--;
+            bool hasFailed = receipt.Action == JobAction.Release
+                || (receipt.Action == JobAction.Refund && !receipt.Error.IsEmpty);
+            if (hasFailed && store.Topics.HasVersion7)
+                job.Error = receipt.Error;
+            seen.NoteIf(!job.Error.IsEmpty, Situation.JobErrorKept);
         }
     }
 
@@ -255,6 +273,9 @@ internal sealed class ModelJob
     public long DueMicros { get; set; }
 
     public bool IsDone { get; set; }
+
+    /// <summary>What the last worker that has released it has said, under command version 7.</summary>
+    public ByteString Error { get; set; } = ByteString.Empty;
 
     /// <summary>Whether it was last handed out as a retry, under command version 6.</summary>
     public bool IsRetry { get; set; }

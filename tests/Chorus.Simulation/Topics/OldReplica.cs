@@ -43,7 +43,10 @@ internal sealed class OldReplica(byte version, TopicStep.Types.Kind lastKind)
         foreach (TopicStep step in steps.Steps)
         {
             foreach (JobReceipt receipt in step.Receipts)
-                receipt.Stopping = false;
+            {
+                receipt.Error = ByteString.Empty;
+                receipt.Stopping &= version >= CommandVersions.Jobs;
+            }
             if (version >= CommandVersions.Settings)
                 continue;
             step.Settings?.ClearPartitionBytes();

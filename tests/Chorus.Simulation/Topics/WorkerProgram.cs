@@ -162,10 +162,11 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private void Fail(MemberProcess process, HeldJob job)
     {
+        string error = caller.SendsErrors ? $"{job.Attempt} at {job.Taken.Receipt.Offset} by {caller.Name}" : "";
         if (job.IsLastTry)
             GiveUp(process, job);
         else
-            job.Release(_worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0), usesAttempt: true);
+            job.Release(_worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0), usesAttempt: true, error);
     }
 
     private void GiveUp(MemberProcess process, HeldJob job) =>

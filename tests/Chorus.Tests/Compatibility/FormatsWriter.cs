@@ -67,6 +67,8 @@ internal static class FormatsWriter
             groups += WriteGroup(folder, JobFormats.Directory, JobFormats.Commands());
             groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
         }
+        if (set >= 7)
+            groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -88,7 +90,8 @@ internal static class FormatsWriter
         int count = history.Count;
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
-            or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory)
+            or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
+            or JobErrorFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,
@@ -199,7 +202,7 @@ internal static class FormatsWriter
         _ => 0,
     };
 
-    private static long TimeOf(int index) => StartMicros + index * 1_000_000L;
+    public static long TimeOf(int index) => StartMicros + index * 1_000_000L;
 
     private static Configuration Alone() => new([Voter(Founder)]);
 

@@ -55,6 +55,7 @@ public sealed class StoredFormatsTests : IDisposable
     [InlineData(2)]
     [InlineData(3)]
     [InlineData(4)]
+    [InlineData(6)]
     public void A_history_without_newer_features_is_still_written_as_its_release_reads_it(int set)
     {
         FormatsWriter.Write(_folder.Path, set);
@@ -144,6 +145,18 @@ public sealed class StoredFormatsTests : IDisposable
             [(true, false), (true, false), (false, true)],
             topic.Consumers["mail"].Queue!.Jobs.Select(job => (job.Info.Repeated, job.Info.Excused)));
         Assert.True(topic.Consumers["billing"].Info.Positions is [{ Skipped: [3], Watch: { Lapses: 2, Crashes: 1 } }]);
+    }
+
+    [Fact]
+    public void Stored_jobs_have_their_errors()
+    {
+        string data = StoredFormats.Copy(7, JobErrorFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(7, JobErrorFormats.Directory), $"{store.Digest:x16}");
+        Assert.Equal(
+            ["in the snapshot", new string('x', 1_024), "its worker has crashed, hung or lost its lease"],
+            store.Topics.Find("jobs")!.Consumers["mail"].Queue!.Jobs.Select(job => job.Info.Error.ToStringUtf8()));
     }
 
     [Fact]

@@ -35,6 +35,26 @@ public sealed class FailingJobTests : ConsumerTestBase
     }
 
     [Fact]
+    public async Task Delayed_jobs_show_their_exceptions_and_one_that_is_given_up_keeps_its_own()
+    {
+        const int Count = JobErrors.QueriedMax + 1;
+        await PublishAsync(Count);
+        await StartAsync(
+            (message, _, _) => throw new IOException($"no route to {message.Value}"),
+            Patient with { RetryDelay = TimeSpan.FromHours(1) });
+        await UntilAsync(consumer => consumer.Jobs?.Delayed == Count);
+
+        await Admin.GiveUpAsync(partition: null, offset: 0, Dead);
+
+        List<JobDescription> jobs = await Jobs.ListJobsAsync("c").ToListAsync();
+        Assert.Equal(
+            Enumerable.Range(1, Count - 1).Select(job => $"Delayed {job} 1 IOException: no route to {job}"),
+            jobs[..^1].Select(job => $"{job.Status} {job.Offset} {job.Attempt} {job.Error}"));
+        Assert.Equal(JobStatus.Dead, jobs[^1].Status);
+        Assert.EndsWith("its last error: IOException: no route to 0", jobs[^1].Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task A_job_that_hangs_is_called_once_and_dies_while_the_others_go_on()
     {
         await PublishAsync(1);
@@ -270,7 +290,7 @@ public sealed class FailingJobTests : ConsumerTestBase
         await Jobs.PublishAsync(value);
         await StartAsync((_, _, _) => throw new RejectMessageException("large"), Patient);
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.True(await ListAsync(null) is [{ Letter: 0, Attempt: null }]);
+        Assert.True(await ListAsync(null) is [{ Letter: 0, Attempt: 1 }]);
 
         await Admin.ReplayAsync(null, 0, Dead, "again");
 

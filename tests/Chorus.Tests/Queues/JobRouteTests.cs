@@ -154,6 +154,18 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Equal(["a 2", "c 1"], (await TakeAsync("limit=9")).Select(job => $"{job["value"]} {job["attempt"]}"));
     }
 
+    [Fact]
+    public async Task The_longest_release_with_a_long_error_is_taken_and_its_jobs_show_the_beginning()
+    {
+        await PublishAsync([.. Enumerable.Repeat("a", 1_024)]);
+        JsonNode[] jobs = await TakeAsync("limit=1024&lease=600");
+
+        await SettleAsync("release", jobs, $$""" "delay": 600, "error": "{{new string('e', 5_000)}}" """);
+
+        JsonArray listed = (await GetAsync($"{_topic}/consumer/c/jobs?skip=1023"))["jobs"]!.AsArray();
+        Assert.Equal(new string('e', 256), (string?)Assert.Single(listed)!["error"]);
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
 
     private Task<JsonNode> PublishAsync(params string[] values) =>

@@ -2,6 +2,7 @@ using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.State;
 using Chorus.Common.Store;
 using Chorus.Raft;
 using Chorus.Tests.Recovery;
@@ -494,6 +495,41 @@ public sealed class JobStateTests
         Assert.InRange(receipts.Count, hasVersion6 ? 100 : 300, 3_000);
     }
 
+    [Theory]
+    [InlineData(6, "")]
+    [InlineData(7, "no route")]
+    public void A_job_keeps_its_error_from_command_version_7_on(byte version, string expected)
+    {
+        Apply(CommandVersions.Enable(version), new());
+        Publish(1);
+        Write(Step(Kind.Share));
+
+        Settle(Take(1)[0], JobAction.Release, error: "no route");
+        Settle(Take(1)[0], JobAction.Refund);
+
+        Assert.Equal(expected, Jobs.Consumers["c"].Queue!.Jobs.Single().Info.Error.ToStringUtf8());
+        Assert.Equal(2 * expected.Length, ((IStateSize)_store).UsedBytes);
+        Settle(Take(1)[0], JobAction.Ack);
+        Assert.Equal(0, ((IStateSize)_store).UsedBytes);
+    }
+
+    [Fact]
+    public void Errors_are_cut_to_their_limit_and_shorter_while_the_cluster_has_many()
+    {
+        Apply(CommandVersions.Enable(CommandVersions.JobErrors), new());
+        Publish(2);
+        Write(Step(Kind.Share));
+        TakenJob[] jobs = Take(2);
+
+        Settle(jobs[0], JobAction.Release, error: new string('€', 1_000));
+        _store.Topics.JobErrorBytes = JobErrors.AllBytesMax;
+        Settle(jobs[1], JobAction.Release, error: new string('€', 1_000));
+
+        Assert.Equal(
+            [new string('€', 1_024 / 3), new string('€', 64 / 3)],
+            Jobs.Consumers["c"].Queue!.Jobs.Select(job => JobErrors.Decode(job.Info.Error)));
+    }
+
     private static TopicStep Step(Kind kind) =>
         new() { Kind = kind, Topic = "t", Consumer = "c", Count = 1, LeaseMs = 10_000, TakesSuspect = true };
 
@@ -508,10 +544,11 @@ public sealed class JobStateTests
 
     private TakenJob[] Take(uint count) => [.. Write(new TopicStep(Step(Kind.Take)) { Count = count }).Results[0].Jobs];
 
-    private JobOutcome Settle(TakenJob job, JobAction action, uint afterMs = 0)
+    private JobOutcome Settle(TakenJob job, JobAction action, uint afterMs = 0, string error = "")
     {
         TopicStep settle = Step(Kind.Settle);
-        settle.Receipts.Add(new JobReceipt(job.Receipt) { Action = action, AfterMs = afterMs });
+        settle.Receipts.Add(
+            new JobReceipt(job.Receipt) { Action = action, AfterMs = afterMs, Error = ByteString.CopyFromUtf8(error) });
         return Write(settle).Results[0].Outcomes[0];
     }
 

@@ -216,6 +216,34 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal("done", Store.Run("get", "replaced/1").Trim());
     }
 
+    [LinuxFact]
+    public void A_dead_letter_has_the_end_of_standard_error_which_a_table_shows_as_text()
+    {
+        Store.Run("publish", "loud", "a");
+
+        Work("loud", "--", "sh", "-c", @"seq 2000 >&2; printf 'no\033[2J\377\nroute\n\n' >/dev/stderr; exit 65");
+
+        string error = (string)JsonNode.Parse(Store.Run("consumer", "jobs", "loud", "c", "-o", "json"))!["error"]!;
+        Assert.Matches(@"^the command has ended with code 65: \.\.\. 18\d\d\n", error);
+        Assert.EndsWith("\n2000\nno\e[2J\uFFFD\nroute", error, StringComparison.Ordinal);
+        Assert.Contains(" 2000 no\uFFFD[2J\uFFFD route", Store.Run("consumer", "jobs", "loud", "c"));
+    }
+
+    [LinuxFact]
+    public void A_background_process_holds_up_no_job_and_can_write_errors_after_the_worker_has_ended()
+    {
+        Store.Run("publish", "leaves", "a");
+        const string Script = """
+            (for i in $(seq 600); do [ -e go-on ] || sleep 0.1; done; echo late >&2 && echo alive > outlived) &
+            """;
+
+        Assert.Equal(ExitCodes.Ok, Work("leaves", "--", "sh", "-c", Script));
+
+        Assert.Equal("", Read("outlived"));
+        File.WriteAllText(Path.Combine(Store.Program.Folder, "go-on"), "");
+        Waiting.Poll(() => Read("outlived") == "alive", "the background process");
+    }
+
     private string Read(string name)
     {
         try

@@ -39,11 +39,15 @@ internal sealed class ConsumerAdmin(
     {
         if (state != ListedJob.Dead)
         {
-            IEnumerable<ListedJob> open = OpenJobsIn(await DescribeAsync(withJobs: true).ConfigureAwait(false))
+            TopicInfo found = await DescribeAsync(withJobs: true).ConfigureAwait(false);
+            IEnumerable<ListedJob> open = OpenJobsIn(found)
                 .Where(job => state is null || job.State == state)
                 .OrderBy(job => Array.IndexOf(ListedJob.States, job.State));
-            foreach (ListedJob job in open)
-                yield return job;
+            foreach (ListedJob[] page in open.Chunk(JobErrors.QueriedMax))
+            {
+                foreach (ListedJob job in await AddErrorsAsync(found, page).ConfigureAwait(false))
+                    yield return job;
+            }
         }
         if (state is not (null or ListedJob.Dead))
             yield break;
@@ -168,10 +172,28 @@ internal sealed class ConsumerAdmin(
         });
     }
 
+    private async Task<ListedJob[]> AddErrorsAsync(TopicInfo found, ListedJob[] jobs)
+    {
+        if (jobs.Length == 0 || found.CommandVersion < CommandVersions.JobErrors || ConsumerIn(found).Shared is null)
+            return jobs;
+        var query = new TopicQuery
+        {
+            Consumer = consumer,
+            ErrorsOf = { jobs.Select(job => new JobReceipt { Partition = job.Partition, Offset = job.Offset }) },
+        };
+        TopicInfo? answer = await requests.PollAsync(topic, query, cancellation).ConfigureAwait(false);
+        Dictionary<(uint, ulong), string> errors = (answer?.OpenJobs ?? new OpenJobs()).Jobs
+            .Where(job => !job.Error.IsEmpty)
+            .ToDictionary(job => (job.Partition, job.Offset), job => JobErrors.Decode(job.Error));
+        return [.. jobs.Select(job => job with { Error = errors.GetValueOrDefault((job.Partition, job.Offset)) })];
+    }
+
     private async Task GiveUpJobAsync(TopicInfo found, TopicStep place, DeadLetterTopic letters)
     {
-        long? attempts = OpenJobsIn(found)
-            .FirstOrDefault(job => job.Partition == place.Partition && job.Offset == place.Offset)?.Attempt;
+        ListedJob[] named =
+            [.. OpenJobsIn(found).Where(job => job.Partition == place.Partition && job.Offset == place.Offset)];
+        ListedJob? listed = (await AddErrorsAsync(found, named).ConfigureAwait(false)).FirstOrDefault();
+        string cause = listed?.Error is { } error ? $"{Cause}; its last error: {error}" : Cause;
         var claim = new TopicStep(place) { Kind = Kind.Claim, LeaseMs = ClaimMs };
         JobReceipt receipt = (await ApplyAsync(claim).ConfigureAwait(false)).Jobs[0].Receipt;
         try
@@ -179,7 +201,7 @@ internal sealed class ConsumerAdmin(
             var ack = new TopicStep(StepOf(Kind.Settle)) { Receipts = { receipt }, DeadLetters = letters.Name };
             StoredMessage job = await ReadAsync(place).ConfigureAwait(false);
             TopicStep[] publishes =
-                await letters.PrepareAsync(job, Cause, attempts, cancellation).ConfigureAwait(false);
+                await letters.PrepareAsync(job, cause, listed?.Attempt, cancellation).ConfigureAwait(false);
             await ApplyAsync([ack, .. publishes]).ConfigureAwait(false);
         }
         catch (ChorusClientException)

@@ -9,8 +9,14 @@ namespace Chorus.Common.Client;
 /// <param name="IsFinal">Whether the message becomes a dead letter without more tries.</param>
 internal sealed record FailedAttempt(Exception Error, bool IsFinal)
 {
-    /// <summary>What its dead letter says.</summary>
+    /// <summary>What has happened, in a line.</summary>
     public string Cause { get; init; } = DeadLetters.CauseOf(Error);
+
+    /// <summary>What the handler has printed last; empty if nothing.</summary>
+    public string Output { get; init; } = "";
+
+    /// <summary>What the job and its dead letter keep.</summary>
+    public string Text => Output.Length == 0 ? Cause : $"{Cause}: {Output}";
 
     /// <summary>The delay that the handler has asked for; null for the usual one.</summary>
     public TimeSpan? Delay { get; init; }
@@ -213,7 +219,7 @@ internal sealed class JobRunner
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
         {
             outage = error;
-            job.Release(_refunds.Next(IdOf(job)), usesAttempt: false);
+            job.Release(_refunds.Next(IdOf(job)), usesAttempt: false, $"its message cannot be read: {error.Message}");
         }
         if (outage != _readOutage)
             Note(() => _readOutage = outage);
@@ -285,7 +291,7 @@ internal sealed class JobRunner
         TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, failure.Delay, Random.Shared.NextDouble());
         if (!failure.Counts)
             delay = RetrySchedule.Max(delay, _refunds.Next(IdOf(job)));
-        job.Release(delay, usesAttempt: failure.Counts);
+        job.Release(delay, usesAttempt: failure.Counts, failure.Text);
         _handler.Retries(message, delay, failure);
     }
 
@@ -296,7 +302,7 @@ internal sealed class JobRunner
         try
         {
             TopicStep[] steps =
-                await letters.PrepareAsync(message, failure.Cause, attempts, job.Lost).ConfigureAwait(false);
+                await letters.PrepareAsync(message, failure.Text, attempts, job.Lost).ConfigureAwait(false);
             if (await CommitAsync(job, new CommitEffects(null, steps), _deadLetters).ConfigureAwait(false)
                 == CommitOutcome.Committed)
                 _handler.GaveUp(message, failure);
@@ -307,6 +313,7 @@ internal sealed class JobRunner
             Retry(message, job, new FailedAttempt(error, IsFinal: false)
             {
                 Cause = $"its dead letter was refused: {error.Message}",
+                Output = failure.Text,
                 Counts = true,
                 Delay = WorkerOptions.DelayAfter(job.Attempt, OutageDelay),
             });

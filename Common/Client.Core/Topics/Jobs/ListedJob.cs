@@ -27,6 +27,7 @@ internal sealed record ListedJob(string State, uint Partition, ulong Offset)
     /// <summary>When it has become a dead letter.</summary>
     public DateTimeOffset? Died { get; init; }
 
+    /// <summary>Why its last attempt has failed; null if none has, or the cluster does not know.</summary>
     public string? Error { get; init; }
 
     /// <summary>Its offset in the dead-letter topic.</summary>

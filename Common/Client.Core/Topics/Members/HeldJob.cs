@@ -50,9 +50,13 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     /// <summary>It is done, and has no effects. The acknowledgement shares a record with others.</summary>
     public void Acknowledge() => worker.Finish(this, ReceiptFor(JobAction.Ack, TimeSpan.Zero));
 
-    /// <summary>It comes again after a delay.</summary>
-    public void Release(TimeSpan delay, bool usesAttempt) =>
-        worker.Finish(this, ReceiptFor(usesAttempt ? JobAction.Release : JobAction.Refund, delay));
+    /// <summary>It comes again after a delay, and shows the error until then.</summary>
+    public void Release(TimeSpan delay, bool usesAttempt, string error = "")
+    {
+        JobReceipt receipt = ReceiptFor(usesAttempt ? JobAction.Release : JobAction.Refund, delay);
+        receipt.Error = JobErrors.Encode(error);
+        worker.Finish(this, receipt);
+    }
 
     /// <summary>Acknowledges it in one record with effects. It stays in hand if they are refused.</summary>
     /// <param name="effects">The effects.</param>

@@ -237,6 +237,7 @@ internal sealed class JobWorker
     private void SendRound()
     {
         _linger = null;
+        JobErrors.Fit(_outbox);
         List<TopicStep> steps = [.. _outbox.Chunk(JobRules.CountMax).Select(SettleStep)];
         JobReceipt[] receipts = [.. _outbox];
         _outbox.Clear();

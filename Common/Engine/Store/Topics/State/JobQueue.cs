@@ -1,5 +1,6 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
+using Google.Protobuf;
 using Action = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 
@@ -165,9 +166,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public Job? Find(uint partition, ulong offset) =>
         _byPartition.GetValueOrDefault(partition)?.GetValueOrDefault(offset);
 
-    /// <summary>The open jobs for a query.</summary>
-    public IEnumerable<TopicRecord.Types.Job> List() =>
-        Jobs.Select(job => new TopicRecord.Types.Job(job.Info) { Files = 0, Consumer = "", Receipt = 0 });
+    /// <summary>The open jobs for a query, without their errors, which would make the response too long.</summary>
+    public IEnumerable<TopicRecord.Types.Job> List() => Jobs.Select(job => Listed(job, ByteString.Empty));
+
+    /// <summary>Some of them with their errors.</summary>
+    public IEnumerable<TopicRecord.Types.Job> ListErrors(IEnumerable<JobReceipt> places) =>
+        places.Take(JobErrors.QueriedMax).Select(Find).OfType<Job>().Select(job => Listed(job, job.Info.Error));
 
     /// <summary>Carries out a SETTLE.</summary>
     public void Settle(TopicStep step, long timeMicros, TopicResult result)
@@ -204,6 +208,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             {
                 job.Info.Lapses++;
                 FailedCount++;
+                KeepError(job, JobErrors.Lapsed);
             }
             if (TopicMutants.CrashesUseNoAttempt)
                 job.Info.Attempts--;
@@ -257,6 +262,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (info.Partition >= Positions.Count || !TryAdd(job))
             return false;
         Enter(job);
+        if (!TopicMutants.LoadedJobErrorsUncounted)
+            state.JobErrorBytes += info.Error.Length;
         state.Digest.Change(job);
         return true;
     }
@@ -270,6 +277,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Dead = CountDeadLetters(),
         OldestMicros = topic.Partitions.Min(partition => partition.PublishedMicros(FloorOf(partition))) ?? 0,
     };
+
+    private static TopicRecord.Types.Job Listed(Job job, ByteString error) =>
+        new(job.Info) { Files = 0, Consumer = "", Receipt = 0, Error = error };
 
     private static long FirstDeadline(SortedSet<Job> jobs) => jobs.Min?.Info.DueMicros ?? long.MaxValue;
 
@@ -347,12 +357,25 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                     job.Info.Attempts--;
                 else
                     FailedCount++;
+                if (receipt.Action == Action.Release || !receipt.Error.IsEmpty)
+                    KeepError(job, receipt.Error);
                 if (receipt.AfterMs == 0)
                     Move(job, JobState.Ready, timeMicros);
                 else
                     Move(job, JobState.Delayed, Deadline(timeMicros, receipt.AfterMs));
                 break;
         }
+    }
+
+    // The job must be moved afterwards, which tells the digest.
+    private void KeepError(Job job, ByteString error)
+    {
+        if (!state.HasVersion7 && !TopicMutants.JobErrorsBeforeSwitch)
+            return;
+        int otherBytes = state.JobErrorBytes - job.Info.Error.Length;
+        int bytesMax = otherBytes < JobErrors.AllBytesMax ? JobErrors.BytesMax : JobErrors.ShortBytesMax;
+        job.Info.Error = JobErrors.Cut(error, bytesMax);
+        state.JobErrorBytes = otherBytes + job.Info.Error.Length;
     }
 
     private long CountUntaken()
@@ -438,6 +461,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         _byPartition[position.Partition].Remove(job.Info.Offset);
         position.OpenJobs--;
         state.JobCount--;
+        state.JobErrorBytes -= job.Info.Error.Length;
         state.Digest.Remove(job);
         state.Digest.Change(consumer);
     }

@@ -14,6 +14,9 @@ namespace Chorus.Common.KeyValue;
 /// <param name="options">Limits.</param>
 internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachineOptions options) : IStorePart
 {
+    /// <summary>A job holds its error twice: as a field, and in its record for snapshots.</summary>
+    public const int ErrorCopies = 2;
+
     private const int DueCommandsMax = 64;
 
     private readonly TopicState _state = new();
@@ -36,6 +39,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 return _state.Digest.Value;
         }
     }
+
+    /// <summary>The errors of jobs. All else of topics has fixed limits.</summary>
+    public long UsedBytes => (long)ErrorCopies * _state.JobErrorBytes;
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins
@@ -268,6 +274,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.Consumers.Add(named.Describe());
         if (query is { OpenJobs: true, Prefix: false })
             info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List() ?? [] } };
+        else if (query is { ErrorsOf.Count: > 0, Prefix: false })
+            info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.ListErrors(query.ErrorsOf) ?? [] } };
         foreach (ConsumerInfo consumer in info.Consumers)
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
         if (query.Search is { } search && search.Partition < topic.Partitions.Length)

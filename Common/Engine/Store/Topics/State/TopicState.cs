@@ -96,6 +96,9 @@ internal sealed class TopicState
     /// <summary>Open jobs of all shared consumers.</summary>
     public int JobCount { get; set; }
 
+    /// <summary>The length of the errors that those jobs keep. May be read without the lock.</summary>
+    public int JobErrorBytes { get; set; }
+
     /// <summary>Hears of each change of a topic that has shared consumers.</summary>
     public Action<Topic>? QueuesChanged { get; set; }
 
@@ -446,6 +449,7 @@ internal sealed class TopicState
         Digest.Clear();
         Unread.Clear();
         JobCount = 0;
+        JobErrorBytes = 0;
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
     }
 
