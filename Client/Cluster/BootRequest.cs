@@ -3,9 +3,16 @@ using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>The options of <c>boot</c>; null where one was not given. Each is applied or refused.</summary>
+/// <summary>
+/// The options of <c>boot</c> or <c>up</c>; null where one was not given. Each is applied or refused.
+/// </summary>
 internal sealed record BootRequest(int Count)
 {
+    /// <summary>
+    /// Whether this is <c>up</c>. It has other defaults for a new cluster, and continues one of any size.
+    /// </summary>
+    public bool IsUp { get; init; }
+
     public BootRestore? Restore { get; init; }
 
     public string? On { get; init; }
@@ -77,11 +84,11 @@ internal sealed record BootRequest(int Count)
             On = On ?? plan.On,
             Program = Program ?? plan.Program,
             Programs = Programs ?? "",
-            Loggers = Loggers ?? 0,
+            Loggers = Loggers ?? (IsUp ? 1 : 0),
             Port = Port ?? plan.Port,
-            Kafka = Kafka ?? 0,
+            Kafka = Kafka ?? (IsUp ? ClusterPlan.KafkaPortDefault : 0),
             Rsh = Rsh ?? plan.Rsh,
-            Flags = Flags ?? [],
+            Flags = Flags ?? (IsUp ? ["-history", "-init-newest"] : []),
             Context = Context ?? "",
             Kubeconfig = Kubeconfig,
             Namespace = Namespace ?? "",
@@ -106,11 +113,12 @@ internal sealed record BootRequest(int Count)
     public ChorusException? Conflict(ClusterPlan plan, ClusterFolder folder)
     {
         GroupPlan first = plan.Groups[0];
-        string cure = $"boot {first.Count} without options continues it, and upgrade changes its programs, flags "
+        string command = IsUp ? "up" : $"boot {first.Count}";
+        string cure = $"{command} without options continues it, and upgrade changes its programs, flags "
             + "and -kafka; for another cluster name another -dir, or remove this one after shutdown";
         if (Restore is not null)
             return ChorusException.Failed("other_cluster", $"-from: {folder.Path} holds a cluster already", cure);
-        if (Count != first.Count)
+        if (Count != first.Count && !IsUp)
             return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
         (string Name, bool Differs)[] options =
         [

@@ -23,9 +23,10 @@ internal sealed class LaunchCommands(CommandContext commands)
         "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
             + "only processes that it started.")
     {
-        Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), ClientUrl(), Shutdown(),
+        Up(), Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), ClientUrl(), Shutdown(),
     }.WithExamples(
-        new("Client cluster boot 3", "three nodes on this machine"),
+        new("Client cluster up", "three nodes and a Logger on this machine"),
+        new("Client cluster boot 5", "five nodes"),
         new("Client cluster kill 2", "crash node2"),
         new("Client cluster shutdown", "stop all nodes and keep their data"));
 
@@ -41,6 +42,34 @@ internal sealed class LaunchCommands(CommandContext commands)
             },
             terminal.Error.WriteLine,
             stop);
+
+    private Command Up()
+    {
+        var up = new UpCommand();
+        return Define(
+            new Command(
+                "up", "Starts a cluster to try things out on this machine: three nodes and a Logger, with the Kafka "
+                    + "port, -history and the newest command version. If the folder holds a cluster, starts those of "
+                    + "its servers that do not run, and changes nothing else."),
+            async (parsed, context, answer) =>
+            {
+                BootRequest request = up.Read(parsed, commands.Terminal.Folder);
+                await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
+                ClusterPlan plan = launcher.Plan;
+                int exitCode = await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+                if (UpCommand.NoteOn(plan, request) is { } note)
+                    context.Warn(note);
+                // In a checkout or an archive, the programs are not on the PATH.
+                bool hasBin = File.Exists(Path.Combine(commands.Terminal.Folder, "bin", "Client"));
+                string servers = new GroupClient(launcher.Target, plan, 0).Servers;
+                context.Report(
+                    UpCommand.NextSteps(hasBin ? "bin/Client" : "Client", servers, parsed.GetValue(_folder)));
+                return exitCode;
+            },
+            [.. up.Flags, _wait]).WithExamples(
+                new("Client cluster up", "start it, or bring back what has stopped"),
+                new("Client cluster up -dir data/second -port 21000 -kafka 29092", "a second one beside it"));
+    }
 
     private Command Boot()
     {
@@ -266,7 +295,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             answer.Tell($"all nodes have stopped; their data is in {place}", () => new JsonObject { ["data"] = place });
             return ExitCodes.Ok;
         },
-        _wait).WithExamples(new CommandExample("Client cluster shutdown", "boot continues with the data"));
+        _wait).WithExamples(new CommandExample("Client cluster shutdown", "up or boot continues with the data"));
 
     private Command Define(
         Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
@@ -299,6 +328,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 ["applied_index"] = one.Status?.AppliedIndex,
                 ["reason"] = one.Reason.Length > 0 ? one.Reason : null,
             })]),
+            ["page"] = launcher.Target is MachineTarget ? MachineTarget.PageOf(launcher.Plan, seen) : null,
         });
         foreach (string reason in seen.Where(one => one.State == ProcessState.Unreachable && !answer.IsJson)
             .Select(one => one.Reason).Distinct())

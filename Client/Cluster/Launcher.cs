@@ -21,7 +21,7 @@ internal sealed class Launcher : IAsyncDisposable
 
     /// <summary>The plan of a folder in which a cluster was started.</summary>
     public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
-        "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with boot 3, or name another -dir");
+        "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with up or boot, or name another -dir");
 
     public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
         seen.Any(one => one.ShowsLeader && one.Process.Group == group);

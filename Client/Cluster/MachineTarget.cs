@@ -24,6 +24,17 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
 
     public TimeSpan PollInterval => TimeSpan.FromMilliseconds(isRemote ? 500 : 200);
 
+    /// <summary>The live page of the first node that responds, or else of one that runs; null if none does.</summary>
+    public static string? PageOf(ClusterPlan plan, IEnumerable<Observation> seen)
+    {
+        Observation? node = seen.Where(one => one is { Process.IsLogger: false, State: ProcessState.Running })
+            .OrderByDescending(one => one.Responds).FirstOrDefault();
+        if (node is null)
+            return null;
+        string endpoint = plan.EndpointOf(node.Process, plan.PortsOf(node.Process).Http ?? 0);
+        return $"{ServerFlags.HttpScheme(plan.Flags)}://{endpoint}/";
+    }
+
     public string NameOf(ServerProcess process) => process.Name;
 
     public string AddressOf(ClusterPlan plan, ServerProcess process) =>
@@ -212,7 +223,6 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         int width = Math.Max(8, seen.Max(one => one.Process.Name.Length));
         string Row(string node, string address, string process, string role, string applied) =>
             $"{node.PadRight(width)} {address,-22} {process,-11} {role,-10} {applied}";
-        ServerProcess first = ServerProcess.Node(0);
         IEnumerable<string> kafka = plan.NodesOf(0).Select(node => plan.EndpointOf(node, plan.Kafka + node.Number));
         string[] lines =
         [
@@ -224,8 +234,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 one.Process.IsLogger ? "logger"
                     : one.Status?.Role.ToLowerInvariant() ?? (one.State == ProcessState.Stopped ? "-" : "no answer"),
                 $"{one.Status?.AppliedIndex as object ?? "-"}")),
-            $"live page: {ServerFlags.HttpScheme(plan.Flags)}://"
-                + $"{plan.EndpointOf(first, plan.PortsOf(first).Http ?? 0)}/{ServerFlags.PageNeeds(plan)}",
+            PageOf(plan, seen) is { } page
+                ? $"live page: {page}{ServerFlags.PageNeeds(plan)}"
+                : "live page: none, because no node runs",
             .. plan.Kafka > 0 ? [$"Kafka's clients: {string.Join(',', kafka)}"] : (string[])[],
             .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
         ];
@@ -352,8 +363,8 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 "address_in_use", $"port {taken} is in use on {plan.AddressOf(process)}, and {process.Name} needs it",
                 plan.HasCompactPorts ? "Choose another port_start with -config"
                     : taken == plan.PortsOf(process).Kafka
-                        ? $"Stop the program that listens there, or give {(plan.HasFormed ? "upgrade" : "boot")} "
-                            + "another -kafka; 0 means none"
+                        ? "Stop the program that listens there, or give "
+                            + $"{(plan.HasFormed ? "upgrade" : "this command")} another -kafka; 0 means none"
                     : plan.HasFormed ? "Stop the program that listens there"
                     : "Stop the program that listens there, or choose other ports with -port");
         }

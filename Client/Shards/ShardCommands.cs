@@ -13,9 +13,11 @@ namespace Chorus.Client.Shards;
 /// <summary><c>shards</c>, and those of its commands that change the map.</summary>
 internal static class ShardCommands
 {
-    private static readonly string[] Consequences =
+    private const string TagRule =
+        "All keys and topics of a transaction must have the same tag, as in {order7}/state and {order7}/total.";
+
+    private static readonly string[] OldProgramNotes =
     [
-        "All keys and topics of a transaction must have the same tag, as in {order7}/state and {order7}/total.",
         "Clients older than 0.3.0 get an error for keys that have moved to another group, and for listings. Upgrade "
             + "them, or let them use an HTTP or memcached port.",
         "Subscribers and Loggers older than 0.3.0 see this group only, and are not told what they miss. Upgrade them "
@@ -73,24 +75,28 @@ internal static class ShardCommands
         return Does(
             new Command(
                 "init", "Makes a running cluster, with its data, the first group of a sharded store. This group, the "
-                    + "home, holds the shard map. It cannot be undone. " + string.Join(' ', Consequences))
+                    + "home, holds the shard map. It cannot be undone. " + TagRule)
             {
                 name,
             },
             context, [force], [new("Client shards init a", "this cluster becomes group a, with all keys")],
             async (parsed, answer, calls) =>
             {
+                var clusterId = new Guid((await calls.StatusAsync(null).ConfigureAwait(false)).ClusterId.Span);
                 ShardLayout layout = await new ShardAdmin(calls)
                     .InitAsync(parsed.GetRequiredValue(name), parsed.GetValue(force)).ConfigureAwait(false);
+                // A cluster that was founded by 0.5.0 or later has never had programs that are so old.
+                bool isOld = ClusterIds.FoundingVersionOf(clusterId) <= CommandVersions.AlwaysEnabled;
+                string[] notes = isOld ? [TagRule, .. OldProgramNotes] : [TagRule];
                 answer.Tell(
                     $"{layout.Home.Name} is the home of a sharded store, and serves all {ShardSlots.Count} slots. "
-                        + $"From now on:\n{string.Concat(Consequences.Select(line => $"- {line}\n"))}"
+                        + $"From now on:\n{string.Concat(notes.Select(line => $"- {line}\n"))}"
                         + "Add a group with: Client shards join NAME ADDRESSES",
                     () => new JsonObject
                     {
                         ["version"] = layout.Map.Version,
                         ["group"] = layout.Home.Name,
-                        ["notes"] = new JsonArray([.. Consequences.Select(line => (JsonNode)line)]),
+                        ["notes"] = new JsonArray([.. notes.Select(line => (JsonNode)line)]),
                     });
                 return ExitCodes.Ok;
             });
