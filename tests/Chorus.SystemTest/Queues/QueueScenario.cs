@@ -47,6 +47,7 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         await VerifyAsync(store);
         await PoisonAsync(store);
         await DeployAsync(store);
+        await FailAsync(store);
         await cluster.EqualAsync();
     }
 
@@ -159,6 +160,28 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         string name = $"{{{PoisonedWorker.Topic}}}.{QueueJob.Consumer}.dead";
         int[] dead = [.. (await ReadAsync(store, name)).Select(letter => letter.Value)];
         Run.Expect(dead is [PoisonedWorker.Poison], $"its dead letters are {string.Join(", ", dead)}");
+    }
+
+    private async Task FailAsync(KeyValueStore store)
+    {
+        run.Say("a delayed job keeps its error over a fail-over");
+        TopicClient topic = store.Topic("failing");
+        await topic.PublishAsync(0);
+        Server worker = new(run, programs, "failing", "Client", 0);
+        worker.Start(
+        [
+            "work", topic.Name, "-consumer", QueueJob.Consumer, "-retry-delay", "1h", "-servers", cluster.Servers,
+            "--", "sh", "-c", "echo no route >&2; exit 1",
+        ]);
+        await run.UntilAsync(
+            "the job is delayed",
+            async () => await LagAsync(topic) is not null
+                && await topic.ListJobsAsync(QueueJob.Consumer).AnyAsync(job => job.Status == JobStatus.Delayed));
+        await worker.KillAsync();
+        await cluster.FailOverAsync();
+        await cluster.HealthyAsync();
+        string? error = (await topic.ListJobsAsync(QueueJob.Consumer).SingleAsync()).Error;
+        Run.Expect(error == "the command has ended with code 1: no route", $"its error is '{error}'");
     }
 
     private async Task DeployAsync(KeyValueStore store)

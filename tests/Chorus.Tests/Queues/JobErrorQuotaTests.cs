@@ -14,7 +14,9 @@ public sealed class JobErrorQuotaTests
         using var folder = new TemporaryDirectory();
         using var replica = new RunningReplica(
             "a", folder.Path, change: options => options with { MemoryQuotaBytes = 3_000 });
-        await using var store = new KeyValueStore(replica.Caller);
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
+        await using var store = new KeyValueStore(client);
         await store.PublishAsync("t", 0);
         await store.PublishAsync("t", 1);
         await WriteAsync(Step(Kind.Share));
@@ -36,7 +38,7 @@ public sealed class JobErrorQuotaTests
 
         async Task<TopicResult> WriteAsync(TopicStep step)
         {
-            ClientResult result = await replica.Caller.WriteAsync(TopicCommand.Write(step));
+            ClientResult result = await client.WriteAsync(TopicCommand.Write(step));
             Assert.Equal(Code.Ok, result.Code);
             return TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0];
         }
