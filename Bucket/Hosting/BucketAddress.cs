@@ -51,12 +51,17 @@ internal sealed record BucketAddress(string Name, string Prefix)
 internal sealed record ServerEncryption(string Method, string? KeyId)
 {
     /// <summary>Reads the value of <c>-bucket-sse</c>.</summary>
-    public static ServerEncryption Parse(string text) => text.Split(':', 3) switch
+    public static ServerEncryption Parse(string text)
     {
-        ["AES256"] or ["aws", "kms"] => new(text, null),
-        ["aws", "kms", { Length: > 0 } key] when key.All(letter => letter is > ' ' and <= '~') => new("aws:kms", key),
-        _ => throw ChorusException.Usage("-bucket-sse must be AES256, aws:kms or aws:kms:KEY"),
-    };
+        if (text is "AES256" or "aws:kms" or "aws:kms:dsse")
+            return new ServerEncryption(text, null);
+        string method = text.StartsWith("aws:kms:dsse:", StringComparison.Ordinal) ? "aws:kms:dsse" : "aws:kms";
+        string key = text.StartsWith($"{method}:", StringComparison.Ordinal) ? text[(method.Length + 1)..] : "";
+        FlagChecks.Require(
+            key.Length > 0 && key.All(letter => letter is > ' ' and <= '~'),
+            "-bucket-sse must be AES256, aws:kms or aws:kms:dsse", "For a KMS key of your own, append :KEY");
+        return new ServerEncryption(method, key);
+    }
 }
 
 /// <summary>The flags that name the server of a bucket.</summary>
@@ -71,7 +76,7 @@ internal sealed class EndpointFlags
         "bucket-addressing", "path|virtual", "name the bucket in the path or in the host name (default: the "
             + "profile's addressing_style, else virtual at Amazon and path elsewhere)");
     private readonly FlagOption<ServerEncryption?> _encryption = Flag.Value<ServerEncryption?>(
-        "bucket-sse", "AES256|aws:kms[:KEY]", "ask for this server-side encryption with each upload",
+        "bucket-sse", "AES256|aws:kms[:dsse][:KEY]", "ask for this server-side encryption with each upload",
         ServerEncryption.Parse, null, null);
 
     public IEnumerable<Option> Options => [_endpoint, _insecure, _addressing, _encryption];

@@ -83,6 +83,7 @@ public sealed class BadServerTests
     [InlineData("is not of the form", "-bucket", "acme/chorus")]
     [InlineData("is not the URL", "-bucket", "s3://acme", "-bucket-endpoint", "https://key:top-secret@host.invalid")]
     [InlineData("would not be encrypted", "-bucket", "s3://acme", "-bucket-endpoint", "http://host.invalid")]
+    [InlineData("-bucket-sse must be", "-bucket", "s3://acme", "-bucket-sse", "aws:kms:dsse:")]
     [InlineData("-bucket-keep requires -bucket", "-bucket-keep", "30d")]
     [InlineData("Write it with a unit", "-bucket", "s3://acme", "-bucket-keep", "30")]
     [InlineData("requires -bucket-keep", "-bucket", "s3://acme", "-bucket-history", "30d")]
@@ -94,6 +95,15 @@ public sealed class BadServerTests
         Assert.Contains(expected, run.Error);
         Assert.DoesNotContain("top-secret", run.Error);
     }
+
+    [Theory]
+    [InlineData("AES256", "AES256", null)]
+    [InlineData("aws:kms", "aws:kms", null)]
+    [InlineData("aws:kms:arn:aws:kms:eu-west-1:1:key/k", "aws:kms", "arn:aws:kms:eu-west-1:1:key/k")]
+    [InlineData("aws:kms:dsse", "aws:kms:dsse", null)]
+    [InlineData("aws:kms:dsse:alias/shop", "aws:kms:dsse", "alias/shop")]
+    public void Each_kind_of_encryption_has_its_own_header(string flag, string method, string? key) =>
+        Assert.Equal(new ServerEncryption(method, key), ServerEncryption.Parse(flag));
 
     [Fact]
     public void The_key_may_come_from_a_file()

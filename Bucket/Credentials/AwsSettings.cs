@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using Amazon.Runtime.CredentialManagement;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -9,15 +8,17 @@ namespace Chorus.Bucket;
 /// The AWS variables, and the profiles in the config and credentials files. The library's own parser fails at a comment
 /// after a section's name, keeps quotes and comments in keys, and quotes secrets in its errors.
 /// </summary>
-internal sealed partial class AwsSettings : ICredentialProfileSource
+internal sealed partial class AwsSettings
 {
     public const string ConfigVariable = "AWS_CONFIG_FILE";
     public const string CredentialsVariable = "AWS_SHARED_CREDENTIALS_FILE";
+    public const string ProcessKey = "credential_process";
 
-    private const string ProcessKey = "credential_process";
+    private const string DefaultProfile = "default";
 
     private readonly Func<string, string?> _variable;
-    private readonly Dictionary<string, Dictionary<string, string>> _sections = [];
+    private readonly Dictionary<string, Dictionary<string, string>> _config = [];
+    private readonly Dictionary<string, Dictionary<string, string>> _credentials = [];
 
     // The first malformed line of each section; under "", the first outside any.
     private readonly Dictionary<string, string> _malformed = [];
@@ -26,8 +27,9 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
     public AwsSettings(Func<string, string?> variable)
     {
         _variable = variable;
-        Profile = Variable("AWS_PROFILE") ?? "default";
-        Files = $"{Read(ConfigVariable, "config")} or {Read(CredentialsVariable, "credentials")}";
+        Profile = Variable("AWS_PROFILE") ?? Variable("AWS_DEFAULT_PROFILE") ?? DefaultProfile;
+        string config = Read(ConfigVariable, "config", _config);
+        Files = $"{config} or {Read(CredentialsVariable, "credentials", _credentials)}";
     }
 
     /// <summary>The name of the chosen profile.</summary>
@@ -45,9 +47,21 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
     /// <summary>A setting of the chosen profile; a nested one is named like <c>s3.addressing_style</c>.</summary>
     public string? Of(string key) => Of(Profile, key);
 
+    /// <summary>A setting of any section. The credentials file comes first.</summary>
+    public string? Of(string section, string key) => OfCredentialsFile(section, key) ?? OfConfigFile(section, key);
+
+    public string? OfCredentialsFile(string section, string key) =>
+        _credentials.GetValueOrDefault(section)?.GetValueOrDefault(key);
+
+    public string? OfConfigFile(string section, string key) =>
+        _config.GetValueOrDefault(section)?.GetValueOrDefault(key);
+
     /// <summary>The server of a service, and the setting that names it; null if none does.</summary>
     public (string Source, string Url)? EndpointOf(string service)
     {
+        string? ignores = Variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS") ?? Of("ignore_configured_endpoint_urls");
+        if ("true".Equals(ignores, StringComparison.OrdinalIgnoreCase))
+            return null;
         foreach (string name in (string[])[$"AWS_ENDPOINT_URL_{service.ToUpperInvariant()}", "AWS_ENDPOINT_URL"])
         {
             if (Variable(name) is { } given)
@@ -66,8 +80,18 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
             yield return Of(name, key);
     }
 
+    /// <summary>Refuses a variable that names a profile which neither file has.</summary>
+    public void CheckProfileExists()
+    {
+        if (Profile == DefaultProfile || _config.ContainsKey(Profile) || _credentials.ContainsKey(Profile))
+            return;
+        string variable = Variable("AWS_PROFILE") is null ? "AWS_DEFAULT_PROFILE" : "AWS_PROFILE";
+        throw ErrorIn("") ?? ChorusException.Usage(
+            $"{variable} names the profile {Profile}, which is not in {Files}", $"Correct {variable}, or unset it");
+    }
+
     /// <summary>Refuses a malformed line in the chosen profile, or in one from which it assumes its role.</summary>
-    public void CheckProfile()
+    public void CheckProfileLines()
     {
         foreach (string name in AlongRoles("source_profile").OfType<string>().Prepend(Profile))
         {
@@ -83,24 +107,6 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
             "Write name = value under a line such as [default], or begin a comment with #")
         : null;
 
-    public bool TryGetProfile(string profileName, out CredentialProfile profile)
-    {
-        profile = new CredentialProfile(profileName, new CredentialProfileOptions
-        {
-            AccessKey = Of(profileName, "aws_access_key_id"),
-            SecretKey = Of(profileName, "aws_secret_access_key"),
-            Token = Of(profileName, "aws_session_token"),
-            RoleArn = Of(profileName, "role_arn"),
-            RoleSessionName = Of(profileName, "role_session_name"),
-            ExternalID = Of(profileName, "external_id"),
-            SourceProfile = Of(profileName, "source_profile"),
-            CredentialSource = Of(profileName, "credential_source"),
-            WebIdentityTokenFile = Of(profileName, "web_identity_token_file"),
-            CredentialProcess = Of(profileName, ProcessKey),
-        });
-        return !profile.Options.Equals(new CredentialProfileOptions());
-    }
-
     [GeneratedRegex("""^\[\s*(profile\s+)?["']?(?<name>[^\]]*?)["']?\s*\]\s*([#;].*)?$""")]
     private static partial Regex SectionLine();
 
@@ -110,12 +116,14 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
     [GeneratedRegex(@"\s[#;].*$")]
     private static partial Regex Comment();
 
+    // Whatever precedes a comment, where quotes and backslashes protect a # or a ; as in the shell.
+    [GeneratedRegex(@"^(?>""(\\.|[^""\\])*""|'[^']*'|\\.|(?!\s[#;]).)*")]
+    private static partial Regex Command();
+
     [GeneratedRegex("""^\s*(["'])(?<text>.*?)\1\s*([#;].*)?$""")]
     private static partial Regex Quoted();
 
-    private string? Of(string section, string key) => _sections.GetValueOrDefault(section)?.GetValueOrDefault(key);
-
-    private string Read(string variable, string usualName)
+    private string Read(string variable, string usualName, Dictionary<string, Dictionary<string, string>> sections)
     {
         string home = Variable("HOME") ?? Variable("USERPROFILE") ?? "";
         string path = Variable(variable) ?? Path.Combine(home, ".aws", usualName);
@@ -124,7 +132,7 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
         try
         {
             if (File.Exists(path))
-                Parse(path, UserText.Read(path));
+                Parse(path, UserText.Read(path), sections);
             return path;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
@@ -133,7 +141,7 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
         }
     }
 
-    private void Parse(string path, string text)
+    private void Parse(string path, string text, Dictionary<string, Dictionary<string, string>> sections)
     {
         string section = "";
         (string Key, int Indent)? parent = null;
@@ -145,7 +153,7 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
             if (SectionLine().Match(line) is { Success: true } header)
             {
                 section = header.Groups["name"].Value;
-                _sections.TryAdd(section, []);
+                sections.TryAdd(section, []);
                 parent = null;
                 continue;
             }
@@ -166,13 +174,17 @@ internal sealed partial class AwsSettings : ICredentialProfileSource
             else
                 parent = value.Length == 0 ? (key, indent) : null;
             if (value.Length > 0)
-                _sections[section][key] = value;
+                sections[section][key] = value;
         }
     }
 
-    // The quotes of a command belong to it.
-    private static string ValueOf(string key, string text) =>
-        key != ProcessKey && Quoted().Match(text) is { Success: true } quoted
+    private static string ValueOf(string key, string text)
+    {
+        // The quotes of a command belong to it.
+        if (key == ProcessKey)
+            return Command().Match(text.TrimStart()).Value.Trim();
+        return Quoted().Match(text) is { Success: true } quoted
             ? quoted.Groups["text"].Value
             : Comment().Replace(text.TrimStart(), "").Trim();
+    }
 }

@@ -1,7 +1,5 @@
-using System.Diagnostics.CodeAnalysis;
 using Amazon;
 using Amazon.Runtime.CredentialManagement;
-using Amazon.SecurityToken;
 
 namespace Chorus.Bucket;
 
@@ -32,9 +30,6 @@ internal static class AwsLibrary
     }
 
     /// <summary>Gives the library the settings in place of the files.</summary>
-    /// <remarks>It creates the client for roles by name, so a native program must keep that.</remarks>
-    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(AmazonSecurityTokenServiceClient))]
-    [DynamicDependency(DynamicallyAccessedMemberTypes.PublicConstructors, typeof(AmazonSecurityTokenServiceConfig))]
     public static void Use(AwsSettings settings)
     {
         foreach (string key in ForwardedSettings)
@@ -44,11 +39,11 @@ internal static class AwsLibrary
                 Environment.SetEnvironmentVariable(name, value);
         }
         // Otherwise it would also ask there for a region and for defaults.
-        if (!AllowsMetadata(settings) && !settings.AlongRoles("credential_source").Contains("Ec2InstanceMetadata"))
+        bool isNamed = settings.AlongRoles("credential_source")
+            .Contains("Ec2InstanceMetadata", StringComparer.OrdinalIgnoreCase);
+        if (!AllowsMetadata(settings) && !isNamed)
             Environment.SetEnvironmentVariable(MetadataDisabled, "true");
         AWSConfigs.AWSRegion = settings.Region;
-        if (settings.EndpointOf("sts") is { } endpoint)
-            Environment.SetEnvironmentVariable("AWS_ENDPOINT_URL_STS", endpoint.Url);
     }
 
     /// <summary>Whether the role of the machine is wanted.</summary>
