@@ -10,6 +10,7 @@ internal sealed class BucketFlags
 {
     private const string KeepAll = "all";
     private const long CacheBytesMin = 16 << 20;
+    private const long AuditBytesMin = 1 << 20;
 
     private static readonly UploadOptions Defaults = new();
 
@@ -30,8 +31,13 @@ internal sealed class BucketFlags
     private readonly FlagOption<long> _cache = Flag.Value(
         "bucket-cache", "SIZE", "disk space of each cluster for old messages that are read from the bucket",
         text => SizeText.Parse("-bucket-cache", text, CacheBytesMin, "16M"), Defaults.CacheBytes, "256M");
+    private readonly FlagOption<long> _audit = Flag.Value(
+        "bucket-audit", "SIZE", "how much of each cluster is downloaded in a day to find damaged objects; 0: nothing",
+        text => text == "0" ? 0 : SizeText.Parse("-bucket-audit", text, AuditBytesMin, "1M"),
+        Defaults.ReadBackBytesPerDay, "1G");
 
-    public IEnumerable<Option> Options => [_bucket, .. _endpoint.Options, _every, _base, _keep, _history, _cache];
+    public IEnumerable<Option> Options =>
+        [_bucket, .. _endpoint.Options, _every, _base, _keep, _history, _cache, _audit];
 
     /// <summary>What they say; null without <c>-bucket</c>.</summary>
     /// <exception cref="ChorusException">They make no sense together, or there is no key.</exception>
@@ -50,6 +56,7 @@ internal sealed class BucketFlags
             KeepMicros = parsed.GetValue(_keep),
             HistoryMicros = parsed.GetValue(_history),
             CacheBytes = parsed.GetValue(_cache),
+            ReadBackBytesPerDay = parsed.GetValue(_audit),
         };
         FlagChecks.Require(
             upload.HistoryMicros is null || upload.KeepMicros is not null,

@@ -151,6 +151,8 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             throw BucketErrors.Damaged(folder.Location, wanted.Key, "is damaged");
         }
         bool wasDamaged = Damaged.Remove(extent);
+        if (isSound && folder is MarkedFolder own)
+            wasDamaged |= own.Unmark(wanted.Key);
         // If there is a longer object, the listing of the gap finds it.
         if (!isSound)
             Stored!.NoteMissing(wanted);

@@ -42,7 +42,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     public IBucket Root => root;
 
     /// <summary>The cluster's folder.</summary>
-    public IBucket Folder { get; } = BucketFolder.Of(root, clusterId);
+    public MarkedFolder Folder { get; } = new(BucketFolder.Of(root, clusterId));
 
     /// <summary>Where the partitions start. Earlier objects are left out of everything here.</summary>
     public PartitionStarts Starts => _starts;
@@ -58,6 +58,9 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
 
     /// <summary>See <see cref="PartitionStarts.Read"/>.</summary>
     public HashSet<string> ObsoleteStarts { get; } = [];
+
+    /// <summary>The objects with the names of topics. Only for the thread that calls <see cref="Take"/>.</summary>
+    public IEnumerable<string> CatalogKeys => _catalog;
 
     /// <summary>The folders of ancestors that have messages of erased topics.</summary>
     public string[] ErasedInAncestors { get; private set; } = [];
@@ -232,6 +235,21 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
         _catalog.Add(key);
         lock (_lock)
             _topics[topic.Files] = topic;
+    }
+
+    /// <summary>Reads one of <see cref="CatalogKeys"/>, and stores it again if it is damaged.</summary>
+    /// <returns>Whether it has stored it.</returns>
+    public bool TryRepairName(string key)
+    {
+        if (ObjectKey.Parse(CatalogFolder, key) is not [var files, var id])
+            return false;
+        TopicInfo? topic;
+        lock (_lock)
+            topic = _topics.GetValueOrDefault(files);
+        if (topic?.Id != id || Folder.Get(key) is not { } bytes || SmallFiles.TryCheck(bytes, out _))
+            return false;
+        Folder.PutMessage(key, topic);
+        return true;
     }
 
     /// <summary>The longest object of an extent in the cluster's own folder; null if there is none.</summary>

@@ -153,6 +153,7 @@ internal sealed class BucketCopy : IRemoteCopy
         KeeperFailure = _keeper?.AuditFailure ?? _keeperThread.Failure,
         ReadFailure = _readFailure,
         DamagedObjects = _history.Damaged.Locations,
+        MarkedObjects = _history.Stored?.Folder is { } own ? [.. own.Marked.Select(key => own.Location + key)] : [],
         Base = _keeper?.Bases.Status ?? BaseStatus.Unknown,
         BaseRefusals = _baseSource?.Refusals ?? "",
         LogMicros = _source.View.Extent?.Limit.TimeMicros ?? 0,
@@ -282,11 +283,22 @@ internal sealed class BucketCopy : IRemoteCopy
         _pump = new Pump(_source.Context, _clock, _abort.Token);
         _baseSource = new ReplicaBaseSource(
             _pump, _source.View.Extent!.ClusterId, () => _replicas, () => EmptyFolder(SnapshotFolder), _clock);
-        return _keeper = new FolderKeeper(
+        var keeper = new FolderKeeper(
             _counted, _history.Stored!, _source.View, log, archive, _baseSource, _settings.Upload, _clock)
         {
             Register = () => _entry!.Register(_counted, _source.Directory.StateBase),
         };
+        keeper.ReadBack.Found = NoteDamage;
+        return _keeper = keeper;
+    }
+
+    private void NoteDamage(string key, bool isReplaced)
+    {
+        string location = _history.Stored!.Folder.Location + key;
+        if (isReplaced)
+            _logger.DamageRepaired(_source.Name, location);
+        else
+            _logger.DamageRemains(_source.Name, location);
     }
 
     private PosixStorage EmptyFolder(string name)

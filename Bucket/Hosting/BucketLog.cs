@@ -38,4 +38,12 @@ internal static partial class BucketLog
         "{Name} begins the folder of a new, empty cluster in {Location}, which already holds {Other}. If that one "
             + "should go on, stop this cluster and restore it with Client cluster boot -from")]
     public static partial void BeginsBesideOther(this ILogger logger, string name, string location, string other);
+
+    [LoggerMessage(4449, LogLevel.Warning, "{Name} has found {Location} damaged, and has uploaded it again")]
+    public static partial void DamageRepaired(this ILogger logger, string name, string location);
+
+    [LoggerMessage(4450, LogLevel.Warning,
+        "{Name} has found {Location} damaged, and could not replace it. If the newest state needs it, a new base "
+            + "follows. Logger verify -deep shows which times can still be restored")]
+    public static partial void DamageRemains(this ILogger logger, string name, string location);
 }

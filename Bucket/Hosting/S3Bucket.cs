@@ -113,7 +113,7 @@ internal sealed partial class S3Bucket : IBucket, IDisposable
             GetObjectMetadataResponse response = await _client
                 .GetObjectMetadataAsync(_address.Name, _address.Prefix + key, deadline.Token).ConfigureAwait(false);
             bool isArchived = IsArchiveClass(response.StorageClass) && response.RestoreExpiration is null;
-            return isArchived || response.ArchiveStatus is not null ? ListedObject.Archived : response.ContentLength;
+            return isArchived || response.ArchiveStatus is not null ? ListedObject.Unreadable : response.ContentLength;
         }
         catch (AmazonS3Exception error) when (error.StatusCode == HttpStatusCode.NotFound)
         {
@@ -140,7 +140,7 @@ internal sealed partial class S3Bucket : IBucket, IDisposable
             }
             foreach (S3Object listed in page.S3Objects ?? [])
             {
-                long bytes = IsArchived(listed) ? ListedObject.Archived : listed.Size ?? 0;
+                long bytes = IsArchived(listed) ? ListedObject.Unreadable : listed.Size ?? 0;
                 if (listed.Key?.StartsWith(request.Prefix, StringComparison.Ordinal) == true)
                     yield return new ListedObject(listed.Key[_address.Prefix.Length..], bytes);
             }

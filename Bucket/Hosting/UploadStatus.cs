@@ -44,6 +44,9 @@ internal sealed record UploadStatus
     /// <summary>The URLs of the message objects that downloads have found damaged.</summary>
     public string[] DamagedObjects { get; init; } = [];
 
+    /// <summary>Those of the damaged objects that audits have found and could not replace.</summary>
+    public string[] MarkedObjects { get; init; } = [];
+
     public BaseStatus Base { get; init; } = BaseStatus.Unknown;
 
     public string BaseRefusals { get; init; } = "";
@@ -67,7 +70,7 @@ internal sealed record UploadStatus
         following.Counters[LoggerStatus.RestorableIndex] = RestorableIndex;
         following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
         following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
-        following.Counters["chorus_bucket_damaged_objects"] = (ulong)DamagedObjects.Length;
+        following.Counters["chorus_bucket_damaged_objects"] = (ulong)DamagedObjects.Union(MarkedObjects).Count();
         following.Counters["chorus_bucket_waiting_bytes"] = (ulong)WaitingBytes;
         following.Counters["chorus_bucket_requests_total"] = (ulong)RequestsTotal;
         following.Counters["chorus_bucket_errors_total"] = (ulong)ErrorsTotal;

@@ -39,6 +39,10 @@ internal static class BucketMutants
         UnlistedPartsPruned = false,
         // A Logger lists its bucket only when it starts.
         NeverAudited = false,
+        // Audits list objects, and never read them.
+        NeverReadBack = false,
+        // An object that is known to be damaged counts for a restore.
+        DamagedObjectsCount = false,
         // An audit does not check the objects that the log's uploader has listed and not reached yet.
         OldListingsTrusted = false,
         // All uploaded log counts as restorable, with or without a base.

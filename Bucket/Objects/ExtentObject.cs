@@ -59,9 +59,11 @@ internal readonly record struct ExtentObject(
     public bool Begins(ReadOnlySpan<byte> bytes) =>
         bytes.Length >= Bytes && ExtentPrefix.Empty(Extent).Extend(bytes[..Bytes]) == Content;
 
+    /// <summary>Whether some bytes are exactly its content.</summary>
+    public bool Is(ReadOnlySpan<byte> bytes) => bytes.Length == Bytes && Begins(bytes);
+
     /// <summary>Downloads and verifies it; null if it is missing or damaged.</summary>
-    public byte[]? Read(IBucket folder) =>
-        folder.Get(Key) is { } bytes && bytes.Length == Bytes && Begins(bytes) ? bytes : null;
+    public byte[]? Read(IBucket folder) => folder.Get(Key) is { } bytes && Is(bytes) ? bytes : null;
 
     /// <summary>The same into a buffer of its length; false if it is missing or damaged.</summary>
     public bool TryRead(IBucket folder, Memory<byte> into) => folder.TryRead(Key, into) && Begins(into.Span);

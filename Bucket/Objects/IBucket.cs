@@ -36,8 +36,8 @@ internal interface IBucket
 /// <summary>An object in a listing.</summary>
 internal readonly record struct ListedObject(string Key, long Bytes)
 {
-    /// <summary>The length of an object in an archive class. It cannot be read, and so counts as damaged.</summary>
-    public const long Archived = -1;
+    /// <summary>The length of an object that is in an archive class, or is known to be damaged.</summary>
+    public const long Unreadable = -1;
 }
 
 /// <summary>The failures of a bucket that callers tell apart.</summary>

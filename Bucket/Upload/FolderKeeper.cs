@@ -12,7 +12,7 @@ namespace Chorus.Bucket;
 /// </summary>
 /// <remarks>
 /// An audit lists what the newest state needs, and has what is missing uploaded again. A full one also covers the older
-/// log, and applies the retention.
+/// log, and applies the retention. After each, some objects are read back.
 /// </remarks>
 internal sealed class FolderKeeper
 {
@@ -50,6 +50,7 @@ internal sealed class FolderKeeper
         Pruner = new Pruner(stored, options, clock);
         Messages = new MessageUploader(stored.Folder, archive, stored, log, options);
         Bases = new BaseUploader(stored.Folder, source, log, Messages, stored, Claim, options, clock);
+        ReadBack = new ReadBack(stored, log, Messages, source, options, clock);
         archive.Stored = stored;
         if (BucketMutants.MessagesRemovedBeforeUpload)
             archive.WaitsForUpload = false;
@@ -69,6 +70,9 @@ internal sealed class FolderKeeper
 
     /// <summary>Applies the retention.</summary>
     public Pruner Pruner { get; }
+
+    /// <summary>Finds damaged objects.</summary>
+    public ReadBack ReadBack { get; }
 
     /// <summary>When the last complete audit began; the claim reflects all earlier losses.</summary>
     public long AuditedMicros { get; private set; } = long.MinValue;
@@ -95,7 +99,9 @@ internal sealed class FolderKeeper
         // After an audit that has found a hole, only the log's uploader can tell whether a base is needed.
         if (_log.Run is not null && Bases.Work(_view.Extent!.Limit.TimeMicros) && _options.KeepMicros is not null)
             _fullAuditAtMicros = long.MinValue;
-        return Pruner.Work() || hasMore;
+        hasMore |= Pruner.Work();
+        // Reading back can wait for the work that frees the disk.
+        return hasMore || ReadBack.Work();
     }
 
     // A state from before the deletion of a topic needs its messages, so the claim must have passed that.
@@ -119,7 +125,7 @@ internal sealed class FolderKeeper
     {
         long now = _clock.MonotonicMicros;
         ulong gap = _log.BaseNeededFrom;
-        if (_audit is null && _stored.TakeStale())
+        if (_audit is null && (_stored.TakeStale() | ReadBack.TakeNews()))
             _auditAtMicros = long.MinValue;
         bool isFull = now >= _fullAuditAtMicros;
         bool isDue = (isFull || now >= _auditAtMicros) && now >= _retryAtMicros && !BucketMutants.NeverAudited;
@@ -151,6 +157,7 @@ internal sealed class FolderKeeper
         long requests = _root.Requests;
         Register();
         var listing = new FolderListing(_stored.Folder, _stored.ObsoleteStarts);
+        isFull |= Pruner.HasLostFloor(listing);
         // The comparison after a gap needs a snapshot, for which a full disk must make room first.
         if (!_stored.IsListed)
             Messages.NoteListed(listing.Extents);
@@ -164,7 +171,7 @@ internal sealed class FolderKeeper
         Bases.Take(listing);
         if (newest is { } one)
             Messages.Base = new NewestBase(one.TimeMicros, listing.ExtentsOf(one)!);
-        return new Audit(listing, isFull, startMicros, requests);
+        return new Audit(listing, newest, isFull, startMicros, requests);
     }
 
     // After a gap, messages are neither served nor uploaded before they are compared. A base ends that for later
@@ -210,9 +217,11 @@ internal sealed class FolderKeeper
         else
             _auditRequests = Math.Max(AuditRequestsMin, _root.Requests - audit.RequestsBefore);
         _auditAtMicros = _clock.MonotonicMicros + AuditPauseMicros;
+        ReadBack.Plan(audit.Listing, audit.Newest ?? default, AuditPauseMicros);
     }
 
-    private sealed record Audit(FolderListing Listing, bool IsFull, long StartMicros, long RequestsBefore);
+    private sealed record Audit(
+        FolderListing Listing, BaseObject? Newest, bool IsFull, long StartMicros, long RequestsBefore);
 }
 
 /// <summary>The last of some failures in a row, and when the first of them happened.</summary>

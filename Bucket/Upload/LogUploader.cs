@@ -132,6 +132,18 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         Compare(reader, view.Extent!, index, chain);
     }
 
+    /// <summary>The content of an object, from the Logger's log; null if that lacks some of it. Any thread.</summary>
+    public byte[]? Copy(LogObject records)
+    {
+        LogExtent extent = view.Extent!;
+        if (records.First < extent.First.Value || records.Last > extent.Limit.Index.Value)
+            return null;
+        using var reader = new LogReader(directory);
+        var copy = new ArrayBufferWriter<byte>();
+        Read(reader, extent, records.First, records.Last, records.Bytes, copy);
+        return LogObject.Of(copy.WrittenSpan, records.First) == records ? copy.WrittenSpan.ToArray() : null;
+    }
+
     private void List(LogExtent extent)
     {
         _isListed = false;
@@ -221,20 +233,26 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private void Upload(LogReader reader, LogExtent extent, ulong last)
     {
         _records.ResetWrittenCount();
-        var until = new LogIndex(last + 1);
-        for (var from = new LogIndex(Next); from < until && _records.WrittenCount < options.ObjectBytes;)
-        {
-            ReadOnlySpan<byte> read =
-                reader.Read(extent, from, until, Math.Min(ReadBytes, options.ObjectBytes), out from);
-            if (read.IsEmpty)
-                throw Moved();
-            _records.Write(read);
-        }
+        Read(reader, extent, Next, last, options.ObjectBytes, _records);
         LogObject records = LogObject.Of(_records.WrittenSpan, Next) ?? throw new IOException(
             $"the records from index {Next} on in {directory.Location} do not continue each other");
         folder.PutVerified(records.Key, _records.WrittenMemory);
         Interlocked.Add(ref _uploadedBytes, records.Bytes);
         Pass(records);
+    }
+
+    // It stops at the last index, or soon after a length.
+    private void Read(
+        LogReader reader, LogExtent extent, ulong first, ulong last, int bytes, ArrayBufferWriter<byte> into)
+    {
+        var until = new LogIndex(last + 1);
+        for (var from = new LogIndex(first); from < until && into.WrittenCount < bytes;)
+        {
+            ReadOnlySpan<byte> read = reader.Read(extent, from, until, Math.Min(ReadBytes, bytes), out from);
+            if (read.IsEmpty)
+                throw Moved();
+            into.Write(read);
+        }
     }
 
     private IOException Moved() => new($"a file of the log in {directory.Location} was moved while it was read");

@@ -65,6 +65,14 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         _planned = new Erasure(_settled, keeps ? [stored.Folder.Location, .. keepers] : keepers);
     }
 
+    /// <summary>
+    /// Whether the floor is no longer complete, so that the next plan must be a full one. An older base may now be the
+    /// only one, or the empty base that another Logger has stored to fill an emptied bucket again.
+    /// </summary>
+    public bool HasLostFloor(FolderListing listing) => _floor is { } floor
+        && !(listing.Bases.Contains(floor.Base) && floor.Base.Parts.All(listing.Parts.Contains)
+            && floor.Extents.Values.All(listing.Extents.Contains));
+
     /// <summary>Whether the last plan lets all objects of an extent expire. Any thread.</summary>
     public bool IsExpired(ExtentObject whole) => _floor is { } floor
         && (floor.HasTrimmed(whole) || BucketMutants.NeededMessagesPruned)
@@ -110,7 +118,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         if (listing.CompleteBases(one => one.TimeMicros < nowMicros - keep).Take(2).ToArray() is not [.., var floor])
             return null;
         return new Floor(
-            floor.Index, floor.TimeMicros, listing.ExtentsOf(floor)!.ToDictionary(one => one.Extent, one => one.Bytes),
+            floor, listing.ExtentsOf(floor)!.ToDictionary(one => one.Extent),
             nowMicros - options.HistoryMicros ?? long.MinValue, stored.FindCompanions());
     }
 
@@ -166,7 +174,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
         if (_floor is not { } floor)
             return [];
         ExtentObject longest = ofExtent.MaxBy(extent => extent.Bytes);
-        int neededBytes = floor.HasTrimmed(longest) ? longest.Bytes : floor.Bytes.GetValueOrDefault(longest.Extent);
+        int neededBytes = (floor.HasTrimmed(longest) ? longest : floor.Extents.GetValueOrDefault(longest.Extent)).Bytes;
         return ofExtent.Where(extent => extent.Bytes < Math.Min(neededBytes, longest.Bytes));
     }
 
@@ -207,15 +215,16 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
     }
 
     private sealed record Floor(
-        ulong Index, long TimeMicros, Dictionary<ExtentKey, int> Bytes, long HistoryFromMicros,
-        HashSet<ulong> Companions)
+        BaseObject Base, Dictionary<ExtentKey, ExtentObject> Extents, long HistoryFromMicros, HashSet<ulong> Companions)
     {
+        public ulong Index => Base.Index;
+
         // Readers of the history get the original messages, so only bases need the blocks of compaction.
         public bool IsBeforeHistory(ExtentObject extent) =>
             extent.LastMicros < HistoryFromMicros || Companions.Contains(extent.Extent.Files);
 
         // It began before the base and is not in it, so no later base has it either.
         public bool HasTrimmed(ExtentObject extent) =>
-            extent.FirstMicros < TimeMicros && !Bytes.ContainsKey(extent.Extent);
+            extent.FirstMicros < Base.TimeMicros && !Extents.ContainsKey(extent.Extent);
     }
 }

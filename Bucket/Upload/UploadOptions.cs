@@ -18,6 +18,9 @@ internal sealed record UploadOptions
     /// <summary>How long messages are kept that no base needs; null: for ever.</summary>
     public long? HistoryMicros { get; init; }
 
+    /// <summary>How much the audits may download in a day to find damaged objects; 0: nothing.</summary>
+    public long ReadBackBytesPerDay { get; init; } = 1 << 30;
+
     /// <summary>The length of a part of a snapshot, and that from which a log object takes no more records.</summary>
     public int ObjectBytes { get; init; } = 16 << 20;
 

@@ -15,7 +15,7 @@ internal static class ServerFlags
     private static readonly string[] BucketValues =
     [
         "bucket", "bucket-endpoint", "bucket-every", "bucket-base", "bucket-keep", "bucket-history", "bucket-cache",
-        "bucket-addressing", "bucket-sse", LoggerKeep,
+        "bucket-audit", "bucket-addressing", "bucket-sse", LoggerKeep,
     ];
 
     /// <summary>One line for the first start, a restart and an additional node.</summary>

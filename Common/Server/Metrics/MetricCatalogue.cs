@@ -280,7 +280,7 @@ public static class MetricCatalogue
             "1 while uploads lag or fail, a base is overdue, or old messages cannot be read."),
         new(
             "chorus_bucket_damaged_objects", MetricKind.Gauge, "observer",
-            "Objects with messages that downloads have found damaged."),
+            "Objects that readers or audits have found damaged, and that are not replaced."),
         new(
             "chorus_bucket_base_age_seconds", MetricKind.Gauge, "observer",
             "Time from the newest base in the bucket to the Logger's last record."),

@@ -7,12 +7,13 @@ namespace Chorus.Simulation.Buckets;
 
 /// <summary>
 /// One or two Loggers upload a model cluster to one bucket, and prune it, while they are killed, lose their disks and
-/// meet gaps, and while the bucket fails or loses objects. The seed decides everything.
+/// meet gaps, and while the bucket fails, loses objects or damages them. The seed decides everything.
 /// </summary>
 internal sealed class BucketRun : IClock
 {
     private const int Steps = 1_500;
     private const int CalmRounds = 250;
+    private const int SearchSettlesMax = 40;
     private const int NestingMax = 3;
     private const long Second = 1_000_000;
 
@@ -22,6 +23,7 @@ internal sealed class BucketRun : IClock
     private readonly bool _losesObjects;
     private long _downUntilMicros;
     private bool _isCalm;
+    private bool _damagesObjects;
     private int _nesting;
 
     public BucketRun(ulong seed)
@@ -36,6 +38,8 @@ internal sealed class BucketRun : IClock
             HistoryMicros = prunes && _random.Chance(0.5) ? 10 * Second : null,
             ObjectBytes = _random.Pick([600, 4_000]),
             CallsMax = 1,
+            // Damage keeps the claims from being checked until it is found, so most seeds go without.
+            ReadBackBytesPerDay = seed % 3 == 0 ? 1 << 30 : 0,
         };
         _faultRate = _random.Pick([0.005, 0.05]);
         _losesObjects = _random.Chance(0.5);
@@ -77,6 +81,7 @@ internal sealed class BucketRun : IClock
     /// <exception cref="Violation">A promise is broken.</exception>
     public void Run()
     {
+        _damagesObjects = Options.ReadBackBytesPerDay > 0;
         for (int step = 1; step <= Steps; step++)
         {
             Step();
@@ -88,7 +93,9 @@ internal sealed class BucketRun : IClock
         _isCalm = true;
         DelayedPuts.Clear();
         Settle();
+        AwaitReadBack();
         Array.ForEach(_loggers, Watch.CheckRecovered);
+        Watch.DeleteDamaged();
         RestartAndSettle();
         Watch.CheckEnd();
         Watch.PutsBreak = "an idle cluster causes no uploads";
@@ -207,6 +214,8 @@ internal sealed class BucketRun : IClock
             Watch.HarmBase(_random);
         else if (fault < 75 && _losesObjects)
             Watch.LoseObjects(_random);
+        else if (fault >= 80 && _damagesObjects)
+            Watch.DamageObjects(_random);
         else if (DelayedPuts.Count > 0)
             LandPut(_random.Next(DelayedPuts.Count));
     }
@@ -216,6 +225,20 @@ internal sealed class BucketRun : IClock
         (string key, byte[] bytes) = DelayedPuts[number];
         DelayedPuts.RemoveAt(number);
         Bucket.Put(key, bytes);
+    }
+
+    private void AwaitReadBack()
+    {
+        if (!_damagesObjects)
+            return;
+        for (int settles = 0; _loggers.Select(Watch.FindUnseen).OfType<string>().FirstOrDefault() is { } key; settles++)
+        {
+            if (settles == SearchSettlesMax)
+                throw new Violation("audits find damage", $"{key} is not found");
+            Settle();
+        }
+        // The last find may have been a moment ago.
+        Settle();
     }
 
     private void RestartAndSettle()

@@ -21,6 +21,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     private readonly Dictionary<ExtentKey, int> _storedBytes = [];
     private readonly HashSet<string> _lost = [];
     private long _lostAtMicros = long.MinValue;
+    private long _outdatedDeleteMicros = long.MinValue;
     private ulong _oldestBase;
 
     public IBucket Folder { get; } = BucketFolder.Of(run.Bucket, ModelCluster.Id);
@@ -44,6 +45,23 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         if (BaseObject.Parse(key) is not null)
             _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder)[0].Index);
         Count($"put {key.Split('/')[0]}");
+    }
+
+    /// <summary>
+    /// A Logger that has not seen a loss yet may delete what another one relies on since that loss. Without locks, only
+    /// the next audit of that one can notice.
+    /// </summary>
+    public void Deleting(UploadingLogger logger, string path)
+    {
+        bool isUnneeded = path.Contains("/starts/");
+        if (!isUnneeded && (!KnowsAllHarm(logger) || run.Bucket.DamagedKeys.Contains(path)))
+            _outdatedDeleteMicros = run.MonotonicMicros;
+    }
+
+    public void DamageFound(UploadingLogger logger, string key, bool isReplaced)
+    {
+        run.Trace($"{run.NameOf(logger)} {(isReplaced ? "replaces" : "cannot replace")} {key}");
+        Count(isReplaced ? "damage repaired" : "damage marked");
     }
 
     public void Deleted(string path)
@@ -78,15 +96,49 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         Count("objects lost");
     }
 
+    /// <summary>Flips a bit in a few objects of one kind, mostly among the newest.</summary>
+    public void DamageObjects(SeededRandom random)
+    {
+        string kind = random.Pick(["log/", "log/", "topics/", "topics/", "snapshots/", "bases/"]);
+        List<ListedObject> objects =
+            [.. run.Bucket.List($"{ModelCluster.Id}/{kind}").TakeLast(random.Pick([3, 10, int.MaxValue]))];
+        for (int count = 1 + random.Next(3); count > 0 && objects.Count > 0; count--)
+        {
+            int at = random.Next(objects.Count);
+            string path = objects[at].Key;
+            objects.RemoveAt(at);
+            run.Trace($"damage {path}");
+            run.Bucket.Damage(path, random);
+            NoteLost(path);
+            Count("objects damaged");
+        }
+    }
+
+    /// <summary>Deletes the damaged objects, as an operator does once they are reported.</summary>
+    public void DeleteDamaged()
+    {
+        foreach (string path in run.Bucket.DamagedKeys.ToArray())
+            Lose(path);
+    }
+
+    /// <summary>Whether a Logger has found all damage, and has audited since then and since the last loss.</summary>
+    public bool KnowsAllHarm(UploadingLogger logger) => logger.Keeper is { } keeper
+        && keeper.AuditedMicros > Math.Max(_lostAtMicros, keeper.ReadBack.MarkedMicros) && FindUnseen(logger) is null;
+
+    /// <summary>A damaged object that a Logger must find by reading it, and has not; null if there is none.</summary>
+    public string? FindUnseen(UploadingLogger logger) => run.Bucket.DamagedKeys
+        .Select(path => path[(path.IndexOf('/') + 1)..])
+        .FirstOrDefault(key => !logger.Stored!.Folder.Marked.Contains(key) && MayCount(key));
+
     /// <summary>
-    /// Restores what a Logger claims, unless objects were lost since its last audit. The restored cluster must have all
-    /// messages but those that the Logger reports as lost.
+    /// Restores what a Logger claims, unless it cannot know of a loss or of damage yet. The restored cluster must have
+    /// all messages but those that the Logger reports as lost.
     /// </summary>
     public void CheckClaim(UploadingLogger logger)
     {
         const string promise = "what status claims can be restored";
         if (logger.Keeper is not { Claim.Point.Index: > 0 and var claimed } keeper
-            || keeper.AuditedMicros <= _lostAtMicros)
+            || !KnowsAllHarm(logger) || keeper.AuditedMicros <= _outdatedDeleteMicros)
             return;
         var stored = new StoredMessages(run.Bucket.Copy(), ModelCluster.Id) { CallsMax = 1 };
         var listing = new FolderListing(stored.Folder);
@@ -223,6 +275,20 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     {
         run.Trace($"lose {path}");
         run.Bucket.Lose(path);
+        NoteLost(path);
+    }
+
+    // Each audit reads the list of the newest base. No restore uses a snapshot that lacks a part or its base.
+    private bool MayCount(string key)
+    {
+        if (BaseObject.IndexOfPart(key) is null)
+            return BaseObject.Parse(key) is null;
+        return BaseObject.List(Folder).Exists(one => one.Parts.Any(part => part.Key == key)
+            && one.Parts.All(part => run.Bucket.GetAny($"{ModelCluster.Id}/{part.Key}") is not null));
+    }
+
+    private void NoteLost(string path)
+    {
         _lost.Add(path);
         _lostAtMicros = run.MonotonicMicros;
         _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);

@@ -3,18 +3,28 @@ using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Buckets;
 
-/// <summary>An object store in memory, without faults.</summary>
+/// <summary>
+/// An object store in memory, without faults. Its calls show only the sound objects, on which the checks rely. Loggers
+/// are served the damaged ones too.
+/// </summary>
 internal sealed class SimulatedBucket : IBucket
 {
     private readonly SortedDictionary<string, byte[]> _objects = new(StringComparer.Ordinal);
+    private readonly SortedDictionary<string, byte[]> _damaged = new(StringComparer.Ordinal);
 
     public string Location => "s3://simulated/";
+
+    /// <summary>The keys of the damaged objects.</summary>
+    public IEnumerable<string> DamagedKeys => _damaged.Keys;
 
     /// <summary>Hears the key of each object that is stored.</summary>
     public Action<string> Stored { get; set; } = _ => { };
 
     /// <summary>Hears the key of each object that is deleted.</summary>
     public Action<string> Deleted { get; set; } = _ => { };
+
+    /// <summary>Hears the key and the length of each object that a Logger downloads.</summary>
+    public Action<string, int> Served { get; set; } = (_, _) => { };
 
     /// <summary>Another bucket with the same objects.</summary>
     public SimulatedBucket Copy()
@@ -26,11 +36,33 @@ internal sealed class SimulatedBucket : IBucket
     }
 
     /// <summary>Removes an object without any Logger's doing.</summary>
-    public void Lose(string key) => _objects.Remove(key);
+    public void Lose(string key)
+    {
+        _objects.Remove(key);
+        _damaged.Remove(key);
+    }
+
+    /// <summary>Flips a bit of a sound object.</summary>
+    public void Damage(string key, SeededRandom random)
+    {
+        byte[] bytes = [.. _objects[key]];
+        bytes[random.Next(bytes.Length)] ^= (byte)(1 << random.Next(8));
+        _objects.Remove(key);
+        _damaged[key] = bytes;
+    }
+
+    /// <summary>An object, whether it is sound or not.</summary>
+    public byte[]? GetAny(string key) => Get(key) ?? _damaged.GetValueOrDefault(key);
+
+    /// <summary>Lists the objects in order, whether they are sound or not.</summary>
+    public IEnumerable<ListedObject> ListAny(string prefix, string? after = null) => _damaged.Count == 0
+        ? List(prefix, after)
+        : List(prefix, after).Concat(ListIn(_damaged, prefix, after)).OrderBy(one => one.Key, StringComparer.Ordinal);
 
     public void Put(string key, ReadOnlyMemory<byte> bytes)
     {
         _objects[key] = bytes.ToArray();
+        _damaged.Remove(key);
         Stored(key);
     }
 
@@ -38,15 +70,20 @@ internal sealed class SimulatedBucket : IBucket
 
     public long? LengthOf(string key) => Get(key)?.Length;
 
-    public IEnumerable<ListedObject> List(string prefix, string? after = null) => _objects
-        .Where(one => one.Key.StartsWith(prefix, StringComparison.Ordinal) && string.CompareOrdinal(one.Key, after) > 0)
-        .Select(one => new ListedObject(one.Key, one.Value.Length)).ToList();
+    public IEnumerable<ListedObject> List(string prefix, string? after = null) => ListIn(_objects, prefix, after);
 
     public void Delete(string key)
     {
-        if (_objects.Remove(key))
+        if (_objects.Remove(key) || _damaged.Remove(key))
             Deleted(key);
     }
+
+    private static List<ListedObject> ListIn(SortedDictionary<string, byte[]> objects, string prefix, string? after) =>
+    [
+        .. from one in objects
+           where one.Key.StartsWith(prefix, StringComparison.Ordinal) && string.CompareOrdinal(one.Key, after) > 0
+           select new ListedObject(one.Key, one.Value.Length),
+    ];
 }
 
 /// <summary>
@@ -62,6 +99,9 @@ internal sealed class FaultyBucket(BucketRun run, Func<bool> isAlive, SeededRand
 
     public string Location => run.Bucket.Location;
 
+    /// <summary>Called before it deletes an object.</summary>
+    public required Action<string> Deleting { private get; init; }
+
     public void Put(string key, ReadOnlyMemory<byte> bytes)
     {
         Travel();
@@ -75,16 +115,22 @@ internal sealed class FaultyBucket(BucketRun run, Func<bool> isAlive, SeededRand
         Travel();
     }
 
-    public byte[]? Get(string key) => Call(() => run.Bucket.Get(key));
+    public byte[]? Get(string key)
+    {
+        byte[]? bytes = Call(() => run.Bucket.GetAny(key));
+        run.Bucket.Served(key, bytes?.Length ?? 0);
+        return bytes;
+    }
 
-    public long? LengthOf(string key) => Call(() => run.Bucket.LengthOf(key));
+    public long? LengthOf(string key) => Call<long?>(() => run.Bucket.GetAny(key)?.Length);
 
     // Each page shows another moment.
     public IEnumerable<ListedObject> List(string prefix, string? after = null)
     {
         for (bool hasMore = true; hasMore;)
         {
-            ListedObject[] page = Call(() => run.Bucket.List(prefix, after).Take(PageKeys).ToArray(), faultShare: 0.1);
+            ListedObject[] page =
+                Call(() => run.Bucket.ListAny(prefix, after).Take(PageKeys).ToArray(), faultShare: 0.1);
             hasMore = page.Length == PageKeys;
             after = page.LastOrDefault().Key;
             foreach (ListedObject listed in page.Reverse())
@@ -95,6 +141,7 @@ internal sealed class FaultyBucket(BucketRun run, Func<bool> isAlive, SeededRand
     public void Delete(string key)
     {
         Travel();
+        Deleting(key);
         run.Bucket.Delete(key);
         Travel();
     }

@@ -66,13 +66,17 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         archive.Load(unixMicros: 0, default);
         var worker = new ArchiveWorker(
             "log", archive, (_, request) => run.Cluster.Answer(request), new ArchivePace(), run, NullLogger.Instance);
-        var bucket = new CountingBucket(new FaultyBucket(run, () => _life?.View == view, random.Fork()));
+        var bucket = new CountingBucket(new FaultyBucket(run, () => _life?.View == view, random.Fork())
+        {
+            Deleting = path => run.Watch.Deleting(this, path),
+        });
         var stored = new StoredMessages(bucket, ModelCluster.Id) { CallsMax = 1 };
         var uploader = new LogUploader(stored.Folder, _segments, view, run.Options, run);
         var keeper = new FolderKeeper(bucket, stored, view, uploader, archive, this, run.Options, run)
         {
             Register = () => new ClusterEntry(ModelCluster.Id).Register(bucket, ""),
         };
+        keeper.ReadBack.Found = (key, isReplaced) => run.Watch.DamageFound(this, key, isReplaced);
         _life = new Life(view, archive, worker, uploader, keeper, stored);
         Storage = new MemoryStorage();
     }

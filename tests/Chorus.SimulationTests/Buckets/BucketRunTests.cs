@@ -1,4 +1,5 @@
 using Chorus.Bucket;
+using Chorus.Common.Protocol;
 using Chorus.Simulation.Buckets;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.World;
@@ -24,7 +25,7 @@ public sealed class BucketRunTests
             {
                 "put log", "put topics", "put bases", "delete log", "delete topics", "delete bases", "log cut",
                 "messages removed", "restore", "other history", "old messages withheld", "compressed restore",
-                "objects lost", "claim", "claim after a loss", "put starts",
+                "objects lost", "claim", "claim after a loss", "put starts", "objects damaged", "damage repaired",
             },
             happened);
     }
@@ -36,6 +37,26 @@ public sealed class BucketRunTests
     [Fact]
     public void A_Logger_that_fills_a_hole_does_not_claim_objects_that_were_lost_since_its_listing() =>
         Assert.Contains("claim after a loss", Run(seed: 82).Watch.Counts.Keys);
+
+    [Fact]
+    public void Retention_whose_floor_is_lost_does_not_delete_the_base_with_which_another_Logger_begins_again()
+    {
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, BaseMicros = 20_000_000, KeepMicros = 1_000_000, CallsMax = 1 },
+        };
+        run.RunCalmly(seconds: 50);
+        IBucket folder = run.Watch.Folder;
+        Assert.DoesNotContain(BaseObject.Empty, BaseObject.List(folder));
+        foreach (ListedObject listed in run.Bucket.List(""))
+            run.Bucket.Lose(listed.Key);
+        folder.PutMessage(BaseObject.Empty.Key, new ExtentList());
+        run.Bucket.Deleted = _ => Assert.NotEmpty(BaseObject.List(folder));
+
+        run.RunCalmly(seconds: 8);
+
+        run.Watch.CheckRestore(run.Cluster.Last.Index.Value - 1);
+    }
 
     [Fact]
     public void A_lost_message_file_does_not_make_a_replica_take_a_snapshot_every_half_minute()
@@ -151,6 +172,55 @@ public sealed class BucketRunTests
         Assert.Equal(!isSuccessor, after.Extents.Any(one => one.Extent.Files == files));
         Assert.All(after.Bases, one => Assert.Null(after.FindLack(one)));
         Assert.NotEmpty(after.Log);
+    }
+
+    [Theory]
+    [InlineData("log/")]
+    [InlineData("topics/")]
+    [InlineData("catalog/")]
+    public void A_damaged_object_is_found_and_overwritten(string kind)
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 4);
+        string key = run.Bucket.List($"{ModelCluster.Id}/{kind}").First().Key;
+        byte[] sound = run.Bucket.Get(key)!;
+        run.Bucket.Damage(key, new SeededRandom(1));
+
+        run.RunCalmly(seconds: 30);
+
+        Assert.Equal(sound, run.Bucket.Get(key));
+    }
+
+    [Fact]
+    public void A_new_base_takes_the_place_of_one_whose_snapshot_is_damaged()
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 10);
+        BaseObject damaged = BaseObject.List(run.Watch.Folder)[^1];
+        run.Bucket.Damage($"{ModelCluster.Id}/{damaged.Parts.First().Key}", new SeededRandom(1));
+
+        run.RunCalmly(seconds: 20);
+
+        Assert.True(new FolderListing(run.Watch.Folder).CompleteBases(_ => true).First().Index > damaged.Index);
+        Assert.Equal(1, run.Watch.Counts["damage marked"]);
+    }
+
+    [Theory]
+    [InlineData(0, 0, 0)]
+    [InlineData(240_000, 10_000, 15_000)]
+    public void Audits_read_back_no_more_than_their_budget_and_what_an_hour_saves(long perDay, long min, long max)
+    {
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, ReadBackBytesPerDay = perDay, ObjectBytes = 4_000, CallsMax = 1 },
+        };
+        long bytes = 0;
+        run.Bucket.Served = (key, length) =>
+            bytes += key.Contains("/log/") || key.Contains("/topics/") || key.Contains("/snapshots/") ? length : 0;
+
+        run.RunCalmly(seconds: 30);
+
+        Assert.InRange(bytes, min, max);
     }
 
     [Fact]

@@ -176,7 +176,25 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.Contains("is damaged; Client doctor names it", error.Message);
         Waiting.Poll(() => logger.View.Statuses[0].BucketTrouble is not null, "the status shows it");
         Assert.Contains(oldest.MaxBy(extent => extent.Bytes).Key, logger.View.Statuses[0].ArchiveTrouble?.Text);
-        Assert.Equal(1ul, logger.View.Statuses[0].Following!.Counters["chorus_bucket_damaged_objects"]);
+        ulong damaged = logger.View.Statuses[0].Following!.Counters["chorus_bucket_damaged_objects"];
+        Assert.InRange((int)damaged, 1, oldest.Length);
+    }
+
+    [Fact]
+    public async Task A_flipped_byte_in_the_log_is_found_and_repaired_without_a_reader()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        using RunningLogger logger = StartLogger("log0", replica);
+        await ClaimedAsync(replica, logger);
+        using var root = new S3Bucket(_address, Key, default);
+        IBucket folder = BucketFolder.Of(root, ClusterEntry.List(root)[0].Id);
+        LogObject records = Listing()!.Log[^1];
+        byte[] bytes = folder.Get(records.Key)!;
+        bytes[^1] ^= 1;
+
+        folder.Put(records.Key, bytes);
+
+        Waiting.Poll(() => records.Read(folder) is not null, "the object is uploaded again");
     }
 
     [Fact]
