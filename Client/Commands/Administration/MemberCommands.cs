@@ -78,11 +78,19 @@ internal static class MemberCommands
         {
             Description = "name of the member; separate several with commas to change them atomically",
         };
-        return new Command(name, summary) { ids }.WithFlags(context.MemberFlags).WithExamples(examples).Does(
-            (parsed, stop) => ChangeAsync(
+        FlagOption<bool>? consent = action is Action.Remove or Action.Replace
+            ? Flag.Switch("i-accept-data-loss", "even if it holds the last copy of messages that a Logger lacks")
+                .WithoutVariable()
+            : null;
+        Command command = new Command(name, summary) { ids }.WithFlags(consent is null ? [] : [consent]);
+        return command.WithFlags(context.MemberFlags).WithExamples(examples).Does((parsed, stop) =>
+        {
+            bool accepts = consent is not null && parsed.GetValue(consent);
+            return ChangeAsync(
                 context, parsed, stop,
                 parsed.GetRequiredValue(ids).Split(',', StringSplitOptions.TrimEntries)
-                    .Select(id => new MemberChange { Action = action, Id = id })));
+                    .Select(id => new MemberChange { Action = action, Id = id, AcceptsDataLoss = accepts }));
+        });
     }
 
     private static async Task<int> ChangeAsync(

@@ -117,10 +117,11 @@ internal interface IRemovalCheck
 
     /// <summary>Decides on a valid change of members.</summary>
     /// <param name="next">The configuration that it makes.</param>
+    /// <param name="acceptsDataLoss">Whether the operator gives up what only a Logger would miss.</param>
     /// <param name="again">Repeats the request later.</param>
     /// <param name="refuse">Answers it.</param>
     /// <returns>Whether it may be made now; if not, one of the two is called.</returns>
-    bool Allows(Configuration next, Action again, Action<OperatorAnswer> refuse);
+    bool Allows(Configuration next, bool acceptsDataLoss, Action again, Action<OperatorAnswer> refuse);
 
     /// <summary>Once a round of the loop.</summary>
     void Work();

@@ -57,7 +57,8 @@ internal sealed class StoreExtension : IReplicaExtension
             Topics.Cleaner.Route = _gate.RouteOwn;
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
-        Removals = new RemovalGuard(replica.Options, replica.Node, Topics, replica.Clock, replica.Logger);
+        var backlog = new BacklogGuard(replica.Node, Topics, replica.Ports.Reports, replica.Clock);
+        Removals = new RemovalGuard(replica.Options, replica.Node, Topics, backlog, replica.Clock, replica.Logger);
     }
 
     /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>

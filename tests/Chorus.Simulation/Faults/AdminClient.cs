@@ -44,7 +44,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
         JoinReply? reply = null;
         int refusals = 0;
         Attempt(
-            request.ToByteArray(),
+            request.ToByteArray,
             () => Other(node).JoinAddress,
             frame =>
             {
@@ -68,7 +68,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
         frame.Requests_.Add(new Request { Id = 7, RemoveMember = new RemoveMember { Id = node.Name } });
         string target = Other(node).ClientAddress;
         Attempt(
-            frame.ToByteArray(),
+            frame.ToByteArray,
             () => Next(ref target, node),
             answer =>
             {
@@ -80,6 +80,8 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
                     // The leader cannot be removed: as the answer says, it is stopped first.
                     if (response.Code == Code.BadRequest && node is SimulatedNode { IsLeader: true } leader)
                         StopForAWhile(leader);
+                    if (IsForLogger(response))
+                        Insist(frame, [new MemberChange { Action = MemberChange.Types.Action.Remove, Id = node.Name }]);
                     isDone |= response.Code is Code.Ok or Code.NotFound;
                 }
                 return isDone;
@@ -98,13 +100,15 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
         long deadline = _context.Events.Now + ChangePatienceMicros;
         Code last = Code.Ok;
         Attempt(
-            frame.ToByteArray(),
+            frame.ToByteArray,
             () => random.Pick(cluster.Nodes).ClientAddress,
             answer =>
             {
                 foreach (Response response in Responses.Parser.ParseFrom(answer).Responses_)
                 {
                     last = response.Code;
+                    if (IsForLogger(response))
+                        Insist(frame, frame.Requests_[0].ChangeMembers.Changes);
                     if (last is Code.Ok or Code.NotFound or Code.BadRequest)
                         return true;
                 }
@@ -128,6 +132,16 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
             Operator.Machine, address, random.Pick(cluster.Nodes).ClientAddress, frame.ToByteArray());
     }
 
+    private static bool IsForLogger(Response response) =>
+        response.Message.Contains("that the Logger", StringComparison.Ordinal);
+
+    // The operator does not wait for a Logger, which must then report what it has missed.
+    private static void Insist(Requests frame, IEnumerable<MemberChange> changes) =>
+        frame.Requests_[0].ChangeMembers = new ChangeMembers
+        {
+            Changes = { changes.Select(change => new MemberChange(change) { AcceptsDataLoss = true }) },
+        };
+
     // Who does not answer may be gone for good: the next attempt goes elsewhere.
     private string Next(ref string target, Machine node)
     {
@@ -148,7 +162,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
         return others.Count > 0 ? random.Pick(others) : cluster.Nodes[0];
     }
 
-    private void Attempt(byte[] frame, Func<string> target, Func<byte[], bool> isDone, Action done)
+    private void Attempt(Func<byte[]> frame, Func<string> target, Func<byte[], bool> isDone, Action done)
     {
         string address = $"{Operator.Machine}:{++_requests}";
         bool isOver = false;
@@ -166,7 +180,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
         {
             if (isOver)
                 return;
-            _context.Network.SendForClient(Operator.Machine, address, target(), frame);
+            _context.Network.SendForClient(Operator.Machine, address, target(), frame());
             _context.Events.After(30_000 + random.Exponential(_context.Plan.ElectionMicros), Try);
         }
     }

@@ -147,7 +147,8 @@ internal sealed class Cluster : IDisposable
     public async Task ReplaceAsync(Node node)
     {
         await node.WipeAsync();
-        await ClientAsync("members", "replace", node.Name);
+        // Whatever it kept for a Logger is gone already.
+        await ClientAsync("members", "replace", node.Name, "-i-accept-data-loss");
         node.Start("-join", Nodes.First(other => other != node).Join);
     }
 

@@ -48,6 +48,19 @@ public sealed class MemberTests : IDisposable
     }
 
     [Theory]
+    [InlineData("remove")]
+    [InlineData("replace")]
+    public void Only_the_flag_gives_up_what_a_logger_lacks(string verb)
+    {
+        _program.Set("CHORUS_I_ACCEPT_DATA_LOSS", "true");
+
+        Assert.Equal(0, _program.Run("members", verb, "node2"));
+        Assert.Equal(0, _program.Run("members", verb, "node2", "-i-accept-data-loss"));
+
+        Assert.Equal([false, true], _program.Cluster.Changes.Select(change => change.AcceptsDataLoss));
+    }
+
+    [Theory]
     [InlineData(1, 0, 2)]
     [InlineData(100, 1, 4)]
     public void A_member_that_has_only_just_been_stopped_can_be_replaced(int refusals, int exitCode, int requests)

@@ -16,6 +16,9 @@ namespace Chorus.Tests.Replica;
 /// <summary>Replicas in memory with small disks and memory quotas, on one thread and one manual clock.</summary>
 internal sealed class ResourceWorld : IDisposable
 {
+    /// <summary>A member if the nodes have <see cref="Node.Reports"/>. No process stands behind it.</summary>
+    public static readonly Member Logger = new(new NodeId("log"), 1, MemberKind.Observer, "log:1", "");
+
     private readonly Configuration _members;
     private readonly ManualClock _clock = new();
     private ulong _lastId;
@@ -34,12 +37,16 @@ internal sealed class ResourceWorld : IDisposable
         Nodes.ToList().ForEach(prepare);
         _members = new Configuration(Nodes.Select(node =>
             new Member(new NodeId(node.Name), 1, MemberKind.Voter, $"{node.Name}:1", $"{node.Name}:2")));
+        if (Nodes[0].Reports is not null)
+            _members = _members.With(Logger);
         foreach (Node node in Nodes)
             node.Start();
         Run(1_000);
     }
 
     public IReadOnlyList<Node> Nodes { get; }
+
+    public long NowMicros => _clock.MonotonicMicros;
 
     public Node Leader => Nodes.Single(node => node is { IsUp: true, Replica.Node.Role: Role.Leader });
 
@@ -103,6 +110,8 @@ internal sealed class ResourceWorld : IDisposable
         /// <summary>Makes the port for the messages of topics; null: it stores none.</summary>
         public Func<TopicPort>? Topics { get; set; }
 
+        public ObserverReports? Reports { get; set; }
+
         public Action? AfterRound { get; set; }
 
         public bool IsUp { get; private set; }
@@ -153,6 +162,7 @@ internal sealed class ResourceWorld : IDisposable
                 Snapshots = port,
                 Reader = Reader,
                 Disks = Disks,
+                Reports = Reports,
             };
             (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Topics?.Invoke(), Heard), true);
         }

@@ -138,6 +138,29 @@ public sealed class TopicCopyTests : IDisposable
     }
 
     [Fact]
+    [Trait("Run", "long")]
+    public async Task A_replica_that_began_from_a_snapshot_does_not_stand_in_for_one_that_keeps_files_for_a_logger()
+    {
+        using var a = new RunningReplica("a", Folder("a"), snapshots: Often, segmentBytes: 400_000);
+        await using ChorusClient client = ClientOf(a);
+        using (var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), a.Join)))
+            logger.WaitFor("log0", 1);
+        await PublishAsync(client, 10);
+        await new TopicRequests(client).ApplyAsync(
+            new TopicStep { Kind = TopicStep.Types.Kind.Trim, Topic = "orders" }, default);
+        await PublishUntilCutAsync(client, beyond: (await a.StatusAsync())!.CommitIndex);
+        using var b = new RunningReplica("b", Folder("b"), a);
+        Waiting.Poll(
+            () => client.StatusAsync($"{a.Client}").Result!.Members
+                .Count(one => one.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2,
+            "b votes");
+
+        ClientResult refused = await client.RemoveMemberAsync("a");
+
+        Assert.Equal("a may hold the last copy of trimmed messages that the Logger log0 lacks", refused.Message);
+    }
+
+    [Fact]
     public async Task The_member_with_the_last_copy_is_not_removed_before_the_others_have_fetched_it()
     {
         HostEndpoint[] atA = FreePorts.Endpoints(5), atB = FreePorts.Endpoints(5);

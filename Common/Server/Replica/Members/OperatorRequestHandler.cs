@@ -112,9 +112,11 @@ internal sealed class OperatorRequestHandler(
 
     private void Change(IReadOnlyCollection<MemberChange> changes, Action again, Action<OperatorAnswer> answer)
     {
+        bool acceptsDataLoss = changes.Any(change => change.AcceptsDataLoss);
         if (survey.Learners?.CheckPromotions(changes) is { } refusal)
             answer(refusal);
-        else if (membership.Plan(changes) is not { } next || survey.Removals?.Allows(next, again, answer) != false)
+        else if (membership.Plan(changes) is not { } next
+            || survey.Removals?.Allows(next, acceptsDataLoss, again, answer) != false)
             membership.Change(changes, answer);
     }
 

@@ -191,6 +191,8 @@ internal sealed class MessageStore : IMessageSink
     /// <inheritdoc/>
     public void Remove(Extent extent, LogIndex index)
     {
+        if (HeldOf(extent.Key) < extent.Bytes)
+            _trimmed.NoteIncomplete(index);
         _held.Remove(extent.Key);
         Incomplete.Remove(extent.Key);
         _trimmed.Add(extent, index, _clock.MonotonicMicros + _port.GraceMicros);

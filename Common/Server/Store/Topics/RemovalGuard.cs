@@ -13,10 +13,11 @@ namespace Chorus.Common.Store;
 /// </summary>
 /// <remarks>
 /// A majority of them is enough. If the others are down or cannot go on, one is: refusing would also refuse the
-/// replacement that adds a copy.
+/// replacement that adds a copy. <see cref="BacklogGuard"/> looks after the messages that are trimmed already.
 /// </remarks>
 internal sealed class RemovalGuard(
-    ReplicaOptions options, RaftNode node, TopicService topics, IClock clock, ILogger logger) : IRemovalCheck
+    ReplicaOptions options, RaftNode node, TopicService topics, BacklogGuard backlog, IClock clock, ILogger logger)
+    : IRemovalCheck
 {
     // A voter whose report has not changed for so long is not waited for.
     private const long StallMicros = 10_000_000;
@@ -35,15 +36,20 @@ internal sealed class RemovalGuard(
     private long _lookAtMicros;
 
     /// <inheritdoc/>
-    public bool IsActive => _request is not null;
+    public bool IsActive => _request is not null || backlog.IsActive;
 
     /// <inheritdoc/>
     public Action<Status>? Ask(NodeId member, StatusRequest question)
     {
+        Action<Status>? takeBacklog = backlog.Ask(member, question);
         if (_request is not { } request || !_voters.ContainsKey(member))
-            return null;
+            return takeBacklog;
         question.VerifyFiles = request.ToByteString();
-        return answer => Take(member, request, TopicSummary.Parser.ParseOrNull(answer.Topics.Span)?.Verified);
+        return answer =>
+        {
+            takeBacklog?.Invoke(answer);
+            Take(member, request, TopicSummary.Parser.ParseOrNull(answer.Topics.Span)?.Verified);
+        };
     }
 
     /// <inheritdoc/>
@@ -55,16 +61,22 @@ internal sealed class RemovalGuard(
             answer.Topics = new TopicSummary { Verified = topics.Verify(request) }.ToByteString();
         else if (topics.MissingBytes is > 0 and ulong missing)
             answer.Topics = new TopicSummary { MissingBytes = missing }.ToByteString();
+        backlog.Answer(question, answer);
     }
 
     /// <inheritdoc/>
-    public bool Allows(Configuration next, Action again, Action<OperatorAnswer> refuse)
+    public bool Allows(Configuration next, bool acceptsDataLoss, Action again, Action<OperatorAnswer> refuse)
     {
         Member[] leaving =
         [
             .. node.Configuration.Target.Members
                 .Where(member => member.Incarnation != 0 && next.Find(member.Id)?.Incarnation != member.Incarnation),
         ];
+        if (!acceptsDataLoss && backlog.Check(next, leaving) is { } objection)
+        {
+            refuse(objection);
+            return false;
+        }
         if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
             return true;
         NodeId[] voters = [.. next.Voters];

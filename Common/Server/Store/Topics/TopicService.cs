@@ -31,6 +31,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly Responder _responder;
     private readonly IClock _clock;
     private readonly TopicDisk _disk;
+    private readonly TrimmedFiles _trimmed;
+    private readonly BacklogFile _backlog;
     private readonly MessageStore _store;
     private readonly ExtentRepair _repair;
     private readonly ExtentScrub _scrub;
@@ -59,10 +61,16 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         (_options, _port, _state, _node, _log, _link, _responder, _clock) =
             (options, port, state, node, replica.Log, replica.Link, replica.Responder, clock);
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
-        var trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
-        trimmed.Recover(state, node.Commit);
+        _trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
+        _trimmed.Recover(state, node.Commit);
+        _backlog = new BacklogFile(port.Storage, _trimmed, _disk, clock);
+        _backlog.Load(node.Commit);
+        // The files that were trimmed before a snapshot do not come with it.
+        if (state.LastId != 0 && replica.Ports.Snapshots?.Store.Newest is { } snapshot
+            && snapshot.Header.Maker != options.Incarnation)
+            _trimmed.NoteLacking(snapshot.Index);
         IDiskExecutor reader = replica.Ports.Reader ?? _log.Reader;
-        state.Sink = _store = new MessageStore(options, port, state, _disk, trimmed, reader, clock, logger);
+        state.Sink = _store = new MessageStore(options, port, state, _disk, _trimmed, reader, clock, logger);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
         if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
         {
@@ -148,6 +156,16 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             lock (_state.Lock)
                 return _store.MissingBytes;
         }
+    }
+
+    /// <summary>See <see cref="TrimmedFiles.CompleteFrom"/>.</summary>
+    public LogIndex TrimmedCompleteFrom => _trimmed.CompleteFrom;
+
+    /// <summary>Which trimmed files are kept for Loggers.</summary>
+    public KeptFiles DescribeKeptFiles()
+    {
+        lock (_state.Lock)
+            return _trimmed.Describe(_applied);
     }
 
     /// <summary>Verifies all files for a leader, once for each request, and says how far that is.</summary>
@@ -289,6 +307,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _jobWaits.Work();
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
+            _backlog.Work();
             LocalPages.Tail.Work(IsLagging());
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
             HasWork = _reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;

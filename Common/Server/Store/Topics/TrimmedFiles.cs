@@ -15,6 +15,9 @@ namespace Chorus.Common.Store;
 /// <param name="reports">What the Loggers have reported; null if none can.</param>
 internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, ObserverReports? reports)
 {
+    /// <summary>The <see cref="CompleteFrom"/> of a replica that lacks nothing which a Logger needs.</summary>
+    public static readonly LogIndex Complete = new(1);
+
     // Requests of Loggers search them under the lock of the state. At the limit, the oldest file goes.
     private const int CountMax = 50_000;
 
@@ -24,11 +27,21 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private readonly Queue<(Extent Extent, LogIndex Index, long UntilMicros)> _files = new();
     private long _bytes;
 
+    // The index that the files of an earlier process carry. They were trimmed at any time before it.
+    private LogIndex _recovered;
+
     /// <summary>In the order of their removal.</summary>
     public IEnumerable<Extent> Extents => _files.Select(file => file.Extent);
 
     /// <summary>How many there are.</summary>
     public int Count => _files.Count;
+
+    /// <summary>Of the files that Loggers wait for, all that were trimmed from this index on are here.</summary>
+    public LogIndex CompleteFrom { get; private set; } = Complete;
+
+    /// <summary>The first index whose trimmed files a Logger may lack, by its last report if there is one.</summary>
+    public static LogIndex NeededFrom(ObserverReport? report) =>
+        report is { ArchivedUntil.Value: > 0 } known ? known.ArchivedUntil : (report?.DurableIndex ?? default).Next;
 
     /// <summary>The command at an index has trimmed an extent, whose grace ends at a time.</summary>
     public void Add(Extent extent, LogIndex index, long untilMicros)
@@ -37,11 +50,45 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         _bytes += extent.Bytes;
     }
 
+    /// <summary>A file that was trimmed at an index is not here.</summary>
+    public void NoteLacking(LogIndex index) => CompleteFrom = LogIndex.Max(CompleteFrom, index.Next);
+
+    /// <summary>The command at an index has trimmed an extent whose file was not whole.</summary>
+    public void NoteIncomplete(LogIndex index)
+    {
+        // A start applies trims again whose files it had deleted, rightly or with a note.
+        if (index > _recovered)
+            NoteLacking(index);
+    }
+
+    /// <summary>Forgets what is lacking once no Logger waits for it.</summary>
+    public void ForgetCopied()
+    {
+        if (!IsAwaited(CompleteFrom.Previous))
+            CompleteFrom = Complete;
+    }
+
+    /// <summary>Says what is kept, for a leader that is asked to remove a member.</summary>
+    /// <param name="applied">The files that later commands trim are still here, too.</param>
+    public KeptFiles Describe(LogIndex applied)
+    {
+        var kept = new KeptFiles { CompleteFrom = CompleteFrom.Value };
+        foreach (Member logger in members().Members.Where(member => member.Kind == MemberKind.Observer))
+        {
+            LogIndex needed = NeededFrom(reports?.Find(logger));
+            LogIndex oldest =
+                _files.Select(file => file.Index).Where(index => index >= needed).DefaultIfEmpty(applied.Next).Min();
+            kept.AwaitedFrom[logger.Id.Value] = (oldest <= _recovered ? needed : oldest).Value;
+        }
+        return kept;
+    }
+
     /// <summary>Takes over the files that an earlier process has kept. Loggers verify what they copy.</summary>
     /// <param name="state">That of the snapshot.</param>
     /// <param name="index">At least that of the snapshot.</param>
     public void Recover(TopicState state, LogIndex index)
     {
+        _recovered = index;
         ExtentKey[] keys = [.. ExtentKey.In(port.Storage).Where(state.IsTrimmed)];
         foreach ((int at, ExtentKey key) in keys.Index())
         {
@@ -72,6 +119,8 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
             return null;
         _files.Dequeue();
         _bytes -= extent.Bytes;
+        if (IsAwaited(index))
+            NoteLacking(index);
         return extent.Key;
     }
 
@@ -81,10 +130,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
             return false;
         foreach (Member member in members().Members)
         {
-            if (member.Kind != MemberKind.Observer)
-                continue;
-            ObserverReport report = reports.Find(member) ?? default;
-            if (trim >= (report.ArchivedUntil == LogIndex.Zero ? report.DurableIndex.Next : report.ArchivedUntil))
+            if (member.Kind == MemberKind.Observer && trim >= NeededFrom(reports.Find(member)))
                 return true;
         }
         return false;
