@@ -174,6 +174,10 @@ public sealed class WebServer : IDisposable
             if (!context.Response.HasStarted)
                 context.Response.StatusCode = (error as BadHttpRequestException)?.StatusCode ?? 499;
         }
+        catch (ObjectDisposedException) when (context.RequestAborted.IsCancellationRequested)
+        {
+            // The server is stopping. It has closed the connection, and then what the route was using.
+        }
         catch (Exception error)
         {
             logger.RouteFailed(error, context.GetEndpoint()?.DisplayName ?? "(no route)");
