@@ -306,8 +306,10 @@ internal sealed class KafkaFetch(
     // Returns the offset after them.
     private long WriteRecords(PooledBuffer output, FetchSlot slot, FetchedPage page)
     {
+        TopicSettings settings = slot.Topic.Settings;
         var labels = new BatchLabels(
-            finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(slot.Topic.Settings), request.KnowsZstd);
+            finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(settings), request.KnowsZstd,
+            page.IsCompacted ? StepCompression.CodecOf(settings) : BatchCodec.None);
         int firstBytesMax = _hasMessages ? _bytesLeft : int.MaxValue;
         int start = output.Length;
         ulong end = RecordBatchWriter.Write(

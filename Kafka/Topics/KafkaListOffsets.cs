@@ -141,8 +141,10 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         if (timeMs == ListOffsetsRequest.Earliest)
             return new((long)await store.FirstOffsetAsync(topic, partition, call.Closed).ConfigureAwait(false), -1);
         Place found = await SearchAsync(call, topic, partition, timeMs).ConfigureAwait(false);
-        // The index takes a message of the time 0 for one of the log's time, and may so have chosen its file.
-        return timeMs == ListOffsetsRequest.HighestTime && (store.ServesHistory || found.TimeMs == 0)
+        // The index may have chosen a file for a message that a pass or a trim has removed, or for one of the time 0,
+        // which it takes for one of the log's time. Loggers have no index.
+        bool mayBeOutdated = !store.MayLag && (topic.Compacted || range.First > 0);
+        return timeMs == ListOffsetsRequest.HighestTime && (store.ServesHistory || mayBeOutdated || found.TimeMs == 0)
             ? await FindHighestAsync(call, topic, partition, Math.Max(found.TimeMs, 0)).ConfigureAwait(false)
             : found;
     }

@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using static System.Buffers.Binary.BinaryPrimitives;
@@ -8,11 +9,14 @@ namespace Chorus.Kafka.Wire;
 /// <param name="LeaderEpoch">Consumers keep it with their position; -1: none.</param>
 /// <param name="UsesLogTime">Whether messages without a time of their own are labelled LogAppendTime.</param>
 /// <param name="KnowsZstd">Whether the consumer can decompress zstd.</param>
-internal readonly record struct BatchLabels(int LeaderEpoch, bool UsesLogTime, bool KnowsZstd = false);
+/// <param name="Codec">The codec that a compacted topic names for all its messages.</param>
+internal readonly record struct BatchLabels(
+    int LeaderEpoch, bool UsesLogTime, bool KnowsZstd = false, BatchCodec Codec = BatchCodec.None);
 
 /// <summary>
 /// Writes stored messages as <see cref="RecordBatch"/>es. A compressed batch only gets a new header, if the consumer
-/// reads the right messages from it. All others are encoded anew, and not compressed.
+/// reads the right messages from it. All others are encoded anew, and compressed only if compaction has taken them
+/// out of their codec.
 /// </summary>
 internal struct RecordBatchWriter
 {
@@ -24,6 +28,7 @@ internal struct RecordBatchWriter
     private long _baseTimeMs;
     private long _highestTimeMs;
     private bool _hasOwnTimes;
+    private BatchCodec _wantedCodec;
 
     /// <summary>Writes the messages of a page. It ends only with a stored batch, so that none is read twice.</summary>
     /// <param name="output">Gets the record batches.</param>
@@ -44,8 +49,10 @@ internal struct RecordBatchWriter
         foreach (PageBatch batch in page.Batches)
         {
             bool passesOn = CanPassOn(batch, labels);
-            if (passesOn || labels.UsesLogTime || writer.IsFarFrom(batch))
+            BatchCodec codec = CodecFor(batch, labels);
+            if (passesOn || labels.UsesLogTime || writer.IsFarFrom(batch) || codec != writer._wantedCodec)
                 writer.End(output, labels);
+            writer._wantedCodec = codec;
             RecordBatchWriter before = writer;
             int lengthBefore = output.Length;
             ulong end = passesOn ? PassOn(output, batch, labels) : writer.Add(output, batch, from);
@@ -67,6 +74,12 @@ internal struct RecordBatchWriter
         && (compressed.Codec != BatchCodec.Zstd || labels.KnowsZstd)
         && (compressed.Times is BatchTimes.All or BatchTimes.None
             || (compressed.Times == BatchTimes.Ignored && labels.UsesLogTime));
+
+    private static BatchCodec CodecFor(PageBatch batch, BatchLabels labels)
+    {
+        BatchCodec codec = labels.Codec == BatchCodec.None ? batch.FormerCodec : labels.Codec;
+        return codec == BatchCodec.Zstd && !labels.KnowsZstd ? BatchCodec.None : codec;
+    }
 
     // Consumers skip the records before their offset. Returns the offset after the batch.
     private static ulong PassOn(PooledBuffer output, PageBatch batch, BatchLabels labels)
@@ -120,11 +133,30 @@ internal struct RecordBatchWriter
         record.Write(output, timeMs - _baseTimeMs, _lastOffsetDelta);
     }
 
+    // In place, and only if the records become shorter.
+    private readonly bool TryCompress(PooledBuffer output)
+    {
+        int recordsAt = _start + RecordBatch.HeaderBytes;
+        Span<byte> records = output.Written.Span[recordsAt..];
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(records.Length);
+        bool isShorter =
+            BatchCodecs.TryCompress(_wantedCodec, records, buffer.AsSpan(0, records.Length - 1), out int length);
+        if (isShorter)
+        {
+            buffer.AsSpan(0, length).CopyTo(records);
+            output.Length = recordsAt + length;
+        }
+        ArrayPool<byte>.Shared.Return(buffer);
+        return isShorter;
+    }
+
     // Writes the header, so that the next message begins another record batch.
     private void End(PooledBuffer output, BatchLabels labels, BatchCodec codec = BatchCodec.None)
     {
         if (_count == 0)
             return;
+        if (_wantedCodec != BatchCodec.None && TryCompress(output))
+            codec = _wantedCodec;
         Span<byte> batch = output.Written.Span[_start..];
         // -1 stands for no producer.
         batch[..RecordBatch.HeaderBytes].Fill(0xFF);

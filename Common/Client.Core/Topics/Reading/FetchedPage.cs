@@ -95,6 +95,7 @@ internal sealed class FetchedPage
     private void AddBatch(ReadOnlyMemory<byte> batch)
     {
         (ulong Offset, long TimeMicros, ReadOnlyMemory<byte> Messages) found = default;
+        BatchCodec codec = BatchCodec.None;
         for (var fields = new WireReader(batch.Span); fields.Read();)
         {
             if (fields.Field == TopicBatch.OffsetFieldNumber)
@@ -103,9 +104,11 @@ internal sealed class FetchedPage
                 found.TimeMicros = (long)fields.Number;
             else if (fields.Field is TopicBatch.MessagesFieldNumber or TopicBatch.CompressedFieldNumber)
                 found.Messages = StoredMessage.Slice(batch, fields.Bytes);
+            else if (fields.Field == TopicBatch.CodecFieldNumber && fields.Number <= (ulong)BatchCodec.Zstd)
+                codec = (BatchCodec)fields.Number;
         }
         if (new CompressedBatch(found.Messages.Span) is { IsValid: true } compressed)
             Bytes += compressed.PlainBytes;
-        _batches.Add(new PageBatch(found.Offset, found.TimeMicros, found.Messages));
+        _batches.Add(new PageBatch(found.Offset, found.TimeMicros, found.Messages) { FormerCodec = codec });
     }
 }

@@ -16,6 +16,9 @@ internal sealed class PageBatch(ulong offset, long timeMicros, ReadOnlyMemory<by
 
     public long TimeMicros => timeMicros;
 
+    /// <summary>The codec that its messages were stored in before compaction decompressed them.</summary>
+    public BatchCodec FormerCodec { get; init; }
+
     /// <summary>The batch as it came.</summary>
     public ReadOnlyMemory<byte> Stored { get; } = stored;
 

@@ -9,8 +9,8 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal sealed class BlockBuilder
 {
-    // The most that the offset, the time and the delimiters of a batch take.
-    private const int BatchOverheadBytes = 32;
+    // The most that the offset, the time, the codec and the delimiters of a batch take.
+    private const int BatchOverheadBytes = 34;
 
     // What zstd adds to a block of a mebibyte that it cannot shorten is far less.
     private const int ExpansionBytesMax = 8 << 10;
@@ -19,6 +19,7 @@ internal sealed class BlockBuilder
     private readonly ArrayBufferWriter<byte> _batch = new();
     private BlockInfo _info = new();
     private ulong _batchOffset;
+    private BatchCodec _batchCodec;
 
     /// <summary>Whether it has no message.</summary>
     public bool IsEmpty => _info.Count == 0;
@@ -48,18 +49,19 @@ internal sealed class BlockBuilder
         return page?.Batches ?? throw new InvalidDataException("a block cannot be decompressed");
     }
 
-    /// <summary>Adds a valid message after the others.</summary>
-    public void Add(ulong offset, long timeMicros, ReadOnlySpan<byte> message)
+    /// <summary>Adds a valid message after the others, with the codec of the batch that it was stored in.</summary>
+    public void Add(ulong offset, long timeMicros, ReadOnlySpan<byte> message, BatchCodec codec = BatchCodec.None)
     {
         if (IsEmpty)
         {
             FirstMicros = timeMicros;
             _info.HighestTimeMs = BatchSummary.NoTime;
         }
-        if (IsEmpty || offset != _info.End || timeMicros != _info.LastMicros)
+        if (IsEmpty || offset != _info.End || timeMicros != _info.LastMicros || codec != _batchCodec)
         {
             EndBatch();
             _batchOffset = offset;
+            _batchCodec = codec;
         }
         Span<byte> into = _batch.GetSpan(message.Length + BatchOverheadBytes);
         int at = WireWriter.WriteDelimiter(into, TopicMessages.MessagesFieldNumber, message.Length);
@@ -102,7 +104,7 @@ internal sealed class BlockBuilder
     private void EndBatch()
     {
         if (_batch.WrittenCount > 0)
-            PageBuilder.Write(_page, _batchOffset, _info.LastMicros, _batch.WrittenSpan);
+            PageBuilder.Write(_page, _batchOffset, _info.LastMicros, _batch.WrittenSpan, _batchCodec);
         _batch.ResetWrittenCount();
     }
 }

@@ -81,7 +81,7 @@ internal sealed class PageBuilder
         IsFull |= !IsEmpty && BatchFrame.HeaderBytes + messages.Length > RoomBytes;
         if (IsFull)
             return false;
-        Write(_output, first, batch.TimeMicros, messages);
+        Write(_output, first, batch.TimeMicros, messages, (BatchCodec)batch.Codec);
         Next = end;
         return true;
     }
@@ -125,17 +125,20 @@ internal sealed class PageBuilder
     }
 
     /// <summary>Serializes one batch of a page.</summary>
-    public static void Write(IBufferWriter<byte> output, ulong offset, long timeMicros, ReadOnlySpan<byte> messages)
+    public static void Write(
+        IBufferWriter<byte> output, ulong offset, long timeMicros, ReadOnlySpan<byte> messages,
+        BatchCodec formerCodec = BatchCodec.None)
     {
         int field =
             CompressedBatch.Begins(messages) ? TopicBatch.CompressedFieldNumber : TopicBatch.MessagesFieldNumber;
         int length = WireWriter.FieldLength(offset) + WireWriter.FieldLength((ulong)timeMicros)
-            + WireWriter.FieldLength(messages.Length);
+            + WireWriter.FieldLength(messages.Length) + WireWriter.FieldLength((ulong)formerCodec);
         Span<byte> into = output.GetSpan(length + 6);
         int at = WireWriter.WriteDelimiter(into, TopicPage.BatchesFieldNumber, length);
         at += WireWriter.WriteField(into[at..], TopicBatch.OffsetFieldNumber, offset);
         at += WireWriter.WriteField(into[at..], TopicBatch.TimeMicrosFieldNumber, (ulong)timeMicros);
         at += WireWriter.WriteField(into[at..], field, messages);
+        at += WireWriter.WriteField(into[at..], TopicBatch.CodecFieldNumber, (ulong)formerCodec);
         output.Advance(at);
     }
 }

@@ -57,7 +57,10 @@ internal sealed class StoredPage
             if (_block is not null)
                 return batches is [{ } stored] ? BlockBuilder.Decode(_block, stored.Messages) : [];
             foreach (TopicBatch batch in batches.Where(batch => !batch.Compressed.IsEmpty))
+            {
                 batch.Messages = UnsafeByteOperations.UnsafeWrap(CompressedBatch.Expand(batch.Compressed.Memory));
+                batch.Codec = (uint)new CompressedBatch(batch.Compressed.Span).Codec;
+            }
             return batches;
         }
         catch (InvalidDataException)
