@@ -48,6 +48,23 @@ public sealed class KeyValueTransaction
             Encode = value is null ? null : serializer => ValueCodec.Encode(serializer, value),
         });
 
+    /// <summary>Publishes a message with a key and no value, which deletes that key from a compacted topic.</summary>
+    /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
+    /// <param name="key">The key of the message.</param>
+    public KeyValueTransaction PublishTombstone(string topic, string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        return PublishTombstone(topic, new PublishOptions { Key = key });
+    }
+
+    /// <summary>Publishes a tombstone for a key that is not text, or that was published to a partition by number.
+    /// </summary>
+    /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
+    /// <param name="options">The key, and whatever else chose the partition of its values.</param>
+    /// <exception cref="ArgumentException">The options have no key.</exception>
+    public KeyValueTransaction PublishTombstone(string topic, PublishOptions options) =>
+        Publish<byte[]>(topic, null, PublishOptions.OfTombstone(options));
+
     internal (KeyEdit[] Edits, TopicStep[] Publishes) ToCommands(IStateSerializer serializer)
     {
         CheckCount();

@@ -10,6 +10,9 @@ public sealed record PublishOptions
     /// <summary>Messages with the same key go to the same partition, and so keep their order.</summary>
     public string? Key { get; init; }
 
+    /// <summary>A key that is not text, in place of <see cref="Key"/>.</summary>
+    public byte[]? KeyData { get; init; }
+
     /// <summary>Headers.</summary>
     public IReadOnlyDictionary<string, string>? Headers { get; init; }
 
@@ -36,6 +39,17 @@ public sealed record PublishOptions
 
     internal static PublishOptions None { get; } = new();
 
+    private bool HasKey => Key is not null || KeyData is not null;
+
+    /// <summary>Checks the options of a tombstone, which would delete nothing without a key.</summary>
+    internal static PublishOptions OfTombstone(PublishOptions options)
+    {
+        ArgumentNullException.ThrowIfNull(options);
+        if (!options.HasKey)
+            throw new ArgumentException("a tombstone needs a key; set Key or KeyData", nameof(options));
+        return options;
+    }
+
     /// <summary>A header of text.</summary>
     internal static TopicHeader HeaderOf(string name, string value) =>
         new() { Name = ByteString.CopyFromUtf8(name), Value = ByteString.CopyFromUtf8(value) };
@@ -44,9 +58,13 @@ public sealed record PublishOptions
     /// <param name="value">Not copied; null: the message has none.</param>
     internal TopicMessage ToMessage(byte[]? value)
     {
+        if (Key is not null && KeyData is not null)
+            throw new ArgumentException("a message has one key; set Key or KeyData, but not both");
         var message = new TopicMessage { TimeMs = Time?.ToUnixTimeMilliseconds() ?? 0 };
         if (Key is not null)
             message.Key = UnsafeByteOperations.UnsafeWrap(ValueCodec.Prefix(Key));
+        if (KeyData is not null)
+            message.Key = ByteString.CopyFrom(KeyData);
         if (value is not null)
             message.Value = UnsafeByteOperations.UnsafeWrap(value);
         foreach ((string name, string text) in Headers ?? Enumerable.Empty<KeyValuePair<string, string>>())
@@ -67,7 +85,7 @@ public sealed record PublishOptions
             Messages = new TopicMessages { Messages = { MessageTrace.Inject(ToMessage(value)) } }.ToByteString(),
         };
         if (Partition is { } partition)
-            (step.Partition, step.KnowsPartitioner) = ((uint)partition, Key is not null);
+            (step.Partition, step.KnowsPartitioner) = ((uint)partition, HasKey);
         if (ExpectedOffset is { } offset)
             step.Offset = (ulong)offset;
         return step;

@@ -39,6 +39,9 @@ public class ReceivedMessage<T>
         ? System.Text.Encoding.UTF8.GetString(key.Span)
         : null;
 
+    /// <summary>The bytes of its key, which need not be text; null if it has none.</summary>
+    public ReadOnlyMemory<byte>? KeyData => _stored.Field(TopicMessage.KeyFieldNumber);
+
     /// <summary>Its headers, as UTF-8. Of several with one name, the last counts.</summary>
     public IReadOnlyDictionary<string, string> Headers => field ??= Parsed.Headers.Count == 0
         ? ReadOnlyDictionary<string, string>.Empty

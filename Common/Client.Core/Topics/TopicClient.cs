@@ -56,6 +56,15 @@ public sealed class TopicClient
         return PublishAsync<byte[]>(null, new PublishOptions { Key = key }, cancellation);
     }
 
+    /// <summary>Publishes a tombstone for a key that is not text, or that was published to a partition by number.
+    /// </summary>
+    /// <param name="options">The key, and whatever else chose the partition of its values.</param>
+    /// <param name="cancellation">Ends the wait, not the publish.</param>
+    /// <exception cref="ArgumentException">The options have no key.</exception>
+    public Task<PublishResult> PublishTombstoneAsync(
+        PublishOptions options, CancellationToken cancellation = default) =>
+        PublishAsync<byte[]>(null, PublishOptions.OfTombstone(options), cancellation);
+
     /// <summary>
     /// Reads messages, each partition in order, and waits for more; also for the topic to be created.
     /// </summary>
