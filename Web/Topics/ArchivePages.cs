@@ -16,6 +16,8 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 
     public bool MayLag => true;
 
+    public bool IsArchive => true;
+
     /// <summary>Whether a topic that is not found is really not here.</summary>
     public bool IsLoaded => view.Archives(record).Any() && view.Archives(record).All(topics => topics.IsLoaded);
 
@@ -34,15 +36,16 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
         if (info is null)
             return awaitsListing ? throw TopicException.Unavailable(NotListed) : null;
-        // Another Logger may have uploaded earlier messages since the last listing.
-        foreach (PartitionInfo range in HasBucket ? info.Partitions : [])
+        // Another Logger may have uploaded earlier messages since the last listing. And any message of a compacted
+        // topic may be the newest of its key, so its readers must meet a gap if the archive lacks the first ones.
+        foreach (PartitionInfo range in HasBucket || info.Compacted ? info.Partitions : [])
             range.First = 0;
         return info;
     }
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
     {
-        if (!HasBucket)
+        if (!HasBucket || topic.Compacted)
             return topic.Partitions[partition].First;
         PartitionBounds bounds =
             await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);

@@ -35,7 +35,10 @@ internal sealed class CursorReader
     /// <summary>The cursor after a gap, or also after those that are known in the other partitions.</summary>
     public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => new(
         Cursor.TopicId, Cursor.Only,
-        [.. Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at)]);
+        [.. Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at)])
+    {
+        Origin = Cursor.Origin,
+    };
 
     /// <summary>Messages or a gap, and their index in the cursor; null if none has come.</summary>
     /// <exception cref="ProblemException">The topic is gone.</exception>

@@ -15,6 +15,9 @@ internal interface ITopicPages
     /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
     bool MayLag { get; }
 
+    /// <summary>Whether it is a Logger, which has the messages as they were published, and compacts nothing.</summary>
+    bool IsArchive => false;
+
     /// <summary>Whether it is a replica that also serves what only the Loggers have.</summary>
     bool ServesHistory => false;
 

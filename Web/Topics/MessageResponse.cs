@@ -19,6 +19,9 @@ internal sealed class MessageResponse(
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
 
     private readonly PieceWriter _writer = new(context.Response, stop);
+
+    // Present once the topic is open.
+    private TableGuard? _table;
     private bool _isStream;
     private long _count;
     private long _bytes;
@@ -102,6 +105,8 @@ internal sealed class MessageResponse(
         if (await pages.FindAsync(topic, stop).ConfigureAwait(false) is { } info)
         {
             TopicCursor cursor = await From.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
+            _table = new TableGuard(info, pages.IsArchive);
+            _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
             return new CursorReader(fetches, topic, info, cursor);
         }
         if (From.Cursor is not null && !pages.MayLag)
@@ -119,6 +124,7 @@ internal sealed class MessageResponse(
         if (await reader.NextAsync(pageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
             return false;
         TopicCursor cursor = reader.Cursor;
+        _table!.Note(read);
         if (read.Outcome == ReadOutcome.Gap)
         {
             SkipGap(reader, index, read.Next);
@@ -126,9 +132,11 @@ internal sealed class MessageResponse(
         }
         foreach (StoredMessage message in read.Messages())
         {
-            byte[] json = MessageJson.Of(message);
+            // The pages of a Logger do not say whether their topic is compacted.
+            byte[] json = MessageJson.Of(_table.IsCompacted ? message with { IsCompacted = true } : message);
             budget.Hold(context, read.Page.Bytes + json.Length);
             cursor.Offsets[index] = (ulong)message.Offset + 1;
+            _table.Mark(cursor);
             _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
             HasBegun = true;
             await _writer.WriteAsync(json).ConfigureAwait(false);
@@ -144,12 +152,15 @@ internal sealed class MessageResponse(
     private void SkipGap(CursorReader reader, int index, ulong until)
     {
         TopicCursor cursor = reader.Cursor;
-        if (!From.IsOldest || _count > 0)
+        bool lacksKeys = pages.IsArchive && _table!.IsCompacted;
+        if (!From.IsOldest || _count > 0 || (lacksKeys && From.IsStart))
         {
             TopicCursor after = reader.AfterGap(index, until, inAllPartitions: false);
             // A stream has an event for each gap.
             TopicCursor afterAll = reader.AfterGap(index, until, inAllPartitions: !_isStream);
             Problem gap = TopicProblems.Gap(topic, index, cursor, after, afterAll);
+            if (lacksKeys)
+                gap = gap with { Cure = "The topic is compacted, so keys may be missing here. Read it from a replica" };
             if (!_isStream)
                 throw new ProblemException(gap);
             _writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");

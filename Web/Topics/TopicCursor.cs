@@ -3,15 +3,33 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Web;
 
+/// <summary>Where the reader of a compacted topic has got the messages before its cursor, if that matters.</summary>
+internal enum CursorOrigin
+{
+    Any,
+
+    /// <summary>From replicas, which have left out messages for newer ones that it has not read yet.</summary>
+    Replica,
+
+    /// <summary>From a Logger, which also has the values whose tombstones the replicas have removed.</summary>
+    Logger,
+}
+
 /// <summary>
 /// The next offset to read in all partitions of a topic, as <c>ID_0.5.7</c>, or in one of them, as <c>ID_p2.7</c>.
+/// <c>_r</c> or <c>_l</c> at the end names its <see cref="CursorOrigin"/>.
 /// </summary>
 /// <param name="topicId">Keeps it from fitting a topic that was created again, or restored.</param>
 /// <param name="only">The one partition; null for all.</param>
 /// <param name="offsets">One for each partition that it covers.</param>
 internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
 {
+    private const string ReplicaSuffix = "_r";
+    private const string LoggerSuffix = "_l";
+
     public ulong TopicId => topicId;
+
+    public CursorOrigin Origin { get; set; }
 
     public int? Only => only;
 
@@ -20,6 +38,33 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
 
     /// <summary>Reads a cursor; null if the text is not one.</summary>
     public static TopicCursor? Parse(string text)
+    {
+        CursorOrigin origin = text switch
+        {
+            _ when text.EndsWith(ReplicaSuffix, StringComparison.Ordinal) => CursorOrigin.Replica,
+            _ when text.EndsWith(LoggerSuffix, StringComparison.Ordinal) => CursorOrigin.Logger,
+            _ => CursorOrigin.Any,
+        };
+        TopicCursor? cursor = ParseOffsets(text[..^SuffixOf(origin).Length]);
+        cursor?.Origin = origin;
+        return cursor;
+    }
+
+    /// <summary>The partition of one of <see cref="Offsets"/>.</summary>
+    public int PartitionAt(int index) => only ?? index;
+
+    public override string ToString() => only is null
+        ? $"{topicId}_{string.Join('.', offsets)}{SuffixOf(Origin)}"
+        : $"{topicId}_p{only}.{offsets[0]}{SuffixOf(Origin)}";
+
+    private static string SuffixOf(CursorOrigin origin) => origin switch
+    {
+        CursorOrigin.Replica => ReplicaSuffix,
+        CursorOrigin.Logger => LoggerSuffix,
+        _ => "",
+    };
+
+    private static TopicCursor? ParseOffsets(string text)
     {
         if (text.Split('_', 2) is not [var id, var rest])
             return null;
@@ -35,10 +80,4 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
             : numbers is [_, < TopicLimits.PartitionsMax, _] ? new(numbers[0], (int)numbers[1], numbers[2..])
             : null;
     }
-
-    /// <summary>The partition of one of <see cref="Offsets"/>.</summary>
-    public int PartitionAt(int index) => only ?? index;
-
-    public override string ToString() =>
-        only is null ? $"{topicId}_{string.Join('.', offsets)}" : $"{topicId}_p{only}.{offsets[0]}";
 }

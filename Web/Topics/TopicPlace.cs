@@ -15,6 +15,9 @@ internal sealed record TopicPlace
     /// <summary>Whether it means the oldest message that fits, so that trimming before it is not a gap.</summary>
     public bool IsOldest { get; private init; }
 
+    /// <summary>Whether it means all messages, whatever their time.</summary>
+    public bool IsStart => IsOldest && NotBeforeMicros == 0;
+
     /// <summary>Whether it is the next message to be published.</summary>
     public bool IsEnd { get; private init; }
 

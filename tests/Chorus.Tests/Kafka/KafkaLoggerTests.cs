@@ -87,6 +87,33 @@ public sealed class KafkaLoggerTests : IDisposable
     }
 
     [Fact]
+    public async Task A_logger_that_lacks_the_start_of_a_compacted_topic_does_not_serve_the_rest_as_all()
+    {
+        LoggerCluster log0;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+            await using KeyValueStore store = StoreOf(replica);
+            // Its files are so small that each message gets its own.
+            await store.Topic(Topic).CreateAsync(new TopicOptions { Compact = true, Bytes = 8 << 20 });
+            foreach (string key in (string[])["a", "b"])
+                await store.Topic(Topic).PublishAsync(new byte[600_000], new() { Key = key });
+            Waiting.Poll(() => EndAt(first, "log0") == 2 && first.Durable("log0") > 0, "all is archived");
+        }
+        string[] files = Directory.GetFiles(log0.Folder, "*.messages", SearchOption.AllDirectories);
+        File.Delete(files.Order(StringComparer.Ordinal).First());
+        File.Delete(Path.Combine(log0.Folder, "archive"));
+        HostEndpoint[] ports = FreePorts.Endpoints(1);
+        using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
+        using LoggerKafka kafka = Serve(logger.View, ports);
+
+        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "earliest"));
+        consumer.Assign(new TopicPartitionOffset(First, Offset.Beginning));
+
+        Assert.Equal(ErrorCode.InvalidMsg, ErrorOf(consumer));
+    }
+
+    [Fact]
     public async Task A_consumer_starts_again_when_its_topic_is_created_anew()
     {
         using var replica = new RunningReplica("a", Folder("a"));

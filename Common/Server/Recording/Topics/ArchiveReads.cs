@@ -117,6 +117,11 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
                 download = FindOldFirst(old, partition, rest);
             return _page.Finish(rest);
         }
+        if (HasNoTableYet(topic, partition))
+        {
+            rest.State = PageState.Unavailable;
+            return _page.Finish(rest);
+        }
         if (fetch.SearchTimeMs == 0 || !TrySkipEarlierFiles(partition, fetch.SearchTimeMs))
             Fill(partition, fetch, rest);
         if (old is not null && rest.State != PageState.Ok)
@@ -148,11 +153,24 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     // Readers would skip the old messages if they were told that the topic begins with the archive.
     private TopicInfo? DescribeForReaders(TopicInfo topic)
     {
-        if (!AwaitsListing)
-            return Describe(topic, FirstOf);
-        TopicInfo local = Describe(topic, partition => partition.First);
-        return local.Partitions.All(partition => partition.First == 0) ? local : null;
+        TopicInfo info = AwaitsListing ? Describe(topic, partition => partition.First) : Describe(topic, FirstOf);
+        if (AwaitsListing && info.Partitions.Any(partition => partition.First > 0))
+            return null;
+        info.Compacted = IsCompacted(topic);
+        foreach ((int number, PartitionInfo range) in info.Partitions.Index())
+        {
+            if (FindPartition(topic, (uint)number) is { } partition && HasNoTableYet(topic, partition))
+                range.End = partition.SourceEnd;
+        }
+        return info;
     }
+
+    private bool IsCompacted(TopicInfo topic) =>
+        topic.Settings.Compact || archive.Find(Companions.NameOf(topic.Name, topic.Files), 0) is not null;
+
+    // A new Logger must not show a table as empty while it is still finding out what it can copy.
+    private bool HasNoTableYet(TopicInfo topic, ArchivedPartition partition) =>
+        partition is { Next: 0, TrimmedUntil: > 0 } && IsCompacted(topic);
 
     private static Task? FindOldFirst(IOldMessages source, ArchivedPartition partition, TopicPage rest)
     {

@@ -123,6 +123,7 @@ internal sealed class Topic : TopicEntry
                 End = partition.End,
                 Bytes = (ulong)partition.Bytes,
                 Holes = partition.End - partition.First - partition.MessageCount,
+                Horizon = partition.Compaction?.Horizon ?? 0,
             });
         }
         if (withConsumers)
