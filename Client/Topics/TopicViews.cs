@@ -35,6 +35,11 @@ internal static class TopicViews
         bool hasCompression = topic.Options.Compression is not null || topic.Compression != TopicCompression.None;
         if (hasCompression || topic.Options.Compact == true || KafkaRulesOf(topic).Any())
             parts.Add(Settings(topic));
+        if (topic.LiveDataExceedsLimit)
+        {
+            string trouble = CompactionSettings.ExceededText(topic.Name);
+            parts.Add($"warning: {trouble}. {CompactionSettings.CureOf(topic.Name)}");
+        }
         return string.Join("\n\n", parts);
     }
 
@@ -66,6 +71,7 @@ internal static class TopicViews
         ["compact"] = topic.Options.Compact == true,
         ["compact_within_ms"] = (long?)topic.Options.CompactWithin?.TotalMilliseconds,
         ["tombstone_age_ms"] = (long?)topic.Options.TombstoneAge?.TotalMilliseconds,
+        ["live_exceeds_limit"] = topic.LiveDataExceedsLimit,
         ["kafka_settings"] = new JsonObject(
             KafkaRulesOf(topic).Select(one => KeyValuePair.Create(one.Name, (JsonNode?)one.Value))),
         ["messages"] = MessagesOf(topic),
@@ -174,7 +180,7 @@ internal static class TopicViews
         one => one.Name == "max.message.bytes" || one.Name.StartsWith("message.timestamp.", StringComparison.Ordinal)
             || (one is { Name: DeclaredSettings.CompressionType, Value: "gzip" or "snappy" or "lz4" }
                 && topic.Compression == TopicCompression.Producer)
-            || (one.Name is CompactionSettings.MinLag or CompactionSettings.SegmentAge
+            || (one.Name is CompactionSettings.MinLag or CompactionSettings.SegmentAge or CompactionSettings.DirtyRatio
                 && topic.Options.Compact == true));
 
     private static string Size(long bytes) => ShardText.Size((ulong)bytes);

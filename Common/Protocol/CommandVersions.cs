@@ -43,6 +43,9 @@ internal static class CommandVersions
     /// <summary>A job that has failed keeps its last error.</summary>
     public const byte JobErrors = 7;
 
+    /// <summary>The size limit of a compacted topic removes messages only after a pass.</summary>
+    public const byte LimitsAwaitPasses = 7;
+
     /// <summary>The highest that this program knows.</summary>
     public const byte Newest = 7;
 

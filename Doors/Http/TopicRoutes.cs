@@ -116,6 +116,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
             var times = CompactionSettings.Of(topic.Settings);
             json["compact_within_ms"] = times.LagMsMax ?? 0;
             json["tombstone_age_ms"] = CompactionSettings.ShownTombstoneMs(topic.Settings) ?? times.TombstoneMs;
+            json["live_exceeds_limit"] = topic.LiveExceedsLimit;
         }
         json["partitions"] = new JsonArray([.. topic.Partitions.Select((range, number) => new JsonObject
         {

@@ -47,7 +47,7 @@ internal static class KafkaConfigs
         "file.delete.delay.ms", "flush.messages", "flush.ms",
         "follower.replication.throttled.replicas", "index.interval.bytes", "leader.replication.throttled.replicas",
         "local.retention.bytes", "local.retention.ms", "message.downconversion.enable",
-        "message.format.version", "min.cleanable.dirty.ratio",
+        "message.format.version",
         MinInSync, "preallocate", "remote.log.copy.disable", "remote.log.delete.on.disable", RemoteStorage,
         "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     ];
@@ -192,7 +192,8 @@ internal static class KafkaConfigs
     }
 
     private static bool IsKnown(string name) =>
-        IsNumber(name) || name is Cleanup or CompressionType or ProduceRules.TimeType || OnlyStored.Contains(name);
+        IsNumber(name) || name is Cleanup or CompressionType or ProduceRules.TimeType or CompactionSettings.DirtyRatio
+        || OnlyStored.Contains(name);
 
     private static bool IsNumber(string name) =>
         name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name) || CompactionTimes.Contains(name);

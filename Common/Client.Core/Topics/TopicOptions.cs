@@ -115,6 +115,12 @@ public sealed record TopicDescription(
     /// <summary>How it stores new messages.</summary>
     public TopicCompression Compression { get; init; }
 
+    /// <summary>
+    /// Whether the newest values of a compacted topic exceed its size limit, which therefore removes the keys that were
+    /// written longest ago.
+    /// </summary>
+    public bool LiveDataExceedsLimit { get; init; }
+
     /// <summary>What Kafka's clients have set.</summary>
     internal IReadOnlyList<DeclaredSetting> Declared { get; init; } = [];
 
@@ -124,6 +130,7 @@ public sealed record TopicDescription(
         [.. info.Consumers.Select(consumer => Of(consumer, info))])
     {
         Compression = (TopicCompression)info.Settings.Compression,
+        LiveDataExceedsLimit = info.LiveExceedsLimit,
         Declared = info.Settings.Declared,
     };
 

@@ -37,6 +37,8 @@ internal static class CompactionMutants
         TombstonesGetNoMark = false,
         // A trim leaves the blocks.
         TrimsLeaveBlocks = false,
+        // Applying a command enforces the size limit, however little of the topic is live.
+        LimitsPrecedePasses = false,
         // A reader stops at the end that it has first seen.
         ReadersIgnoreHorizon = false;
 }

@@ -54,8 +54,9 @@ internal sealed class StoreExtension : IReplicaExtension
         _jobErrors = new JobErrorQuota(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         if (_gate is not null)
-            Topics.Cleaner.Route = _gate.RouteOwn;
+            Topics.Cleaner.Route.AddRoute = _gate.RouteOwn;
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
+        Topics.Cleaner.Route.IsOutdated = _topicAdmission.IsOutdated;
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
         var backlog = new BacklogGuard(replica.Node, Topics, replica.Ports.Reports, replica.Clock);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, backlog, replica.Clock, replica.Logger);

@@ -170,6 +170,7 @@ internal enum Situation : byte
     CompactedPageWithheld,
     ReaderPassedItsEnd,
     TableRestored,
+    LiveDataTrimmed,
 }
 
 /// <summary>Counts how often situations occurred.</summary>

@@ -14,6 +14,12 @@ namespace Chorus.Simulation.Compaction;
 /// </summary>
 internal sealed class CompactionLedger(SimulationContext context)
 {
+    // The most that a message takes more in a block of its own, or in a batch of its own.
+    private const int StoredOverheadBytes = 90;
+
+    // The most that a writer has sent and the leader has not applied.
+    private const int ComingBytesMax = 4_000;
+
     private readonly CompactionOptions _options = CompactionWorkload.OptionsOf(context.Seed);
     private readonly Dictionary<ModelPartition, Passes> _passes = [];
     private readonly HashSet<ModelTopic> _alwaysCompacted = [];
@@ -45,12 +51,39 @@ internal sealed class CompactionLedger(SimulationContext context)
         Seen.NoteIf(PassesOf(partition).Cursor > 0, Situation.TrimmedDuringPass);
     }
 
+    /// <summary>Whether the newest messages of its keys have ever taken so many bytes together.</summary>
+    public static bool HasHadLiveBytes(ModelTopic topic, ulong bytes)
+    {
+        Dictionary<(int Partition, ByteString Key), int> newest = [];
+        ulong[] next = new ulong[topic.Partitions.Length];
+        long liveBytes = 0;
+        foreach ((int number, ulong end, _, _) in topic.Batches)
+        {
+            for (; next[number] < end; next[number]++)
+            {
+                TopicMessage message = topic.Partitions[number].Messages[(int)next[number]].Message;
+                int storedBytes = message.CalculateSize() + StoredOverheadBytes;
+                liveBytes += storedBytes;
+                if (!message.HasKey)
+                    continue;
+                liveBytes -= newest.GetValueOrDefault((number, message.Key));
+                newest[(number, message.Key)] = storedBytes;
+            }
+            if (liveBytes >= (long)bytes)
+                return true;
+        }
+        return false;
+    }
+
     /// <summary>A KEEP has succeeded.</summary>
     public void Apply(ModelTopic topic, TopicStep step, long timeMicros)
     {
         ModelPartition partition = topic.Partitions[step.Partition];
         Passes passes = PassesOf(partition);
         var times = CompactionSettings.Of(topic.Settings);
+        // The size limit outranks the time for which messages should stay.
+        if ((ulong)(2 * topic.Batches.Sum(batch => batch.Bytes)) + ComingBytesMax >= topic.SmallestLimit)
+            times = times with { LagMsMin = 0 };
         LastStepMicros = context.Events.Now;
         bool isOtherTerm = passes.Elections != context.Invariants.Elections;
         Seen.NoteIf(passes.Cursor > 0 && isOtherTerm, Situation.PassResumedByAnotherLeader);

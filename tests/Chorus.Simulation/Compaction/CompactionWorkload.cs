@@ -51,6 +51,7 @@ internal sealed class CompactionWorkload
             SearchMicros = 30_000,
             PauseMicros = 20_000,
             ForcedBytesPerSecond = 50_000,
+            CountedBytesPerSecond = 200_000,
             FreshMicros = 200_000,
         };
     }
@@ -63,7 +64,10 @@ internal sealed class CompactionWorkload
             ? "idle partitions are compacted again and again"
             : ledger.Topics.Select(Garbage).FirstOrDefault(found => found is not null));
         if (_cluster.Leader?.Process!.StateMachine.Topics is { } topics)
+        {
             CheckCatalog(topics.State);
+            CheckSizes(topics.State);
+        }
 
         string? Garbage(ModelTopic topic)
         {
@@ -91,6 +95,17 @@ internal sealed class CompactionWorkload
                 if (range.First < range.End && state.Extents.All(extent => extent.Key != first))
                     throw new Violation("a catalog offers only files", $"there is no {first.FileName}");
             }
+        }
+    }
+
+    // At rest a topic has its live data up to the limit, one more block, and less than calls for a pass.
+    private static void CheckSizes(TopicState state)
+    {
+        foreach (SizeLimit limit in state.Topics.SelectMany(SizeLimit.AllOf))
+        {
+            long bytes = limit.BlockBytes + limit.UncompactedBytes;
+            if (state.LimitsAwaitPasses && bytes > limit.Bytes * 1.5)
+                throw new Violation("a compacted topic keeps to its size", $"{limit.Topic.Name} has {bytes} bytes");
         }
     }
 

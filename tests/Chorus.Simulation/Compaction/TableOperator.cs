@@ -14,6 +14,10 @@ internal sealed class TableOperator(TopicCaller caller)
     private readonly long _lagMsMin = caller.Random.Pick([0L, 0, 80]);
     private readonly long _tombstoneMs = caller.Random.Pick([0L, 100, 400]);
 
+    // Upgraded clusters may stay at the first version that has compaction.
+    private readonly byte _version =
+        caller.Random.Chance(0.3) ? CommandVersions.Compaction : CommandVersions.LimitsAwaitPasses;
+
     public static string[] Names { get; } = ["prices", "stock"];
 
     /// <summary>Switches the command version on, and goes on for as long as the workload runs.</summary>
@@ -21,7 +25,7 @@ internal sealed class TableOperator(TopicCaller caller)
     {
         if (!caller.IsRunning)
             return;
-        byte[] enable = CommandVersions.Enable(CommandVersions.Compaction);
+        byte[] enable = CommandVersions.Enable(_version);
         caller.Write(enable, reply => caller.After(1_000, reply is null ? Begin : Think));
     }
 
@@ -65,7 +69,7 @@ internal sealed class TableOperator(TopicCaller caller)
     {
         Compact = compacts,
         AgeMs = caller.Random.Pick<ulong>([0, 0, 0, 1_500]),
-        Bytes = caller.Random.Pick<ulong>([0, 64_000, 64_000, 3_000]),
+        Bytes = caller.Random.Pick<ulong>([0, 64_000, 64_000, 3_000, 3_000]),
     };
 
     private TopicStep Change()

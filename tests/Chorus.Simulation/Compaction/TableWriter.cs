@@ -11,6 +11,9 @@ namespace Chorus.Simulation.Compaction;
 /// <param name="writer">Keeps its numbers apart from those of other writers.</param>
 internal sealed class TableWriter(TopicCaller caller, string name, int writer)
 {
+    private const int BurstMessages = 4;
+
+    private readonly double _burstShare = caller.Random.Pick([0.0, 0.0, 0.5]);
     private readonly int _keys = caller.Random.Pick([3, 12, 50]);
     private readonly double _tombstoneShare = caller.Random.Pick([0.0, 0.2, 0.5, 1.0]);
     private readonly double _thinkMicros = caller.Random.Pick([8_000.0, 25_000]);
@@ -29,6 +32,9 @@ internal sealed class TableWriter(TopicCaller caller, string name, int writer)
         var messages = new TopicMessages();
         for (int count = caller.Random.Pick([1, 2, 6]); count > 0; count--)
             messages.Messages.Add(NextMessage());
+        // One busy key fills a small topic before a pass can make room.
+        for (int count = caller.Random.Chance(_burstShare) ? BurstMessages : 0; count > 0; count--)
+            messages.Messages.Add(TopicLedger.MessageOf("busy", ++_number, bytes: 200));
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,

@@ -32,6 +32,9 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
     /// <summary>Whether it is compacted, or has ever been.</summary>
     public bool WasCompacted { get; private set; }
 
+    /// <summary>The lowest size limit that it has been configured with.</summary>
+    public ulong SmallestLimit { get; private set; } = ulong.MaxValue;
+
     /// <summary>Whether it keeps much more than its size limit allows.</summary>
     public bool IsTooLarge
     {
@@ -66,6 +69,8 @@ internal sealed class ModelTopic(string name, ulong id, TopicSettings settings)
         if (settings.HasPartitionBytes)
             settings.Bytes = settings.PartitionBytes * settings.Partitions;
         _largestLimit = Math.Max(_largestLimit, settings.Bytes);
+        if (settings.Bytes > 0)
+            SmallestLimit = Math.Min(SmallestLimit, settings.Bytes);
     }
 
     /// <summary>Takes more partitions, and the id that comes with them.</summary>

@@ -368,7 +368,7 @@ internal sealed class TopicLedger
         }
     }
 
-    private static Situation? WhyTrimmed(ModelTopic topic, ModelPartition partition, ulong first, long timeMicros)
+    private Situation? WhyTrimmed(ModelTopic topic, ModelPartition partition, ulong first, long timeMicros)
     {
         TopicSettings limits = topic.Settings;
         if (limits.UntilConsumed)
@@ -379,6 +379,14 @@ internal sealed class TopicLedger
                 : null;
         }
         long newestMicros = partition.Messages[(int)first - 1].TimeMicros;
+        bool hasExpired = limits.AgeMs > 0 && timeMicros - newestMicros > (long)limits.AgeMs * 1_000;
+        if (limits is { Compact: true, Bytes: > 0 } && _log.Store.Topics.LimitsAwaitPasses && !hasExpired)
+        {
+            return CompactionLedger.HasHadLiveBytes(topic, limits.Bytes)
+                ? Situation.LiveDataTrimmed
+                : throw new Violation(
+                    "a size limit removes nothing that a pass would save", $"{topic.Name} is trimmed to {first}");
+        }
         if (limits.HasPartitionBytes && topic.BytesFrom(partition, first) >= (long)limits.PartitionBytes)
             return Situation.TrimmedByPartitionSize;
         // A block of one short message takes twice the space of its batch.
@@ -387,8 +395,6 @@ internal sealed class TopicLedger
             topic.DroppedMicros = Math.Max(topic.DroppedMicros, newestMicros);
             return Situation.TrimmedBySize;
         }
-        return limits.AgeMs > 0 && timeMicros - newestMicros > (long)limits.AgeMs * 1_000
-            ? Situation.TrimmedByAge
-            : null;
+        return hasExpired ? Situation.TrimmedByAge : null;
     }
 }

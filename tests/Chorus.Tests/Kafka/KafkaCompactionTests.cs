@@ -36,9 +36,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
         await topic.PublishTombstoneAsync("b");
         (await server.Http.PostAsync($"topic/{_topic}/messages?key=c&tombstone", null)).EnsureSuccessStatusCode();
 
-        await topic.ConfigureAsync(new TopicOptions { CompactWithin = TimeSpan.FromMilliseconds(1) });
-        await Waiting.UntilAsync(
-            async () => await topic.DescribeAsync() is { Partitions: [{ Holes: 4 }] }, "the pass ends");
+        await CompactAsync(store, holes: 4);
 
         (long, string?, bool)[] expected = [(4, "d", false), (5, "a", true), (6, "b", true), (7, "c", true)];
         Assert.Equal(
@@ -54,6 +52,68 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
             expected,
             page["messages"]!.AsArray()
                 .Select(one => ((long)one!["offset"]!, (string?)one["key"], (bool?)one["tombstone"] ?? false)));
+    }
+
+    [Theory]
+    [InlineData("gzip", "none", 1)]
+    [InlineData("producer", "snappy", 2)]
+    [InlineData("producer", "lz4", 3)]
+    [InlineData("producer", "zstd", 4)]
+    public async Task Messages_keep_their_codec_in_a_pass(string ofTopic, string ofProducer, int codec)
+    {
+        await CreateAsync("compact", ofTopic);
+        using var producer = server.Clients.Producer(("compression.type", ofProducer), ("linger.ms", "10000"));
+        foreach (string key in (string[])["a", "b", "a", "c"])
+            producer.Produce(_topic, new Message { Key = key, Value = new string('x', 2_000) });
+        producer.Flush(Waiting.Patience);
+        await using var store = new KeyValueStore(server.ClientAddress);
+
+        await CompactAsync(store, holes: 1);
+
+        Assert.Equal(["b", "a", "c"], server.Clients.Read(_topic, 3).Select(one => one.Message.Key));
+        ReadResult read = await new TopicSources(store.Client, _topic).ReadAsync(new TopicFetch(), default);
+        using var output = new PooledBuffer(new MemoryBudget(0));
+        RecordBatchWriter.Write(output, read.Page, 0, 10_000, 10_000, new(-1, false, KnowsZstd: true));
+        Assert.Equal(codec, BinaryPrimitives.ReadInt16BigEndian(output.Written.Span[RecordBatch.AttributesAt..]));
+        Assert.InRange(output.Length, 1, 2_000);
+    }
+
+    [Fact]
+    public async Task The_highest_time_is_not_that_of_a_removed_message()
+    {
+        await CreateAsync("delete");
+        await using var store = new KeyValueStore(server.ClientAddress);
+        TopicClient topic = store.Topic(_topic);
+        // At this size, each of the large messages ends its file.
+        await topic.ConfigureAsync(new TopicOptions { Bytes = 1 << 20 });
+        foreach ((int timeMs, int bytes) in ((int, int)[])[(9_000, 1), (100, 70_000), (5_000, 70_000), (200, 1)])
+            await topic.PublishAsync(new byte[bytes], new() { Time = DateTimeOffset.FromUnixTimeMilliseconds(timeMs) });
+
+        await topic.TrimAsync(TopicPosition.At(1), partition: 0);
+
+        ListOffsetsResult found = await _admin.ListOffsetsAsync(
+            [new() { TopicPartition = new(_topic, 0), OffsetSpec = OffsetSpec.MaxTimestamp() }]);
+        ListOffsetsResultInfo highest = Assert.Single(found.ResultInfos);
+        Assert.Equal((2, 5_000), (highest.TopicPartitionOffsetError.Offset.Value, highest.Timestamp));
+    }
+
+    [Fact]
+    public async Task A_tombstone_can_have_a_binary_key_and_a_partition_also_in_a_transaction()
+    {
+        await using var store = new KeyValueStore(server.ClientAddress);
+        TopicClient topic = store.Topic(_topic);
+        await topic.CreateAsync(new TopicOptions { Compact = true, Partitions = 3 });
+        var options = new PublishOptions { KeyData = [0xFF, 0], Partition = 2 };
+
+        await topic.PublishTombstoneAsync(options);
+        Assert.NotNull(await store.TryCommitAsync(new KeyValueTransaction().PublishTombstone(_topic, options)));
+
+        ReceivedMessage<string>[] read =
+            await topic.ReadAsync<string>(TopicPosition.Beginning, new() { StopAtEnd = true }).ToArrayAsync();
+        Assert.Equal(
+            [(2, "FF00", true), (2, "FF00", true)],
+            read.Select(one => (one.Partition, Convert.ToHexString(one.KeyData!.Value.Span), one.IsTombstone)));
+        await Assert.ThrowsAsync<ArgumentException>(() => topic.PublishTombstoneAsync(new PublishOptions()));
     }
 
     [Theory]
@@ -133,8 +193,19 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
         Assert.Equal((Far, Far + 1), (BinaryPrimitives.ReadUInt64BigEndian(first[length..]), next));
     }
 
-    private Task CreateAsync(string policy) => _admin.CreateTopicsAsync(
-        [new() { Name = _topic, NumPartitions = 1, Configs = new() { ["cleanup.policy"] = policy } }]);
+    private Task CreateAsync(string policy, string compression = "producer")
+    {
+        Dictionary<string, string> settings = new() { ["cleanup.policy"] = policy, ["compression.type"] = compression };
+        return _admin.CreateTopicsAsync([new() { Name = _topic, NumPartitions = 1, Configs = settings }]);
+    }
+
+    private async Task CompactAsync(KeyValueStore store, int holes)
+    {
+        TopicClient topic = store.Topic(_topic);
+        await topic.ConfigureAsync(new TopicOptions { CompactWithin = TimeSpan.FromMilliseconds(1) });
+        await Waiting.UntilAsync(
+            async () => (await topic.DescribeAsync())?.Partitions[0].Holes == holes, "the pass ends");
+    }
 
     private async Task<string> AlterAsync(AlterConfigOpType operation, string value)
     {

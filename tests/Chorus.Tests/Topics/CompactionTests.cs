@@ -3,6 +3,7 @@ using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
@@ -15,8 +16,11 @@ namespace Chorus.Tests.Topics;
 public sealed class CompactionTests : IDisposable
 {
     private const string Topic = "prices";
+    private const int Limit = 1 << 20;
+    private const int LargeBytes = 7_000;
 
     private readonly MessageWorld _world = new(voters: 1);
+    private readonly Random _random = new(1);
 
     private Node Leader => _world.Cluster.Leader;
 
@@ -68,6 +72,166 @@ public sealed class CompactionTests : IDisposable
         });
 
         _world.RunUntil(() => !MessageWorld.SummaryOf(Leader).AtReserve);
+    }
+
+    [Theory]
+    [InlineData(CommandVersions.Compaction, false)]
+    [InlineData(CommandVersions.Compaction, true)]
+    [InlineData(CommandVersions.LimitsAwaitPasses, false)]
+    [InlineData(CommandVersions.LimitsAwaitPasses, true)]
+    public void A_producer_that_outruns_the_cleaner_waits_and_displaces_no_key(byte version, bool limitsPartitions)
+    {
+        Enable(version);
+        var settings = limitsPartitions ? new TopicSettings { PartitionBytes = Limit } : new() { Bytes = Limit };
+        CompactionSettings.Declare(settings, CompactionSettings.MinLag, 3_600_000);
+        Create(settings);
+        Publish(("quiet", "1"));
+        CleanerRoute route = Leader.Replica.Store.Topics!.Cleaner.Route;
+        // The cleaner stands still until the producer has had to wait for it.
+        route.AddRoute = _ => null;
+        Request busy = MessageWorld.Write(StepOf(MessageOf("busy", RandomText(LargeBytes))));
+
+        int refusals = 0;
+        for (long bytes = 0; bytes < 3 * Limit;)
+        {
+            Response response = Leader.Ask(busy);
+            bytes += response.Code == Code.Ok ? LargeBytes : 0;
+            if (response.Message.Contains("compaction is making room", StringComparison.Ordinal))
+            {
+                Assert.InRange(++refusals, 1, 200);
+                route.AddRoute = command => command;
+            }
+            if (response.Code != Code.Ok)
+                _world.Cluster.Run(20);
+        }
+
+        Assert.NotEqual(0, refusals);
+        Assert.Equal("0 quiet=1", ReadAll()[0]);
+        Assert.False(Describe().LiveExceedsLimit);
+    }
+
+    [Fact]
+    public void A_lower_limit_compacts_first()
+    {
+        Enable(CommandVersions.LimitsAwaitPasses);
+        FillWithOneKey();
+
+        _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } });
+
+        AwaitMessages(2);
+        Assert.Equal("0 quiet=1", ReadAll()[0]);
+    }
+
+    [Fact]
+    public void Version_6_refuses_a_limit_that_would_remove_keys_at_once()
+    {
+        FillWithOneKey();
+        var lower = new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } };
+
+        Response response = _world.Cluster.Ask(MessageWorld.Write(lower));
+
+        Assert.Equal(Code.Refused, response.Code);
+        Assert.Contains("command-version 7", response.Cure, StringComparison.Ordinal);
+        Assert.Equal(0ul, Describe().Partitions[0].First);
+    }
+
+    [Fact]
+    public void Live_data_beyond_the_limit_loses_its_oldest_keys_and_is_reported_until_the_limit_is_raised()
+    {
+        Use(new CompactionOptions());
+        Enable(CommandVersions.LimitsAwaitPasses);
+        Create(new TopicSettings());
+        for (int key = 0; key < 2 * Limit / LargeBytes; key++)
+            Publish(($"key{key}", RandomText(LargeBytes)));
+
+        _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } });
+        _world.RunUntil(() => Describe().Partitions[0].First > 0);
+
+        Assert.InRange((long)Describe().Partitions[0].Bytes, Limit, Limit * 9 / 8);
+        Assert.True(Describe().LiveExceedsLimit);
+        Assert.Equal(CompactionSettings.ExceededText(Topic), Assert.Single(Leader.Status().ReachedLimits).Key);
+        _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = 2 * Limit } });
+        Assert.False(Describe().LiveExceedsLimit);
+        Assert.Empty(Leader.Status().ReachedLimits);
+    }
+
+    [Fact]
+    public void A_few_bytes_of_tombstones_lead_to_a_pass_if_they_delete_most_keys()
+    {
+        Use(new CompactionOptions { LagMicros = 1_000_000 });
+        Create(withinMs: null);
+        for (int key = 0; key < 30; key++)
+            Publish(($"key{key}", RandomText(LargeBytes)));
+        _world.Cluster.Run(3_000);
+
+        Publish([.. Enumerable.Range(1, 29).Select(key => ($"key{key}", (string?)null))]);
+
+        AwaitMessages(30);
+    }
+
+    [Theory]
+    [InlineData("0.1", 6)]
+    [InlineData("0.5", 0)]
+    [InlineData("many", 0)]
+    public void The_dirty_ratio_says_how_much_a_pass_must_remove(string ratio, int holes)
+    {
+        Use(new CompactionOptions { LagMicros = 1_000_000 });
+        Create(new() { Declared = { new DeclaredSetting { Name = CompactionSettings.DirtyRatio, Value = ratio } } });
+        for (int i = 0; i < 30; i++)
+            Publish(($"key{i % 24}", RandomText(LargeBytes)));
+
+        _world.Cluster.Run(4_000);
+
+        Assert.Equal(holes, (int)Describe().Partitions[0].Holes);
+    }
+
+    [Fact]
+    public void A_topic_that_the_group_may_not_write_holds_up_no_other()
+    {
+        Create(withinMs: 1);
+        Leader.Replica.Store.Topics!.Cleaner.Route.AddRoute =
+            command => new StoreCommand(command).Key.SequenceEqual("moved"u8) ? null : command;
+        _world.Do(new TopicStep { Kind = Kind.CreateCompacted, Topic = "moved", Settings = Describe().Settings });
+        _world.Do(new TopicStep(StepOf(MessageOf("a", "1"), MessageOf("a", "2"))) { Topic = "moved" });
+        _world.Cluster.Run(2_000);
+
+        Publish(("a", "1"), ("a", "2"));
+
+        AwaitMessages(1);
+    }
+
+    [Fact]
+    public void A_small_topic_does_not_wait_for_the_pass_of_a_large_one()
+    {
+        Use(new CompactionOptions { PageBytes = 1 });
+        Create(withinMs: 1);
+        _world.Do(new TopicStep { Kind = Kind.Create, Topic = "large" });
+        for (int i = 0; i < 150; i++)
+            _world.Do(new TopicStep(StepOf(MessageOf("a", RandomText(LargeBytes)))) { Topic = "large" });
+        _world[Leader].RoundsPerJob = 50;
+        var settings = new TopicSettings { Compact = true, Declared = { Describe().Settings.Declared } };
+        _world.Do(new TopicStep { Kind = Kind.ConfigureCompaction, Topic = "large", Settings = settings });
+        _world.Cluster.Run(1_500);
+
+        Publish(("a", "1"), ("a", "2"));
+        AwaitMessages(1);
+
+        TopicUsage large = MessageWorld.SummaryOf(Leader).Largest.Single(one => one.Name == "large");
+        Assert.Equal(0, large.CompactedMicros);
+    }
+
+    [Fact]
+    public void A_removed_value_leaves_the_message_files_although_its_file_had_a_newer_message()
+    {
+        Create(withinMs: 3_000);
+        Publish(("ann", "Rosenweg"), ("ann", null));
+        _world.Cluster.Run(2_500);
+        Publish(("bob", "1"));
+        AwaitMessages(2);
+
+        _world.RunUntil(
+            () => _world[Leader].Files.All(file => _world[Leader].Read(file).AsSpan().IndexOf("Rosenweg"u8) < 0),
+            millisecondsMax: 60_000);
     }
 
     [Fact]
@@ -239,27 +403,52 @@ public sealed class CompactionTests : IDisposable
         Messages = new TopicMessages { Messages = { messages } }.ToByteString(),
     };
 
-    private void Enable()
+    private static TopicMessage MessageOf(string key, string? value) =>
+        new PublishOptions { Key = key }.ToMessage(value is null ? null : Encoding.UTF8.GetBytes(value));
+
+    // Blocks are compressed, which saves little of this.
+    private string RandomText(int length) =>
+        string.Concat(Enumerable.Range(0, length).Select(_ => (char)_random.Next(' ', '~')));
+
+    private void Use(CompactionOptions options)
     {
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Compaction)) };
+        // The records of this world's log are small.
+        _world.Compaction = options with { BlockBytes = LargeBytes };
+        _world.Restart(Leader);
+        _world.RunUntil(() => _world.Cluster.Nodes[0].Status().Role == "leader");
+    }
+
+    private void FillWithOneKey()
+    {
+        Create(withinMs: null);
+        Publish(("quiet", "1"));
+        for (int i = 0; i < 3 * Limit / 2 / LargeBytes; i++)
+            Publish(("busy", new string('x', LargeBytes)));
+    }
+
+    private void Enable(byte version = CommandVersions.Compaction)
+    {
+        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(version)) };
         Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
     }
 
     private void Create(long? withinMs, long? tombstoneMs = null)
     {
-        Enable();
-        var settings = new TopicSettings { Compact = true };
+        var settings = new TopicSettings();
         CompactionSettings.Declare(settings, CompactionSettings.MaxLag, withinMs);
         CompactionSettings.Declare(settings, CompactionSettings.TombstoneAge, tombstoneMs);
+        Create(settings);
+    }
+
+    private void Create(TopicSettings settings)
+    {
+        Enable();
+        settings.Compact = true;
         _world.Do(new TopicStep { Kind = Kind.CreateCompacted, Topic = Topic, Settings = settings });
     }
 
-    private void Publish(params (string Key, string? Value)[] messages)
-    {
-        TopicMessage MessageOf((string Key, string? Value) one) => new PublishOptions { Key = one.Key }
-            .ToMessage(one.Value is null ? null : Encoding.UTF8.GetBytes(one.Value));
-        _world.Do(StepOf([.. messages.Select(MessageOf)]));
-    }
+    private void Publish(params (string Key, string? Value)[] messages) =>
+        _world.Do(StepOf([.. messages.Select(one => MessageOf(one.Key, one.Value))]));
 
     private Failure FailureOf(TopicStep step) => TopicReply.Parser
         .ParseFrom(_world.Cluster.Ask(MessageWorld.Write(new TopicStep(step) { Topic = Topic })).Payload).Failure;

@@ -36,6 +36,7 @@ internal sealed class MessageWorld : IDisposable
                     Executor = disk,
                     Fetch = new Sources(this),
                     MakeState = _ => new KvStateMachine(),
+                    Compaction = Compaction,
                     SharesDisk = true,
                     ReserveBytes = ReserveBytes,
                     CacheBytes = 64 << 10,
@@ -49,6 +50,9 @@ internal sealed class MessageWorld : IDisposable
             [.. Enumerable.Repeat(quotaBytes, voters)]);
 
     public ResourceWorld Cluster { get; }
+
+    /// <summary>For the nodes that start from now on.</summary>
+    public CompactionOptions Compaction { get; set; } = new();
 
     public MessageDisk this[Node node] => _disks[node];
 

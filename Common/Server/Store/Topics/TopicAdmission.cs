@@ -15,6 +15,7 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     : IAdmissionCheck
 {
     private readonly PendingTopicWrites _pending = new();
+    private readonly SizeAdmission _sizes = new(replica, state, service.Cleaner.Rounds);
 
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
@@ -25,7 +26,12 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
             replica.Responder.Fail(target, Code.BadRequest, "only the leader writes a KEEP", "Leave compaction to it");
             return false;
         }
-        return !ChangesTopics(command, version) || service.Admits(target, command);
+        if (!ChangesTopics(command, version))
+            return true;
+        if (!service.Admits(target, command))
+            return false;
+        lock (state.Lock)
+            return _sizes.Admits(target, new StoreCommand(command));
     }
 
     /// <inheritdoc/>

@@ -48,6 +48,9 @@ internal static partial class TopicLog
     public static partial void CompactionWaits(
         this ILogger logger, NodeId node, int partition, string topic, string cause, string cure);
 
+    [LoggerMessage(4425, LogLevel.Warning, "{Trouble}. {Cure}")]
+    public static partial void LiveDataExceedsLimit(this ILogger logger, NodeId node, string trouble, string cure);
+
     [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
     public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);
 

@@ -55,6 +55,8 @@ internal static class KeepSteps
             EndPass(progress, keep.KeepsTombstones, timeMicros);
         partition.FirstOriginal = keep.Until;
         state.Trim(partition, partition.First, index);
+        if (!progress.HasCursor)
+            partition.BytesAfterPass = partition.BlockBytes;
     }
 
     // Field by field, because a digest must not cover unknown ones.

@@ -48,6 +48,24 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
     /// <summary>The messages in all its blocks.</summary>
     public long BlockMessages { get; set; }
 
+    /// <summary>What <see cref="BlockBytes"/> was when this node last saw a pass end. Not replicated.</summary>
+    public long? BytesAfterPass { get; set; }
+
+    /// <summary>The length of its newest values as the last pass has found them. Unknown to <c>Apply</c>.</summary>
+    public long LiveBytes => Math.Min(BytesAfterPass ?? BlockBytes, Bytes);
+
+    /// <summary>About the length of the messages that no pass has covered.</summary>
+    public long UncompactedBytes
+    {
+        get
+        {
+            if (Extents is not [{ } oldest, ..])
+                return 0;
+            double coveredShare = (double)(FirstOriginal - oldest.Key.First) / (oldest.End - oldest.Key.First);
+            return Bytes - BlockBytes - (long)(oldest.Bytes * coveredShare);
+        }
+    }
+
     /// <summary>Null until its first pass.</summary>
     public CompactionProgress? Compaction { get; set; }
 

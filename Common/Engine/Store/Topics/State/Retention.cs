@@ -64,6 +64,9 @@ internal static class Retention
     /// <param name="timeMicros">Its time. What it has published stays, even if that alone exceeds the limit.</param>
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
+        // Only a pass can tell which messages are the newest of their keys, so the leader trims after one.
+        if (topic.Settings.Compact && state.LimitsAwaitPasses && !CompactionMutants.LimitsPrecedePasses)
+            return;
         if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false } && !TopicMutants.PartitionsShareLimits)
         {
             foreach (Partition partition in topic.Partitions)

@@ -267,6 +267,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
         info.RestoredMicros = topic.RestoredMicros;
         info.Compacted = topic.IsCompacted;
+        info.LiveExceedsLimit = SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(_state));
         info.Archived = _state.IsArchived && !topic.IsCompacted;
         if (_state.HasVersion6)
             info.CommandVersion = _state.EnabledVersion;

@@ -42,6 +42,12 @@ internal sealed class TopicState
     /// <summary>Whether command version 7 is switched on.</summary>
     public bool HasVersion7 => EnabledVersion >= CommandVersions.JobErrors;
 
+    /// <summary>Whether <c>Apply</c> leaves the size limits of compacted topics to the leader.</summary>
+    public bool LimitsAwaitPasses => EnabledVersion >= CommandVersions.LimitsAwaitPasses;
+
+    /// <summary>Whether this node has ever seen a topic with a <see cref="SizeLimit"/>. Not replicated.</summary>
+    public bool HasSizeLimits { get; private set; }
+
     /// <summary>The extents whose outlines this node needs as leader, each with the topic's newest time.</summary>
     public Queue<(Extent Extent, long UntilMicros)> Unread { get; } = new();
 
@@ -261,6 +267,7 @@ internal sealed class TopicState
     public void Configure(Topic topic, TopicSettings settings)
     {
         topic.Settings = settings;
+        HasSizeLimits |= SizeLimit.AppliesTo(settings);
         Digest.Change(topic);
     }
 
@@ -552,6 +559,7 @@ internal sealed class TopicState
     private Topic Add(Topic topic)
     {
         _byFiles[topic.Files] = topic;
+        HasSizeLimits |= SizeLimit.AppliesTo(topic.Settings);
         topic.KeepsOldestExtents = KeepsOldestExtents;
         if (topic.Owner is { } owner)
         {

@@ -25,16 +25,17 @@ internal static class TrimPlanner
         if (topic.Settings.UntilConsumed || topic.Queues.Count > 0 || topic.Bytes == 0 || topic.Companion is not null)
             return [];
         // A limit for each partition never concerns the others, so there is nothing to even out.
-        bool isShared = topic.Settings is { Bytes: > 0, HasPartitionBytes: false };
+        // The size of a compacted topic is left to its passes.
+        bool isShared = topic.Settings is { Bytes: > 0, HasPartitionBytes: false, Compact: false };
+        long dropped = topic.Settings.Compact ? 0 : topic.DroppedMicros;
         long limit = (long)(isShared ? topic.Settings.Bytes : TopicLimits.BytesMax);
         (long oldest, long newest) = TimesOf(topic);
         long expired = ageMicros > 0 ? timeMicros - ageMicros : 0;
-        long late = Math.Max(
-            expired - (ageMicros / AgeSlack), topic.DroppedMicros - ((newest - topic.DroppedMicros) / AgeSlack));
+        long late = Math.Max(expired - (ageMicros / AgeSlack), dropped - ((newest - dropped) / AgeSlack));
         if (oldest >= late && topic.Bytes <= limit + (limit / SizeSlack))
             return [];
         // After a trim within an extent, the test above fails for as long as that extent exists.
-        var inputs = new Inputs(limit, ageMicros, topic.Bytes, newest, topic.DroppedMicros);
+        var inputs = new Inputs(limit, ageMicros, topic.Bytes, newest, dropped);
         if (topic.NothingDue.Inputs == inputs && timeMicros < topic.NothingDue.UntilMicros)
             return [];
 
@@ -47,7 +48,7 @@ internal static class TrimPlanner
             return NothingUntilExpiryOf(run => run.FirstMicros + (ageMicros / AgeSlack));
 
         SortedDictionary<int, ulong> cuts = [];
-        long cut = Math.Max(expired, topic.DroppedMicros);
+        long cut = Math.Max(expired, dropped);
         while (heads.TryPeek(out var head, out _) && head.Runs.Current is var run
             && (run.LastMicros < cut || bytes - run.Bytes >= limit))
         {
@@ -91,6 +92,17 @@ internal static class TrimPlanner
         }
     }
 
+    /// <summary>The step with which a leader trims for the limits of a topic.</summary>
+    public static TopicStep TrimOf(Topic topic, int partition, ulong offset) => new()
+    {
+        Kind = TopicStep.Types.Kind.Trim,
+        Topic = topic.Name,
+        TopicId = topic.Id,
+        Partition = (uint)partition,
+        Offset = offset,
+        ForRetention = true,
+    };
+
     private static (long Oldest, long Newest) TimesOf(Topic topic)
     {
         (long oldest, long newest) = (long.MaxValue, 0);
@@ -115,14 +127,4 @@ internal static class TrimPlanner
             }
         }
     }
-
-    private static TopicStep TrimOf(Topic topic, int partition, ulong offset) => new()
-    {
-        Kind = TopicStep.Types.Kind.Trim,
-        Topic = topic.Name,
-        TopicId = topic.Id,
-        Partition = (uint)partition,
-        Offset = offset,
-        ForRetention = true,
-    };
 }

@@ -1,53 +1,81 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 
 namespace Chorus.Common.Store;
 
-/// <summary>
-/// Compacts one partition at a time, on the leader. The thread of the files reads and encodes, and the loop appends
-/// each KEEP once the one before is applied. Needs the lock of the state.
-/// </summary>
-internal sealed class Cleaner(
-    ReplicaContext replica, TopicPort port, TopicState state, MessageStore store, TopicDisk disk)
+/// <summary>What the other parts of a store have to say about the commands of the cleaner.</summary>
+internal sealed class CleanerRoute
 {
-    // It pauses this many times as long as it has worked, so that publishes keep most of the disk and the processor.
-    private const int PausesPerWork = 2;
-
-    // An idle loop sleeps longer than such a pause, so the cleaner may make up for this much.
-    private const long CatchUpMicrosMax = 100_000;
-
-    private const int SmallPassFactor = 8;
-
-    private readonly RaftNode _node = replica.Node;
-    private readonly ExtentReader _reader = new(port.Storage);
-
-    // For the loop, and for the thread of the files. Null while there is no work, because they grow to a page.
-    private (PageBuilder Loop, PageBuilder Files)? _scratch;
-    private CompactionSchedule? _schedule;
-    private CompactionRun? _run;
-    private Term _term;
-    private bool _isReading;
-    private long _readAtMicros = long.MinValue;
-
-    // The last KEEP of the run's partition, which may not be applied yet.
-    private LogIndex _lastStep;
-
     /// <summary>Adds the route of its shard to a command; null if the group may not write it now.</summary>
-    public Func<byte[], byte[]?> Route { get; set; } = command => command;
+    public Func<byte[], byte[]?> AddRoute { get; set; } = command => command;
+
+    /// <summary>Whether the log has settings for the topic of a command that may not be applied yet.</summary>
+    public Func<byte[], bool> IsOutdated { get; set; } = _ => false;
+
+    /// <summary>Whether the group may write to a topic now. A restore can leave it with one of another group.</summary>
+    public bool Serves(Topic topic)
+    {
+        var probe = new TopicStep { Kind = TopicStep.Types.Kind.Keep, Topic = topic.Name };
+        return AddRoute(TopicCommand.Write(probe)) is not null;
+    }
+}
+
+/// <summary>
+/// Compacts topics, on the leader. It works on one partition at a time, and beside it on a much smaller one, which
+/// would otherwise wait for as long as the largest pass takes. Needs the lock of the state.
+/// </summary>
+internal sealed class Cleaner
+{
+    private const int SideLaneFraction = 8;
+
+    private readonly ReplicaContext _replica;
+    private readonly TopicState _state;
+    private readonly CompactionSchedule _schedule;
+    private readonly PartitionTurns _mainTurns;
+    private readonly PartitionTurns _sideTurns;
+    private readonly CleanerLane _main;
+    private readonly CleanerLane _side;
+    private Term _term;
+
+    /// <summary>Makes it idle.</summary>
+    public Cleaner(ReplicaContext replica, TopicPort port, TopicState state, MessageStore store, TopicDisk disk)
+    {
+        (_replica, _state) = (replica, state);
+        Rounds = new SizeRounds(replica, state, port.Compaction, Route);
+        _schedule = new CompactionSchedule(store, Rounds, port.Compaction, replica.Clock);
+        _mainTurns = new PartitionTurns(state, Rounds, port.Compaction, replica.Clock);
+        _sideTurns = new PartitionTurns(state, Rounds, port.Compaction, replica.Clock);
+        _main = new CleanerLane(replica, port, store, disk, _schedule, Route);
+        _side = new CleanerLane(replica, port, store, disk, _schedule, Route);
+    }
+
+    /// <summary>Filled in by the store.</summary>
+    public CleanerRoute Route { get; } = new();
+
+    /// <summary>The passes that size limits ask for.</summary>
+    public SizeRounds Rounds { get; }
 
     /// <summary>Whether <see cref="Work"/> should be called again at once.</summary>
-    public bool HasWork { get; private set; }
+    public bool HasWork => _main.HasWork || _side.HasWork;
+
+    private bool Leads => _replica.Node.Role == Role.Leader && _replica.Applier.AppliedTerm == _replica.Node.Term;
 
     /// <summary>Commands were applied.</summary>
-    public void NoteApplied() => HasWork |= _run is { IsPass: true } && !_isReading;
+    public void NoteApplied()
+    {
+        _main.NoteApplied();
+        _side.NoteApplied();
+    }
 
-    /// <summary>Adds what keeps it from compacting, for <c>Client doctor</c>.</summary>
+    /// <summary>Adds what keeps it from compacting, and what a limit removes, for <c>Client doctor</c>.</summary>
     public void AddTo(Status status)
     {
-        if (_schedule?.FirstBlocked() is not ({ } partition, { } obstacle))
+        if (!Leads)
+            return;
+        Rounds.AddTo(status);
+        if (_schedule.FirstBlocked() is not ({ } partition, { } obstacle))
             return;
         string what = $"partition {partition.Number} of topic {partition.Topic.Name}";
         status.ReachedLimits[$"it could not compact {what}, because {obstacle.Cause}"] = obstacle.Cure;
@@ -56,159 +84,47 @@ internal sealed class Cleaner(
     /// <summary>Once a round of the loop, where the core takes commands.</summary>
     public void Work()
     {
-        HasWork = false;
-        bool leads = _node.Role == Role.Leader && replica.Applier.AppliedTerm == _node.Term;
-        if (!leads || _term != _node.Term)
+        _main.HasWork = false;
+        _side.HasWork = false;
+        if (!Leads || _term != _replica.Node.Term)
             Reset();
-        if (!leads || _isReading)
+        if (!Leads || _state.EnabledVersion < CommandVersions.Compaction)
             return;
-        _run ??= Begin();
-        if (_run is not { } run)
-        {
-            _scratch = null;
-            return;
-        }
-        Partition partition = run.Plan.Partition;
-        bool awaitsStep = replica.Applier.AppliedIndex < _lastStep;
-        bool isRefused = !awaitsStep && LastStepOf(partition) != _lastStep && !CompactionMutants.FormerLeadersKeep;
-        if (partition.IsRemoved || !partition.Topic.Settings.Compact || isRefused)
-        {
-            GiveUp(run);
-            return;
-        }
-        if (!awaitsStep && run is { HasEnded: true, Steps.Count: 0 })
-        {
-            _schedule!.NoteEnd(run);
-            _run = null;
-            HasWork = true;
-            return;
-        }
-        if (!awaitsStep && run.Steps.Count > 0)
-            AppendNext(run);
-        if (_run is { HasEnded: false, Steps.Count: 0 } && replica.Clock.MonotonicMicros >= _readAtMicros)
-            Read(run);
+        Rounds.Work();
+        if (_main.IsFree)
+            Begin(_main, _mainTurns, _side.Partition, bytesMax: long.MaxValue);
+        if (_side.IsFree && _main.Partition is { } large)
+            Begin(_side, _sideTurns, large, bytesMax: large.Bytes / SideLaneFraction);
+        _main.Work();
+        _side.Work();
     }
-
-    private static LogIndex LastStepOf(Partition partition) => new(partition.Compaction?.LastIndex ?? 0);
 
     private void Reset()
     {
-        _term = _node.Term;
-        if (CompactionMutants.FormerLeadersKeep && _run is not null)
+        _term = _replica.Node.Term;
+        Rounds.Clear();
+        if (CompactionMutants.FormerLeadersKeep && _main.Partition is not null)
             return;
-        _run = null;
-        _schedule = null;
-        _scratch = null;
+        _schedule.Clear();
+        _mainTurns.Clear();
+        _sideTurns.Clear();
+        _main.Clear();
+        _side.Clear();
     }
 
-    private CompactionRun? Begin()
+    private void Begin(CleanerLane lane, PartitionTurns turns, Partition? taken, long bytesMax)
     {
-        if (state.EnabledVersion < CommandVersions.Compaction)
-            return null;
-        _schedule ??= new CompactionSchedule(state, store, port.Compaction, replica.Clock);
-        if (_schedule.Next(replica.Time.NowMicros) is not { } plan)
-            return null;
-        _lastStep = LastStepOf(plan.Partition);
-        return new CompactionRun(plan, port.Compaction);
-    }
-
-    // The next run resumes at the cursor.
-    private void GiveUp(CompactionRun run, CompactionObstacle? obstacle = null)
-    {
-        _schedule!.NoteFailure(run.Plan.Partition, obstacle);
-        _run = null;
-    }
-
-    private void GiveUp(CompactionRun run, string cause, string cure)
-    {
-        Partition partition = run.Plan.Partition;
-        replica.Logger.CompactionWaits(replica.Options.Id, partition.Number, partition.Topic.Name, cause, cure);
-        GiveUp(run, new CompactionObstacle(cause, cure));
-    }
-
-    // A pass may use half of the space that publishes leave, since it is what makes room for them. A small one may
-    // use a share of whatever is left, for the log and the files.
-    private bool HasSpaceFor(CompactionRun run) =>
-        store.HasFree(Math.Min(port.ReserveBytes / 2, SmallPassFactor * run.Survey.KeptBytes));
-
-    private void AppendNext(CompactionRun run)
-    {
-        if (!HasSpaceFor(run) && !store.IsFreeingSpace)
+        if (turns.TryBeginSearch())
+            _schedule.ForgetRemoved();
+        while (turns.Next() is { } partition)
         {
-            GiveUp(run, "the disk has no room for the messages that stay", "Make room, and it tries again");
-            return;
+            if (partition == taken || partition.Bytes > bytesMax)
+                continue;
+            if (_schedule.PlanFor(partition, _replica.Time.NowMicros) is { } plan && Route.Serves(partition.Topic))
+            {
+                lane.Begin(plan);
+                return;
+            }
         }
-        if (!_node.TransferTarget.IsNone || store.IsBehind || !HasSpaceFor(run))
-            return;
-        Partition partition = run.Plan.Partition;
-        TopicStep step = run.Steps.Peek();
-        step.Topic = partition.Topic.Name;
-        step.TopicId = partition.Topic.Id;
-        step.Partition = (uint)partition.Number;
-        step.Keep.After = _lastStep.Value;
-        if (Route(TopicCommand.Write(step)) is not { } command)
-            return;
-        if (command.Length > replica.Log.PayloadBytesMax)
-        {
-            GiveUp(
-                run, $"a message before offset {step.Keep.Until} exceeds this log's records", "Replace it or trim it");
-            return;
-        }
-        if (!replica.Log.HasRoom(RecordHeader.SizeBytes + command.Length))
-            return;
-        _lastStep = replica.Proposals.Append(
-            RecordKind.Command, replica.Time.NowMicros, command, CommandVersions.Compaction);
-        run.Steps.Dequeue();
-    }
-
-    private void Read(CompactionRun run)
-    {
-        Partition partition = run.Plan.Partition;
-        if (run.FindNext() is not { } next)
-        {
-            RunOnDisk(run.Turn, done: () => { });
-            return;
-        }
-        (Block? block, ulong offset) = next;
-        (PageBuilder ofLoop, PageBuilder ofFiles) = _scratch ??= (new PageBuilder(), new PageBuilder());
-        StoredPage page = block is null
-            ? StoredPage.Of(store, partition, offset, port.Compaction.PageBytes, ofLoop)
-            : StoredPage.Of(store, partition, block, ofLoop);
-        bool isRead = false;
-        void Take()
-        {
-            IReadOnlyList<TopicBatch> batches = page.Read(_reader, ofFiles);
-            isRead = batches.Count > 0;
-            if (isRead)
-                run.Take(block, batches);
-        }
-        RunOnDisk(Take, () =>
-        {
-            if (page.IsDamaged)
-                store.NoteDamaged(page.File);
-            if (!isRead && run == _run)
-                GiveUp(run, $"its messages at offset {offset} are damaged or missing here", "It waits for a repair");
-        });
-    }
-
-    private void RunOnDisk(Action work, Action done)
-    {
-        _isReading = true;
-        _readAtMicros = Math.Max(_readAtMicros, replica.Clock.MonotonicMicros - CatchUpMicrosMax);
-        long workMicros = 0;
-        void Measure()
-        {
-            long startMicros = replica.Clock.MonotonicMicros;
-            work();
-            workMicros = replica.Clock.MonotonicMicros - startMicros;
-        }
-        disk.Run(Measure, _ =>
-        {
-            _isReading = false;
-            // At a full disk, publishes are refused until it has made room.
-            _readAtMicros += store.IsShortOfSpace ? 0 : (1 + PausesPerWork) * workMicros;
-            done();
-            HasWork = true;
-        });
     }
 }

@@ -23,6 +23,9 @@ internal sealed record CompactionOptions
     /// <summary>The least growth of a partition for which the cleaner looks at it.</summary>
     public long GrowthBytesMin { get; init; } = 1 << 20;
 
+    /// <summary>On average, the looks for the number of new messages read no more of a partition than this.</summary>
+    public long CountedBytesPerSecond { get; init; } = 1 << 20;
+
     /// <summary>It looks after this time in any case, since a few tombstones can delete much.</summary>
     public long PatienceMicros { get; init; } = 86_400_000_000;
 

@@ -37,7 +37,7 @@ internal sealed class CompactionRun
         _position = _from = Math.Max(progress.Cursor, partition.First);
         // With a later horizon, a value before the cursor would outlive its tombstone.
         _hasBegunPass = _resumes && !CompactionMutants.ResumedPassesExtend;
-        Horizon = _hasBegunPass ? progress.Horizon : partition.End;
+        Horizon = _hasBegunPass ? progress.Horizon : plan.Round?.Horizons[partition] ?? partition.End;
         _cutoffMicros = _hasBegunPass ? long.MaxValue : plan.CutoffMicros;
 
         long number = 0;
@@ -122,7 +122,7 @@ internal sealed class CompactionRun
                 if (!_isCopying)
                     _survey.Add(number, offset, messages.Bytes);
                 else if (!_survey.IsRemoved(number))
-                    Keep(offset, batch.TimeMicros, messages.Bytes);
+                    Keep(offset, batch, messages.Bytes);
                 _position = offset + 1;
             }
         }
@@ -142,7 +142,7 @@ internal sealed class CompactionRun
         else if (!_survey.EndRound())
         {
             bool isWorthwhile = GoingBytes > 0 && GoingBytes >= _survey.TotalBytes * _plan.GoingShareMin;
-            _isCopying = _resumes || isWorthwhile
+            _isCopying = _resumes || isWorthwhile || (_plan.AlwaysCopies && _survey.TotalBytes > 0)
                 || (CompactionMutants.IdlePartitionsNeverRest && _survey.TotalBytes > 0);
             HasEnded = !_isCopying;
         }
@@ -153,12 +153,13 @@ internal sealed class CompactionRun
     private long NumberOf(Block block) =>
         CompactionMutants.FormerLeadersKeep ? _firstNumbers.GetValueOrDefault(block) : _firstNumbers[block];
 
-    private void Keep(ulong offset, long timeMicros, ReadOnlySpan<byte> message)
+    private void Keep(ulong offset, TopicBatch batch, ReadOnlySpan<byte> message)
     {
+        long timeMicros = batch.TimeMicros;
         bool isFull = _block.BytesWith(message) > _blockBytesMax || timeMicros - _block.FirstMicros > _blockMicrosMax;
         if (isFull && !_block.IsEmpty)
             AddStep(until: offset);
-        _block.Add(offset, timeMicros, message);
+        _block.Add(offset, timeMicros, message, (BatchCodec)batch.Codec);
     }
 
     private KeepStep AddStep(ulong until)

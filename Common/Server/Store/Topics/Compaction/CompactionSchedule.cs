@@ -16,6 +16,13 @@ internal sealed record CompactionPlan(Partition Partition, long TimeMicros, long
 
     /// <summary>Whether a pass would begin the time of the tombstones that it keeps.</summary>
     public bool SetsMark { get; init; }
+
+    /// <summary>Whether a pass follows even if it would remove nothing.</summary>
+    public bool AlwaysCopies { get; init; }
+
+    /// <summary>The round that asks for the pass, and says where it ends; null if a size limit is not the reason.
+    /// </summary>
+    public SizeRound? Round { get; init; }
 }
 
 /// <summary>Why a partition cannot be compacted, and what an operator can do.</summary>
@@ -25,49 +32,74 @@ internal sealed record CompactionObstacle(string Cause, string Cure);
 /// Decides when the leader looks at a partition. A look reads all of it, so the next waits until the result could be
 /// different. What it remembers is not replicated: a new leader looks once more. Needs the lock of the state.
 /// </summary>
-internal sealed class CompactionSchedule(TopicState state, MessageStore store, CompactionOptions options, IClock clock)
+internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, CompactionOptions options, IClock clock)
 {
-    private const double UsualShare = 0.5;
     private const double ShortageShare = 0.125;
     private const double ForcedShare = 0;
-    private const double GrowthShareMin = 0.25;
+
+    // Below this fraction of the least growth, a partition is not worth a look for the number of its messages.
+    private const int SmallPartitionFraction = 16;
 
     private readonly Dictionary<Partition, History> _histories = [];
-    private readonly Queue<Partition> _turns = [];
-    private long _searchAtMicros;
 
-    /// <summary>The next look that is due, for the partitions in turn; null if there is none.</summary>
+    /// <summary>Whether publishes are refused until passes have made room, so that these should not pause.</summary>
+    public bool HoldsPublishes => store.IsShortOfSpace || rounds.HoldsPublishes;
+
+    /// <summary>The look at a partition that is due; null if none is.</summary>
+    /// <param name="partition">A compacted partition.</param>
     /// <param name="timeMicros">The time of the log.</param>
-    public CompactionPlan? Next(long timeMicros)
+    public CompactionPlan? PlanFor(Partition partition, long timeMicros)
     {
-        if (_turns.Count == 0 && clock.MonotonicMicros >= _searchAtMicros)
-            BeginSearch();
-        while (_turns.TryDequeue(out Partition? partition))
+        History history = HistoryOf(partition);
+        if (clock.MonotonicMicros < history.RetryAtMicros)
+            return null;
+        CompactionSettings times = history.Times;
+        long lagMicros = Math.Min(options.LagMicros, times.LagMsMax * 1_000 ?? long.MaxValue);
+        long cutoffMicros = timeMicros - Math.Max(store.IsShortOfSpace ? 0 : lagMicros, times.LagMsMin * 1_000);
+        var plan = new CompactionPlan(partition, timeMicros, cutoffMicros, times.GoingShareMin);
+        CompactionProgress progress = partition.Compaction ?? new CompactionProgress();
+        if (progress.HasCursor)
+            return plan with { TombstonesUntil = progress.TombstonesUntil };
+
+        long markAgeMicros = timeMicros - progress.MarkMicros;
+        bool isMarkDue = markAgeMicros >= (times.TombstoneMs * 1_000) + options.TombstoneMarginMicros;
+        ulong tombstonesUntil = isMarkDue ? progress.Mark : 0;
+        plan = plan with { TombstonesUntil = tombstonesUntil, SetsMark = tombstonesUntil == progress.Mark };
+        if (rounds.Find(partition) is not { } round)
+            return KeepIfDue(plan, history);
+        // Any other pass would add later messages to the blocks that the round measures.
+        if (!round.Horizons.ContainsKey(partition))
+            return null;
+        return plan with { CutoffMicros = long.MaxValue, AlwaysCopies = true, Round = round };
+    }
+
+    /// <summary>Forgets all partitions.</summary>
+    public void Clear() => _histories.Clear();
+
+    /// <summary>Forgets those of deleted topics.</summary>
+    public void ForgetRemoved()
+    {
+        foreach (Partition partition in _histories.Keys)
         {
-            if (partition is { IsRemoved: false, Topic.Settings.Compact: true }
-                && PlanFor(partition, timeMicros, store.IsShortOfSpace) is { } plan)
-                return plan;
+            if (partition.IsRemoved)
+                _histories.Remove(partition);
         }
-        return null;
     }
 
     /// <summary>A look has ended, and so has its pass if there was one.</summary>
     public void NoteEnd(CompactionRun run)
     {
         CompactionPlan plan = run.Plan;
+        plan.Round?.Horizons.Remove(plan.Partition);
         History history = HistoryOf(plan.Partition);
         history.Looked = new Place(run.Horizon, run.NextMicros ?? plan.TimeMicros);
-        history.WasShort = plan.GoingShareMin < UsualShare;
+        history.WasShort = plan.GoingShareMin <= ShortageShare;
         history.UsedMark = plan.TombstonesUntil;
         history.Failures = 0;
         history.Obstacle = null;
         if (run.IsPass || run.GoingBytes == 0)
             history.Clean = history.Looked;
-        // Each new byte makes about one more go, so the next look waits until half of all could.
-        long bytes = plan.Partition.BlockBytes + plan.Partition.Extents
-            .TakeWhile(extent => !run.IsPass && extent.Key.First < run.Horizon).Sum(extent => (long)extent.Bytes);
-        double goingShare = run.IsPass ? 0 : run.GoingBytes / Math.Max(1.0, run.Survey.TotalBytes);
-        history.GrowthBytes = (long)(bytes * Math.Max(GrowthShareMin, 1 - (goingShare / UsualShare)));
+        AwaitGrowth(history, run);
         PauseForcing(history, run);
     }
 
@@ -97,6 +129,23 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         partition.Find(Math.Max(place.Offset, partition.FirstOriginal)) is { } extent
         && Math.Max(extent.FirstMicros, place.Micros) <= timeMicros;
 
+    // The next look waits until enough could go: each new byte replaces about one, and each tombstone a message.
+    private void AwaitGrowth(History history, CompactionRun run)
+    {
+        Partition partition = run.Plan.Partition;
+        double wantedShare = history.Times.GoingShareMin;
+        double goingShare = run.IsPass ? 0 : run.GoingBytes / Math.Max(1.0, run.Survey.TotalBytes);
+        double missingShare = Math.Max(wantedShare / 4, wantedShare - goingShare);
+        long bytes = partition.BlockBytes + partition.Extents
+            .TakeWhile(extent => !run.IsPass && extent.Key.First < run.Horizon).Sum(extent => (long)extent.Bytes);
+        history.GrowthBytes = (long)(bytes * missingShare / (1 - wantedShare));
+        double messages = (double)partition.MessageCount - (partition.End - run.Horizon);
+        history.GrowthMessages = (long)(messages * missingShare);
+        history.LookedAtMicros = clock.MonotonicMicros;
+        history.CountAtMicros =
+            clock.MonotonicMicros + (long)(1e6 * run.Survey.TotalBytes / options.CountedBytesPerSecond);
+    }
+
     private void PauseForcing(History history, CompactionRun run)
     {
         long now = clock.MonotonicMicros;
@@ -106,18 +155,6 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         long pauseMicros = (long)(1e6 * run.Survey.KeptBytes / options.ForcedBytesPerSecond);
         pauseMicros = Math.Min(Math.Max(pauseMicros, options.PauseMicros), options.PatienceMicros);
         history.ForceAtMicros = Math.Max(now + pauseMicros, history.CreditMicros);
-    }
-
-    private void BeginSearch()
-    {
-        _searchAtMicros = clock.MonotonicMicros + options.SearchMicros;
-        foreach (Partition partition in _histories.Keys)
-        {
-            if (partition.IsRemoved)
-                _histories.Remove(partition);
-        }
-        foreach (Topic topic in state.Topics.Where(topic => topic.Settings.Compact))
-            Array.ForEach(topic.Partitions, _turns.Enqueue);
     }
 
     private History HistoryOf(Partition partition)
@@ -135,42 +172,49 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         return history;
     }
 
-    private CompactionPlan? PlanFor(Partition partition, long timeMicros, bool isShortOfSpace)
+    private CompactionPlan? KeepIfDue(CompactionPlan plan, History history)
     {
-        History history = HistoryOf(partition);
-        if (clock.MonotonicMicros < history.RetryAtMicros)
-            return null;
+        Partition partition = plan.Partition;
         CompactionSettings times = history.Times;
-        long lagMicros = isShortOfSpace ? 0 : Math.Min(options.LagMicros, times.LagMsMax * 1_000 ?? long.MaxValue);
-        long cutoffMicros = timeMicros - Math.Max(lagMicros, times.LagMsMin * 1_000);
-        CompactionProgress progress = partition.Compaction ?? new CompactionProgress();
-        if (progress.HasCursor)
-            return new(partition, timeMicros, cutoffMicros, UsualShare) { TombstonesUntil = progress.TombstonesUntil };
-
-        long markAgeMicros = timeMicros - progress.MarkMicros;
-        bool isMarkDue = markAgeMicros >= (times.TombstoneMs * 1_000) + options.TombstoneMarginMicros;
-        ulong tombstonesUntil = isMarkDue ? progress.Mark : 0;
-        bool hasExpired = tombstonesUntil > history.UsedMark;
+        bool hasExpired = plan.TombstonesUntil > history.UsedMark;
         bool HasWaited(Place from, long micros) =>
-            HasOlder(partition, from, Math.Min(cutoffMicros, timeMicros - micros));
+            HasOlder(partition, from, Math.Min(plan.CutoffMicros, plan.TimeMicros - micros));
         bool isForced = times.LagMsMax is { } lagMsMax && clock.MonotonicMicros >= history.ForceAtMicros
             && (hasExpired || HasWaited(history.Clean, lagMsMax * 1_000));
         bool mayDropTombstones = hasExpired && times.LagMsMax is null;
-        bool mayMakeRoom = isShortOfSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
+        bool mayMakeRoom = store.IsShortOfSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
         bool isOverdue = HasWaited(history.Looked, options.PatienceMicros);
         bool isDue = isForced || mayDropTombstones || mayMakeRoom || isOverdue
-            || HasGrown(partition, history, cutoffMicros) || CompactionMutants.IdlePartitionsNeverRest;
+            || HasGrown(partition, history, plan.CutoffMicros) || MayBeMostlyDeleted(plan, history)
+            || CompactionMutants.IdlePartitionsNeverRest;
         if (!isDue || partition.First == partition.End)
         {
             history.Obstacle = null;
             return null;
         }
-        double share = isShortOfSpace ? ShortageShare : UsualShare;
-        return new(partition, timeMicros, cutoffMicros, isForced ? ForcedShare : share)
+        if (isForced)
         {
-            TombstonesUntil = tombstonesUntil,
-            SetsMark = tombstonesUntil == progress.Mark,
-        };
+            // Removed messages stay on the disk until a pass has covered the rest of their file.
+            bool holdsRemoved = partition.Extents is [{ } oldest, ..] && oldest.Key.First < partition.FirstOriginal;
+            return plan with { GoingShareMin = ForcedShare, AlwaysCopies = holdsRemoved };
+        }
+        return store.IsShortOfSpace ? plan with { GoingShareMin = Math.Min(ShortageShare, times.GoingShareMin) } : plan;
+    }
+
+    // Tombstones take little space and can free much, so their number counts too.
+    private bool MayBeMostlyDeleted(CompactionPlan plan, History history)
+    {
+        Partition partition = plan.Partition;
+        if (partition.Bytes < options.GrowthBytesMin / SmallPartitionFraction
+            || clock.MonotonicMicros < history.CountAtMicros || !HasOlder(partition, history.Looked, plan.CutoffMicros))
+            return false;
+        ulong from = Math.Max(history.Looked.Offset, partition.FirstOriginal);
+        ulong until = partition.End;
+        // It is not known how many messages of a file that still grows are old enough. They count once in a while.
+        if (clock.MonotonicMicros < history.LookedAtMicros + options.LagMicros)
+            until = partition.Find(from, notBeforeMicros: plan.CutoffMicros + 1)?.Key.First ?? until;
+        long wanted = history.GrowthMessages ?? (long)(partition.BlockMessages * history.Times.GoingShareMin);
+        return until > from && (long)(until - from) >= wanted;
     }
 
     private bool HasGrown(Partition partition, History history, long cutoffMicros)
@@ -179,7 +223,9 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
         Extent? extent = partition.Find(history.Looked.Offset);
         for (; extent?.LastMicros <= cutoffMicros; extent = partition.Find(extent.End))
             bytes += extent.Bytes;
-        return bytes >= Math.Max(options.GrowthBytesMin, history.GrowthBytes ?? partition.BlockBytes);
+        double share = history.Times.GoingShareMin;
+        long firstGrowthBytes = (long)(partition.BlockBytes * share / (1 - share));
+        return bytes >= Math.Max(options.GrowthBytesMin, history.GrowthBytes ?? firstGrowthBytes);
     }
 
     // An offset, and a time that no message from there on is older than.
@@ -208,6 +254,15 @@ internal sealed class CompactionSchedule(TopicState state, MessageStore store, C
 
         /// <summary>The growth that is worth another look; null before the first.</summary>
         public long? GrowthBytes { get; set; }
+
+        /// <summary>The same as a number of messages.</summary>
+        public long? GrowthMessages { get; set; }
+
+        /// <summary>When that number may lead to a look again.</summary>
+        public long CountAtMicros { get; set; } = long.MinValue;
+
+        /// <summary>When the last look ended.</summary>
+        public long LookedAtMicros { get; set; } = long.MinValue;
 
         public long ForceAtMicros { get; set; } = long.MinValue;
 
