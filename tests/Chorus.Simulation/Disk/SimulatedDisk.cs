@@ -79,9 +79,17 @@ internal sealed class SimulatedDisk(EventQueue world, SeededRandom random, DiskP
         Step(job, job.Write, () =>
         {
             long charged = Math.Max(1, Flushes - before + (Storage is { IsDirty: true } ? 1 : 0));
-            long readMicros = (Reads - readsBefore) * pace.ReadMicros;
-            Later(readMicros + (OnlyReads ? 0 : charged * FlushMicros()), () => Sync(job));
+            ChargeReads(Reads - readsBefore, () => Later(OnlyReads ? 0 : charged * FlushMicros(), () => Sync(job)));
         });
+    }
+
+    // One at a time, so that a job of many reads becomes fast as soon as its disk does.
+    private void ChargeReads(long count, Action next)
+    {
+        if (count == 0 || pace.ReadMicros == 0)
+            next();
+        else
+            Later(pace.ReadMicros, () => ChargeReads(count - 1, next));
     }
 
     private void Sync(IDiskJob job)
