@@ -131,6 +131,8 @@ internal sealed class TestProcess
         Bootstrap = _node.Bootstrap,
         Raft = Raft,
         TickMicros = TickMicros,
+        // The test decides how long a node was off, and its clock is never wrong.
+        TrustsClock = true,
         Snapshots = _world.Options.Snapshots,
         Seed = _world.Random.NextBits(),
     };

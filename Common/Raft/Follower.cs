@@ -112,8 +112,10 @@ internal sealed class Follower(NodeState state, Campaign campaign)
             if (m.Commit > state.Verified)
                 last = state.Verified;
         }
+        // The sender of an old heartbeat may lead this term too, and would take its number for that of a new round.
+        ulong round = m.Term == state.Term ? m.Round : 0;
         state.Send(
-            new HeartbeatResponse(state.Self, state.Incarnation, m.From, state.Term, m.Round, last)
+            new HeartbeatResponse(state.Self, state.Incarnation, m.From, state.Term, round, last)
             {
                 LeaseMicros = state.Options.LeaseMicros,
             },

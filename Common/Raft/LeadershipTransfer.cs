@@ -56,7 +56,7 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
             return TransferProposal.NotVoter;
         if ((target.IsNone ? MostUpToDate() : Answering(target)) is not { } peer)
             return TransferProposal.Silent;
-        if (HasStalled(peer))
+        if (HasStalled(peer) || state.HoldsCampaignsAt(peer.Id))
             return TransferProposal.Stalled;
         Target = peer.Id;
         HasBegun = true;
@@ -129,8 +129,13 @@ internal sealed class LeadershipTransfer(NodeState state, Replication replicatio
         return best;
     }
 
-    private bool IsBetter(Progress peer, Progress other) =>
-        peer.Match > other.Match || (peer.Match == other.Match && PriorityOf(peer) > PriorityOf(other));
+    private bool IsBetter(Progress peer, Progress other)
+    {
+        bool holdsCampaigns = state.HoldsCampaignsAt(peer.Id);
+        if (holdsCampaigns != state.HoldsCampaignsAt(other.Id))
+            return !holdsCampaigns;
+        return peer.Match > other.Match || (peer.Match == other.Match && PriorityOf(peer) > PriorityOf(other));
+    }
 
     private int PriorityOf(Progress peer) => state.Configuration.Find(peer.Id)?.Priority ?? 0;
 }

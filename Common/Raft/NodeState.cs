@@ -118,6 +118,9 @@ internal sealed class NodeState
     /// <summary>Whether the node leaves elections to the other voters.</summary>
     public bool HoldsCampaigns { get; set; }
 
+    /// <summary>Tells which other voters are known to leave elections to the others.</summary>
+    public Func<NodeId, bool> HoldsCampaignsAt { get; set; } = _ => false;
+
     /// <summary>Whether entries wait in the effects to be taken.</summary>
     public bool HasUntakenAppend => Effects.AppendUntil > Effects.AppendFrom;
 

@@ -428,6 +428,13 @@ public sealed class RaftNode
     /// <summary>Keeps the node from campaigning, even if its leader asks for that. It still votes.</summary>
     internal void HoldCampaigns(bool holds) => _state.HoldsCampaigns = holds;
 
+    /// <summary>Tells which other voters are known to hold their campaigns; no leader hands over to them.</summary>
+    internal Func<NodeId, bool> HoldsCampaignsAt
+    {
+        get => _state.HoldsCampaignsAt;
+        set => _state.HoldsCampaignsAt = value;
+    }
+
     /// <summary>The first entry of the own log that a leader's entries would replace; null if there is none.</summary>
     internal LogIndex? FirstConflictWith(EntryRange entries)
     {
@@ -555,6 +562,6 @@ public enum TransferProposal : byte
     /// </summary>
     Silent,
 
-    /// <summary>The successor responds, but has long stored none of the entries that it lacks.</summary>
+    /// <summary>The successor responds, but its disk hangs, or it has long stored none of what it lacks.</summary>
     Stalled,
 }

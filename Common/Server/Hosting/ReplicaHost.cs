@@ -421,7 +421,7 @@ public sealed class ReplicaHost(
             : join.At(join.IsWildcard ? options.AdvertisedPeerEndpoint.Host : options.AdvertisedHost).ToString(),
         Bootstrap = bootstrap,
         IsRestored = options.Restored && !_hasStarted,
-        TrustsClock = options.TrustClock,
+        TrustsClock = options.TrustClock && !_hasStarted,
         Raft = options.Raft,
         Snapshots = options.Snapshots,
         ApplyBytesPerRound = options.ApplyBytesPerRound,

@@ -79,8 +79,8 @@ public sealed record ReplicaHostOptions
     public bool Restored { get; init; }
 
     /// <summary>
-    /// Lets a single voter believe its clock although that says that it was off for more than three days. Whatever has
-    /// expired by that clock is then deleted. Set it for one start. Default false.
+    /// Lets the time of the log jump to the voters' clocks when this node leads, however far behind it is. Whatever has
+    /// expired by those clocks is then deleted. Set it for one start. Default false.
     /// </summary>
     public bool TrustClock { get; init; }
 

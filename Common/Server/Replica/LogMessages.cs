@@ -97,10 +97,10 @@ internal static partial class LogMessages
     public static partial void ClockDiffers(this ILogger logger, NodeId node, long seconds, string side);
 
     [LoggerMessage(7000, LogLevel.Warning,
-        "its clock is {Days} days ahead of the time in the log, and no other voter can confirm it, so keys and "
-            + "messages expire as if those days had not passed. If the clock is wrong, correct it. If it is right, "
-            + "restart this node once with -trust-clock: all that is stored then ages by those days")]
-    public static partial void ClockUnconfirmed(this ILogger logger, NodeId node, long days);
+        "the time in the log is {Days} days behind the clocks, and catches up only by 15 s a minute, so that nothing "
+            + "is deleted at once. If the clocks are wrong, correct them. If they are right, you can restart each "
+            + "voter once with -trust-clock: all that is stored then ages by those days, and may expire")]
+    public static partial void LogTimeLags(this ILogger logger, NodeId node, long days);
 
     [LoggerMessage(21, LogLevel.Information, "its clock and the time in the log agree again")]
     public static partial void ClockAgrees(this ILogger logger, NodeId node);

@@ -23,7 +23,7 @@ internal sealed record ReplicaContext(
     {
         IClock clock = ports.Clock;
         var counters = new ReplicaCounters { WriteTimes = new WriteTimes(clock) };
-        var time = new LogClock(options.Id, clock, log, logger) { TrustsOwnClock = options.TrustsClock };
+        var time = new LogClock(options.Id, clock, log, logger) { TrustsClocks = options.TrustsClock };
         RecoveredState recovered = Recover(options, log, ports.Snapshots, out long hardStates);
         RaftOptions raft = options.Raft with
         {
@@ -54,6 +54,7 @@ internal sealed record ReplicaContext(
         var forwarding = new Forwarding(node, link, clock);
         IStateSize? size = machine.Find<IStateSize>();
         var voters = new VoterResources(options.Id, size is null ? 0 : options.MemoryQuotaBytes, node, clock);
+        node.HoldsCampaignsAt = voters.DiskHangs;
         var survey = new MemberSurvey(options, node, state, forwarding, clock, logger)
         {
             Resources = voters,

@@ -30,6 +30,7 @@ public sealed class Keyring
     private static (string? Folder, string? Name) _chosen;
 
     private volatile Held _held;
+    private bool _isRefreshing;
 
     private Keyring(string folder, string name)
     {
@@ -87,8 +88,17 @@ public sealed class Keyring
     /// <exception cref="KeyringException">A key is missing or damaged; the previous keys stay in use.</exception>
     internal void Reload() => _held = Read();
 
-    /// <summary>Reads the folder again. What can no longer be read stays as it was.</summary>
-    internal void Refresh()
+    /// <summary>
+    /// Has another thread read the folder again, unless one is doing so: the caller may be a replica's loop, which must
+    /// not wait for a disk. What can no longer be read stays as it was.
+    /// </summary>
+    internal void BeginRefresh()
+    {
+        if (!Interlocked.Exchange(ref _isRefreshing, true))
+            ThreadPool.UnsafeQueueUserWorkItem(static keys => keys.Refresh(), this, preferLocal: false);
+    }
+
+    private void Refresh()
     {
         try
         {
@@ -97,6 +107,10 @@ public sealed class Keyring
         catch (KeyringException)
         {
             // Somebody is at it: there is another time.
+        }
+        finally
+        {
+            Volatile.Write(ref _isRefreshing, false);
         }
     }
 

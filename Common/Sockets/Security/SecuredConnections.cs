@@ -46,6 +46,7 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
         // one several times meanwhile.
         _mayHaveOtherKey = happened != SocketEventKind.HandshakeFailedAuthentication;
         DueMs = Math.Min(DueMs, Environment.TickCount64 + PauseMs);
+        keys.BeginRefresh();
     }
 
     /// <summary>Connects anew where that is due.</summary>
@@ -56,7 +57,6 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
         DueMs = long.MaxValue;
         if (_mayHaveOtherKey)
             _turn++;
-        keys.Refresh();
         foreach (string address in _addresses)
         {
             Close(address);
@@ -75,6 +75,7 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
             || DueMs != long.MaxValue)
             return;
         (_mayHaveOtherKey, DueMs) = (true, nowMs + PauseMs);
+        keys.BeginRefresh();
         socket.Touch();
         _addresses.ForEach(Close);
     }

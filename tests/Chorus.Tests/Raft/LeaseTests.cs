@@ -171,6 +171,18 @@ public sealed class LeaseTests
     }
 
     [Fact]
+    public void The_response_to_a_heartbeat_of_an_earlier_term_confirms_no_round()
+    {
+        var cluster = new TestCluster(3, options: Options);
+        TestNode leader = cluster.Elect("a");
+        cluster.Deliver();
+        var old = new HeartbeatRequest(
+            leader.Id, leader.Incarnation, Say.Node("b"), Say.In(leader.Node.Term.Value - 1), LogIndex.Zero, Round: 7);
+        cluster["b"].Receive(old);
+        Assert.Equal(0ul, Assert.IsType<HeartbeatResponse>(cluster["b"].Outbox[^1].Message).Round);
+    }
+
+    [Fact]
     public void Voters_that_restart_with_a_shorter_timeout_keep_the_longer_promise()
     {
         var cluster = new TestCluster(3, options: Options);

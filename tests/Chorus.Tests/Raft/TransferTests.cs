@@ -41,6 +41,18 @@ public sealed class TransferTests
     }
 
     [Fact]
+    public void A_voter_that_would_not_campaign_is_neither_chosen_nor_accepted()
+    {
+        var cluster = new TestCluster(3);
+        TestNode leader = cluster.Elect("a");
+        cluster.Deliver();
+        leader.Node.HoldsCampaignsAt = id => id.Value == "b";
+        Assert.Equal(TransferProposal.Stalled, Transfer(leader, "b"));
+        Assert.Equal(TransferProposal.Accepted, Transfer(leader, ""));
+        Assert.Equal(Say.Node("c"), leader.Node.TransferTarget);
+    }
+
+    [Fact]
     public void A_voter_that_is_slow_but_makes_progress_gets_more_time_at_the_next_attempt()
     {
         var cluster = new TestCluster(3);

@@ -84,10 +84,10 @@ public sealed class LogClockTests : IDisposable
     public void Clocks_that_begin_years_behind_are_believed_once_a_majority_has_been_right_for_a_while()
     {
         LogClock time = Leading(Clock(voters: 3));
-        _clock.WallAheadMicros = 50 * Year;
-        Pass(time, 9 * 60 * Second, 50 * Year, 0);
+        _clock.WallAheadMicros = 55 * Year;
+        Pass(time, 9 * 60 * Second, 55 * Year, 0);
         Assert.True(_clock.UnixMicros - time.NowMicros > Hour);
-        Pass(time, 2 * 60 * Second, 50 * Year, 0);
+        Pass(time, 2 * 60 * Second, 55 * Year, 0);
         Assert.Equal(_clock.UnixMicros, time.NowMicros);
     }
 
@@ -156,6 +156,41 @@ public sealed class LogClockTests : IDisposable
         world.Ask(new Request { Write = SessionWorld.Set("k", "2") });
         long expected = isBelieved ? stopped + pause : stopped;
         Assert.InRange(world.Log.LastTimeMicros, expected - (60 * Second), expected + (60 * Second));
+    }
+
+    [Fact]
+    public void A_restart_does_not_jump_over_a_lag_with_which_records_were_written()
+    {
+        using var world = new SessionWorld();
+        world.Ask(new Request { Write = SessionWorld.Set("k", "1") });
+        world.Clock.WallAheadMicros = 4 * Day;
+        world.Restart();
+        world.Clock.MonotonicMicros += 8 * Day;
+        world.Run(20);
+        world.Ask(new Request { Write = SessionWorld.Set("k", "2") });
+        long written = world.Log.LastTimeMicros;
+        Assert.InRange(world.Clock.UnixMicros - written, Day, LogClock.PauseMicrosMax);
+
+        world.Clock.MonotonicMicros += Hour;
+        world.Restart();
+        Assert.InRange(world.Log.LastTimeMicros - written, Hour - Second, Hour + Second);
+    }
+
+    [Fact]
+    public void A_lag_that_one_wrong_clock_has_caused_is_closed_without_a_jump_unless_the_operator_asks_for_it()
+    {
+        _clock.MonotonicMicros = LogClock.PlausibleFromMicros + Year;
+        _log.Append(One, RecordKind.NoOp, _clock.UnixMicros, default);
+        _clock.MonotonicMicros += 8 * Day;
+        LogClock time = Clock(voters: 3);
+        Hear(time, -50 * Year);
+        long before = Leading(time).NowMicros;
+        Pass(time, Hour, 0, 0);
+        Assert.InRange(time.NowMicros - before, Hour, Hour + (Hour / LogClock.CorrectionPart));
+
+        time.TrustsClocks = true;
+        Pass(time, Second, 0, 0);
+        Assert.Equal(_clock.UnixMicros, time.NowMicros);
     }
 
     [Fact]

@@ -42,9 +42,9 @@ internal sealed class LeadershipTransferHandler(ReplicaOptions options, RaftNode
             TransferProposal.Stalled => new(
                 Code.Refused,
                 target.IsNone
-                    ? "no other voter stores new entries"
-                    : $"{target} responds, but does not store new entries; its disk may be hung or full",
-                "See Client status, and name a voter that does not lag"),
+                    ? "no other voter has a disk that works"
+                    : $"{target} responds, but its disk hangs or stores no new entries",
+                "See Client status, and name a voter whose disk works"),
             _ => OperatorAnswer.NotLeader,
         });
     }

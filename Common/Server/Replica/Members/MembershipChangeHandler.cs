@@ -161,7 +161,7 @@ internal sealed class MembershipChangeHandler(
         foreach (PeerStatus peer in node.Peers)
         {
             bool mayLead = peer.RecentlyActive && next.IsTargetVoter(peer.Id)
-                && node.Configuration.IsTargetVoter(peer.Id);
+                && node.Configuration.IsTargetVoter(peer.Id) && !node.HoldsCampaignsAt(peer.Id);
             if (!mayLead || peer.Match < most)
                 continue;
             (most, successor) = (peer.Match, peer.Id);

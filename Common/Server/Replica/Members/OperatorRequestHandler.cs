@@ -34,7 +34,8 @@ internal sealed class OperatorRequestHandler(
     };
 
     private static readonly OperatorAnswer NoSuccessor = new(
-        Code.Refused, "the change would remove the leader's vote, and none of the remaining voters answers",
+        Code.Refused,
+        "the change would remove the leader's vote, and none of the remaining voters answers and has a working disk",
         "Start another voter first; see Client members list");
 
     /// <summary>Goes on with what waits for a commit or for another leader; called once a round.</summary>

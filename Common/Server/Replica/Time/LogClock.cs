@@ -10,9 +10,10 @@ namespace Chorus.Common.Replica;
 /// the loop's thread.
 /// </summary>
 /// <remarks>
-/// Keys, sessions and messages expire by this time, so a jump ahead deletes data. A time that waits for a clock which
-/// was set back would keep all sessions and show no lag. A follower takes the time from records that come as they are
-/// made, so that it goes on from there when it leads. See <c>docs/design/time.md</c>.
+/// Keys, sessions and messages expire by this time, so a jump ahead deletes data. It therefore skips the pause before a
+/// start, but not a lag with which records have been written. A time that waits for a clock which was set back would
+/// keep all sessions and show no lag. A follower takes the time from records that come as they are made, so that it
+/// goes on from there when it leads. See <c>docs/design/time.md</c>.
 /// </remarks>
 internal sealed class LogClock
 {
@@ -25,10 +26,10 @@ internal sealed class LogClock
     public const long DifferenceMaxMicros = 60_000_000;
 
     /// <summary>
-    /// A majority of clocks that has been ahead by more than this for <see cref="FarPatienceMicros"/> is believed at
-    /// once, for the way there would take too long: a machine without a battery begins in 1970.
+    /// The beginning of 2020. An earlier time of the log cannot be right: a machine without a battery begins in 1970.
+    /// From there it jumps to a majority of clocks that has been far ahead for <see cref="FarPatienceMicros"/>.
     /// </summary>
-    public const long FarMicros = 86_400_000_000;
+    public const long PlausibleFromMicros = 1_577_836_800_000_000;
 
     /// <summary>How long the clocks must be far ahead before they are believed.</summary>
     public const long FarPatienceMicros = 600_000_000;
@@ -37,13 +38,14 @@ internal sealed class LogClock
     /// The longest pause that is believed without a majority of two or more clocks. It covers a weekend, and is less
     /// than half of the default retention of topics.
     /// </summary>
-    public const long PauseMicrosMax = 3 * FarMicros;
+    public const long PauseMicrosMax = 3 * DayMicros;
 
     // The clocks of others seem behind by the travel time of their messages. So where the node's own clock is this
     // close to the majority's time, it is taken as the more exact one: to jump to, and to be drawn towards.
     private const long JumpToleranceMicros = 1_000_000;
     private const long AimToleranceMicros = 10_000_000;
 
+    private const long DayMicros = 86_400_000_000;
     private const long AnchorMicros = 10_000;
     private const long LookMicros = 1_000_000;
     private const long SayAgainMicros = 600_000_000;
@@ -73,8 +75,15 @@ internal sealed class LogClock
     /// <summary>The wall clocks of the voters.</summary>
     public VoterClocks Voters { get; }
 
-    /// <summary>Whether the operator vouches for this node's clock, however long the pause before the start.</summary>
-    public bool TrustsOwnClock { get; init; }
+    /// <summary>
+    /// Whether the operator vouches for the voters' clocks: the time then jumps to them when this node first leads.
+    /// </summary>
+    public bool TrustsClocks { get; set; }
+
+    /// <summary>
+    /// How far the time is behind the clocks of a majority; 0 for up to a minute, and null if fewer clocks are known.
+    /// </summary>
+    public long? LagMicros { get; private set; }
 
     /// <summary>Whether the node has led or heard a new record since its start. Until then it can only guess.</summary>
     public bool IsRunning => _anchor is not null;
@@ -145,9 +154,11 @@ internal sealed class LogClock
             return;
         _lookAt = now + LookMicros;
         Aim(now);
+        LagMicros = null;
         if (_anchor is null && _aim is null)
             return;
-        BelieveFar(now);
+        if (_anchor is not null && _aim is { } aim)
+            CatchUp(now + aim.From, now, leads);
         WallAheadMicros = _clock.UnixMicros - NowMicros;
         Say(now);
     }
@@ -158,15 +169,16 @@ internal sealed class LogClock
         long wall = _clock.UnixMicros;
         if (Mutants.OwnClockBelievedAtStart)
             return Math.Max(wall, _log.LastTimeMicros);
-        if (!Voters.IsAlone && Voters.Agreed() is { } agreed)
-            return Math.Max(OwnIfNear(wall, agreed.ReachedMicros, JumpToleranceMicros), _log.LastTimeMicros);
+        AgreedTime? agreed = Voters.IsAlone ? null : Voters.Agreed();
+        long clocks = OwnIfNear(wall, agreed?.ReachedMicros ?? Voters.EarliestMicros, JumpToleranceMicros);
 
         // A directory that no replica of this release has run on has no record of when it was last in use.
-        long unconfirmed = OwnIfNear(wall, Voters.EarliestMicros, JumpToleranceMicros);
-        long lastKnown = Math.Max(_log.PreviousRun?.LogTimeMicros ?? 0, _log.LastTimeMicros);
-        bool isBelieved = TrustsOwnClock || _log.PreviousRun is null || lastKnown == 0
-            || unconfirmed - lastKnown <= PauseMicrosMax;
-        return isBelieved ? Math.Max(unconfirmed, _log.LastTimeMicros) : lastKnown;
+        if (TrustsClocks || _log.PreviousRun is not { } run)
+            return Math.Max(clocks, _log.LastTimeMicros);
+        long lastKnown = Math.Max(run.LogTimeMicros, _log.LastTimeMicros);
+        long pause = Math.Max(0, clocks - run.LagMicros - lastKnown);
+        bool isBelieved = agreed is not null || pause <= PauseMicrosMax || lastKnown == 0;
+        return isBelieved ? lastKnown + pause : lastKnown;
     }
 
     private void Aim(long now)
@@ -187,18 +199,16 @@ internal sealed class LogClock
     private static long OwnIfNear(long wall, long agreed, long toleranceMicros) =>
         Math.Abs(wall - agreed) <= toleranceMicros ? wall : agreed;
 
-    private void BelieveFar(long now)
+    private void CatchUp(long agreed, long now, bool leads)
     {
-        if (_aim is not { } aim || Voters.IsAlone || now + aim.From - NowMicros <= FarMicros)
-        {
-            _farSince = null;
-            return;
-        }
-        _farSince ??= now;
-        if (now - _farSince < FarPatienceMicros)
-            return;
-        _anchor = (now + aim.From, now);
-        _farSince = null;
+        long lag = agreed - NowMicros;
+        bool isFarBehind = NowMicros < PlausibleFromMicros && lag > DayMicros && !Voters.IsAlone;
+        _farSince = isFarBehind ? _farSince ?? now : null;
+        bool jumps = now - _farSince >= FarPatienceMicros || (leads && TrustsClocks);
+        TrustsClocks &= !leads;
+        if (jumps && lag > DifferenceMaxMicros)
+            (_anchor, lag) = ((agreed, now), 0);
+        LagMicros = lag > DifferenceMaxMicros ? lag : 0;
     }
 
     private void Say(long now)
@@ -213,9 +223,9 @@ internal sealed class LogClock
         if (_saidAt is { } said && now - said < SayAgainMicros)
             return;
         _saidAt = now;
-        if (Voters.IsAlone && WallAheadMicros > PauseMicrosMax)
+        if (LagMicros > DayMicros)
         {
-            _logger.ClockUnconfirmed(_self, WallAheadMicros / FarMicros);
+            _logger.LogTimeLags(_self, LagMicros.Value / DayMicros);
             return;
         }
         _logger.ClockDiffers(

@@ -6,7 +6,7 @@ namespace Chorus.Common.Replica;
 
 /// <summary>
 /// Keeps the <see cref="RunRecord"/> on disk up to date. It goes with the hard states that are written anyway, and gets
-/// a write of its own only in the two cases that <see cref="Work"/> names.
+/// a write of its own only in the cases that <see cref="Work"/> names.
 /// </summary>
 internal sealed partial class RunKeeper
 {
@@ -18,7 +18,7 @@ internal sealed partial class RunKeeper
     private readonly LogClock _time;
     private readonly long _ownPromiseMicros;
     private RunRecord _run;
-    private long _savedTimeMicros;
+    private RunRecord _saved;
 
     /// <summary>Must be made before the first hard state of the process is flushed.</summary>
     public RunKeeper(ReplicaContext replica)
@@ -26,7 +26,7 @@ internal sealed partial class RunKeeper
         (_node, _log, _time) = (replica.Node, replica.Log, replica.Time);
         _ownPromiseMicros = replica.Options.Raft.ElectionTimeoutTicks * replica.Options.TickMicros;
         RunRecord previous = _log.PreviousRun ?? new RunRecord(0, 0);
-        _savedTimeMicros = previous.LogTimeMicros;
+        _saved = previous;
         _run = previous with { PromiseMicros = Math.Max(previous.PromiseMicros, _ownPromiseMicros) };
         _log.NoteRun(_run);
         if (_node.KeepsLongerPromise && !_node.Configuration.IsOnlyVoter(_node.Self))
@@ -47,18 +47,30 @@ internal sealed partial class RunKeeper
         if (_run.PromiseMicros > _ownPromiseMicros && !_node.KeepsLongerPromise)
         {
             _log.NoteRun(_run = _run with { PromiseMicros = _ownPromiseMicros });
-            _log.SaveHardStateAgain();
+            Save();
         }
-        if (!_time.IsRunning || _time.NowMicros - _run.LogTimeMicros < NoteMicros)
+        if (!_time.IsRunning)
             return;
-        _log.NoteRun(_run = _run with { LogTimeMicros = _time.NowMicros });
+        long lagMicros = _time.LagMicros ?? _run.LagMicros;
+        if (_time.NowMicros - _run.LogTimeMicros < NoteMicros && Math.Abs(lagMicros - _run.LagMicros) < NoteMicros)
+            return;
+        _log.NoteRun(_run = _run with { LogTimeMicros = _time.NowMicros, LagMicros = lagMicros });
+
+        // The next start would jump over a lag that it does not know of, and keep one that has ended.
+        bool hasLagChanged =
+            lagMicros - _saved.LagMicros >= NoteMicros || _saved.LagMicros - lagMicros >= SaveMicros
+            || (lagMicros == 0 && _saved.LagMicros > 0);
+
         // A single voter must be able to tell weeks without a write from weeks for which it was switched off.
-        long unrecordedMicros = _run.LogTimeMicros - Math.Max(_savedTimeMicros, _log.LastTimeMicros);
-        if (unrecordedMicros >= SaveMicros && _node.Configuration.IsOnlyVoter(_node.Self))
-        {
-            _savedTimeMicros = _run.LogTimeMicros;
-            _log.SaveHardStateAgain();
-        }
+        long unrecordedMicros = _run.LogTimeMicros - Math.Max(_saved.LogTimeMicros, _log.LastTimeMicros);
+        if (hasLagChanged || (unrecordedMicros >= SaveMicros && _node.Configuration.IsOnlyVoter(_node.Self)))
+            Save();
+    }
+
+    private void Save()
+    {
+        _saved = _run;
+        _log.SaveHardStateAgain();
     }
 
     [LoggerMessage(7001, LogLevel.Information,
