@@ -114,7 +114,10 @@ internal static class CommandVersions
             ? "retries can take all workers of a queue for a while, a worker that is killed while it stops costs its "
                 + "jobs an attempt, a message that crashes an ordered consumer never becomes a dead letter, and "
             : "";
-        return $"{compression}{retries}a job that waits for its retry does not show its error. "
+        string limits = enabled >= Compaction
+            ? "the size limit of a compacted topic can remove keys that compaction would have saved, and "
+            : "";
+        return $"{compression}{retries}{limits}a job that waits for its retry does not show its error. "
             + $"Client command-version {Newest} changes that";
     }
 

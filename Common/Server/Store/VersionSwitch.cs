@@ -111,7 +111,8 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
                     $"this needs command version {needed}, and {member.Id} supports versions up to {supported}",
                     "Install the newer program on every member first");
             }
-            common = Math.Min(common, supported ?? CommandVersions.PreviousRelease);
+            // A member that is down is taken to run the founding release. No later request would switch any further.
+            common = Math.Min(common, supported ?? common);
         }
         byte version = (byte)Math.Max(common, needed);
         byte[] command = CommandVersions.Enable(version);
