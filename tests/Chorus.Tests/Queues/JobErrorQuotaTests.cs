@@ -8,12 +8,14 @@ namespace Chorus.Tests.Queues;
 /// <summary>The errors of jobs at a replica with a small memory quota.</summary>
 public sealed class JobErrorQuotaTests
 {
-    [Fact]
-    public async Task At_the_quota_a_job_is_released_without_its_error()
+    [Theory]
+    [InlineData(3_000)]
+    [InlineData(30_000)]
+    public async Task At_the_quota_or_beyond_their_share_of_it_jobs_are_released_without_their_errors(long quotaBytes)
     {
         using var folder = new TemporaryDirectory();
         using var replica = new RunningReplica(
-            "a", folder.Path, change: options => options with { MemoryQuotaBytes = 3_000 });
+            "a", folder.Path, change: options => options with { MemoryQuotaBytes = quotaBytes });
         await using var client = new ChorusClient(
             new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
         await using var store = new KeyValueStore(client);

@@ -7,11 +7,14 @@ using Google.Protobuf;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Takes the errors out of the receipts of failed jobs while the memory quota has no room for them. To refuse the
-/// command would stop the workers. Used by the leader's loop.
+/// Takes the errors out of the receipts of failed jobs while they have used their share of the memory quota, or it
+/// has no room for them. To refuse the command would stop the workers. Used by the leader's loop.
 /// </summary>
 internal sealed class JobErrorQuota(ReplicaContext replica, TopicState state)
 {
+    // An outage can fail every open job, and their errors must not take the memory that keys need.
+    private const int QuotaParts = 16;
+
     private readonly IStateSize? _size = replica.Machine.Find<IStateSize>();
     private long _quotaBytes;
 
@@ -25,8 +28,7 @@ internal sealed class JobErrorQuota(ReplicaContext replica, TopicState state)
     /// <summary>The command to append in place of a valid one.</summary>
     public ReadOnlySpan<byte> Fit(ReadOnlySpan<byte> command, byte version)
     {
-        if (version < CommandVersions.Settings || _quotaBytes == 0 || _size is null
-            || _size.UsedBytes + ((long)TopicMachine.ErrorCopies * command.Length) <= _quotaBytes)
+        if (version < CommandVersions.Settings || HasRoomFor(command.Length))
             return command;
         // A command with keys can only acknowledge jobs.
         var read = new StoreCommand(command);
@@ -39,5 +41,13 @@ internal sealed class JobErrorQuota(ReplicaContext replica, TopicState state)
             receipt.Error = ByteString.Empty;
         whole.Topic = steps.ToByteString();
         return whole.ToByteArray();
+    }
+
+    private bool HasRoomFor(int bytes)
+    {
+        if (_quotaBytes == 0 || _size is null)
+            return true;
+        return (long)TopicMachine.ErrorCopies * state.JobErrorBytes < _quotaBytes / QuotaParts
+            && _size.UsedBytes + ((long)TopicMachine.ErrorCopies * bytes) <= _quotaBytes;
     }
 }
