@@ -84,7 +84,9 @@ internal static class ProcessScripts
     /// <summary>Runs a command that fills a data directory. Prints its output, and then its exit code.</summary>
     public static string Fill(string data, IEnumerable<string> command) => $$"""
         data={{ShellWords.Quote(data)}}
-        mkdir -p "$(dirname "$data")" && { [ -d "$data" ] || mkdir -m 700 "$data"; } || exit 1
+        mkdir -p "$(dirname "$data")" || exit 1
+        if [ -g "$(dirname "$data")" ]; then mode=750; else mode=700; fi
+        [ -d "$data" ] || mkdir -m "$mode" "$data" || exit 1
         { {{ShellWords.Join(command)}} 2>&1 </dev/null; echo $?; } | tee "$data.restore.log" | sed 's/^/{{Mark}}/'
         rmdir "$data" 2>/dev/null || true
         """;

@@ -78,7 +78,7 @@ internal sealed class LoadCommand
     private bool IsOnlyForLoads(Option flag) => _context.ClusterFlags.All(common => common.Name != flag.Name);
 
     // Such a line may be an attempt to get a prompt, or come from a script whose command variable was empty. A file
-    // that describes no load may have been emptied by accident.
+    // that sets nothing may have been emptied by accident.
     private bool IsImplied(ParseResult parsed, LoadSettings settings)
     {
         bool IsGiven(Option flag) => parsed.GetResult(flag) is { Implicit: false };
@@ -87,8 +87,8 @@ internal sealed class LoadCommand
             && !(IsGiven(_context.Configuration) && IsDescribedByFile(settings));
     }
 
-    private static bool IsDescribedByFile(LoadSettings settings) => settings.All.Any(setting =>
-        setting.Origin == SettingOrigin.File && setting.Spec.Key.StartsWith("load.", StringComparison.Ordinal));
+    private static bool IsDescribedByFile(LoadSettings settings) =>
+        settings.All.Any(setting => setting.Origin == SettingOrigin.File);
 
     private IEnumerable<Option> Flags => [_context.Configuration, .. _settings, _context.Output];
 
