@@ -1,5 +1,4 @@
 using System.Runtime.InteropServices;
-using Chorus.Tests.Fixtures;
 using Chorus.Tests.Log;
 using Microsoft.Win32.SafeHandles;
 
