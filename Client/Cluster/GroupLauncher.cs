@@ -124,9 +124,12 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         {
             return (await Home.RunAsync("shards", "status").ConfigureAwait(false))?["groups"]?.AsArray();
         }
-        catch (ChorusException error)
-            when (error.Message.Contains("the cluster is not sharded", StringComparison.Ordinal))
+        catch (ChorusException error) when (error.Code == "refused")
         {
+            // Only the members of a sharded store name a group.
+            JsonObject? status = await Home.RunAsync("status").ConfigureAwait(false);
+            if (status?["nodes"]?.AsArray().Any(node => node?["group"] is not null) != false)
+                throw;
             return null;
         }
     }

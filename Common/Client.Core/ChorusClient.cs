@@ -149,7 +149,8 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         async ValueTask<ClientResult> RepeatAsync(ValueTask<ClientResult> first)
         {
             ClientResult result = await first.ConfigureAwait(false);
-            while (result is { Code: Code.Overloaded, Cure: TopicRules.VerifyingCure })
+            while (RefusalReason.IsVerifying(result.Code, result.Payload.Span)
+                || ReleasedTexts.SaysVerifying(result.Code, result.Cure))
             {
                 waiting?.Invoke(result.Message);
                 result = await Submit(kind, body, cancellation).ConfigureAwait(false);

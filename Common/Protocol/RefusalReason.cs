@@ -1,3 +1,5 @@
+using System.Text;
+
 namespace Chorus.Common.Protocol;
 
 /// <summary>
@@ -9,6 +11,12 @@ internal static class RefusalReason
     /// <summary>What a person does who sees <see cref="Moved"/>: clients that route follow it by themselves.</summary>
     public const string MovedCure = "Use a client that routes (Client or KvClient 0.3.0 or later), or an HTTP or "
         + "memcached port of any group";
+
+    /// <summary>
+    /// With <see cref="Code.Overloaded"/>: a removal waits until the voters have verified their files. Unlike the
+    /// others, this refusal ends by itself.
+    /// </summary>
+    public const string Verifying = "verifying";
 
     /// <summary>With <see cref="Code.Refused"/>: the write would exceed the memory quota.</summary>
     public static ReadOnlySpan<byte> MemoryFull => "memory_full"u8;
@@ -32,6 +40,10 @@ internal static class RefusalReason
     /// <summary>Whether a response refuses a write at the memory quota.</summary>
     public static bool IsMemoryFull(Code code, ReadOnlySpan<byte> payload) =>
         code == Code.Refused && payload.SequenceEqual(MemoryFull);
+
+    /// <summary>Whether a response holds back a removal while the voters verify their files.</summary>
+    public static bool IsVerifying(Code code, ReadOnlySpan<byte> payload) =>
+        code == Code.Overloaded && Ascii.Equals(payload, Verifying);
 
     /// <summary>Whether a response says that a disk will stay full.</summary>
     public static bool IsDiskFull(Code code, ReadOnlySpan<byte> payload) =>

@@ -91,7 +91,7 @@ internal sealed class KeyQueries(Func<byte[], ValueTask<ClientResult>> ask, Func
             BytesMax = (uint)bytesMax,
         };
         ClientResult result = await ask(query.ToByteArray()).ConfigureAwait(false);
-        if (result is { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation })
+        if (ReleasedTexts.SaysUnknownOperation(result.Code, result.Message))
         {
             result = result with
             {

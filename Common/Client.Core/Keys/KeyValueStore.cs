@@ -175,7 +175,7 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         {
             TopicReply.Types.Failure.None => new KeyVersion(version),
             TopicReply.Types.Failure.WrongOffset or null => null,
-            _ => throw TopicException.Of(reply),
+            _ => throw TopicException.Of(reply, publishes.ElementAtOrDefault((int)reply.Step)?.Topic),
         };
     }
 

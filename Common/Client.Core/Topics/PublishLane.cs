@@ -113,7 +113,7 @@ internal sealed class PublishLane(
             return true;
         }
         Exception error = reply is null ? batch.Reply.Exception?.InnerException ?? new OperationCanceledException()
-            : reply.Failure == Failure.OutOfOrder ? Overtakes() : TopicException.Of(reply);
+            : reply.Failure == Failure.OutOfOrder ? Overtakes() : TopicException.Of(reply, template.Topic);
         batch.Messages.ForEach(message => message.Fail(error));
         if (isAfterFailure)
             return false;

@@ -68,12 +68,18 @@ public class TopicException : ChorusClientException
     /// <summary>Why it was refused.</summary>
     public TopicError Error { get; }
 
+    /// <summary>The topic of the step that was refused; null if it is not known.</summary>
+    internal string? Topic { get; private init; }
+
     internal static TopicException Unavailable(string cause) => new(TopicError.Unavailable, cause);
 
-    internal static TopicException Of(TopicReply reply) => new(
+    internal static TopicException Of(TopicReply reply, string? topic = null) => new(
         Enum.TryParse(reply.Failure.ToString(), out TopicError error) && Enum.IsDefined(error)
             && Enum.IsDefined(reply.Failure) ? error : TopicError.Other,
-        reply.Message);
+        reply.Message)
+    {
+        Topic = topic,
+    };
 }
 
 /// <summary>Messages that a reader has not seen were trimmed, and no Logger has delivered them.</summary>

@@ -38,7 +38,7 @@ internal sealed class TopicRequests(ICommandClient client)
     public async ValueTask<TopicResult> ApplyAsync(TopicStep step, CancellationToken cancellation) =>
         await TryAsync(step, cancellation).ConfigureAwait(false) is var reply && reply.Failure == Failure.None
             ? reply.Results[0]
-            : throw TopicException.Of(reply);
+            : throw TopicException.Of(reply, step.Topic);
 
     /// <summary>Sends steps with any number of edits.</summary>
     /// <returns>The reply, or null if the condition of a key has failed; and the version of what was written.</returns>

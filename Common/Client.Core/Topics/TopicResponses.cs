@@ -44,16 +44,17 @@ internal static class TopicResponses
         || (error.InnerException is { } inner && IsDenial(inner));
 
     /// <summary>Whether a publish was refused because a certain topic is full.</summary>
-    public static bool IsFull(Exception? error, string topic) => error is TopicException { Error: TopicError.Full }
-        ? error.Message.StartsWith(TopicRules.FullText(topic), StringComparison.Ordinal)
+    public static bool IsFull(Exception? error, string topic) => error is TopicException { Error: TopicError.Full } full
+        ? full.Topic == topic
         : error is not null && IsFull(error.InnerException, topic);
 
     // Older servers, and DiskStorage, only say that they do not know the operation.
-    private static ClientResult Explain(in ClientResult result) => result switch
+    private static ClientResult Explain(in ClientResult result)
     {
-        { Code: Code.BadRequest, Message: KvCommandView.UnknownOperation } =>
-            result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" },
-        { Code: Code.BadRequest, Message: TopicRules.UnknownStep } => result with { Cure = "Upgrade the servers" },
-        _ => result,
-    };
+        if (ReleasedTexts.SaysUnknownOperation(result.Code, result.Message))
+            return result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" };
+        if (ReleasedTexts.SaysUnknownStep(result.Code, result.Message))
+            return result with { Cure = "Upgrade the servers" };
+        return result;
+    }
 }

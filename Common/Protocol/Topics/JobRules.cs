@@ -95,11 +95,6 @@ internal static class JobRules
     public static bool Suspects(this CrashWatch? watch, ulong offset) =>
         watch is { Lapses: >= 2 } && offset < watch.Until;
 
-    /// <summary>Whether the refusal of a full topic names another message than the one at a position.</summary>
-    public static bool BlamesOtherThan(ConsumerPosition position, string refusal) =>
-        refusal.Contains(UnfinishedText, StringComparison.Ordinal)
-        && !refusal.Contains($" {position.Offset} of partition {position.Partition}.", StringComparison.Ordinal);
-
     /// <summary>What the processes of a paused consumer report.</summary>
     public static string PausedText(string topic, string consumer) =>
         $"the consumer is paused until Client consumer resume {topic} {consumer}";

@@ -234,6 +234,7 @@ public sealed class MessageFileTests
         world.Cluster.Run(9_000);
 
         Assert.Equal((Code.Overloaded, TopicRules.VerifyingCure), (waiting.Code, waiting.Cure));
+        Assert.True(RefusalReason.IsVerifying(waiting.Code, waiting.Payload.Span));
         Assert.EndsWith($"first: {slow.Name} has 1 MiB left", waiting.Message);
         Assert.Equal(Code.Ok, leader.Ask(remove).Code);
     }

@@ -54,7 +54,7 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             string cause = DeadLetters.CauseOf(error);
             // RetryFor is cut short only for the messages whose end makes room: those of the oldest file.
             bool holdsTopic = floors.Any(floor => IsInFileOf(floor, topic, stored)
-                && !JobRules.BlamesOtherThan(floor, cause));
+                && !ReleasedTexts.BlamesOtherThan(floor, cause));
             return new FailedAttempt(error, IsFinal: holdsTopic && attempt >= context.Options.Tries)
             {
                 Counts = true,

@@ -104,7 +104,7 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         bool isRunning = now - reports!.Find(logger)?.ReceivedAtMicros < ReportMicros;
         string risk = $"{holder.Id} may hold the last copy of trimmed messages that the Logger {logger.Id} lacks";
         if (now - _beganAtMicros < (isRunning ? CopyMicros : ReportMicros))
-            return new OperatorAnswer(Code.Overloaded, risk, TopicRules.VerifyingCure);
+            return new OperatorAnswer(Code.Overloaded, risk, TopicRules.VerifyingCure, RefusalReason.Verifying);
         string cure = isRunning
             ? $"Try again when {logger.Id} has copied them; Client status shows what holds it up"
             : $"Start {logger.Id}, and try again when it has caught up. If it is gone for good, remove it first";

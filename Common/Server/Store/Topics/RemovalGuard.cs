@@ -102,7 +102,7 @@ internal sealed class RemovalGuard(
                 Code.Overloaded,
                 $"{risk}, so the remaining voters verify their files first: "
                     + string.Join(", ", busy.Select(ProgressOf)),
-                TopicRules.VerifyingCure));
+                TopicRules.VerifyingCure, RefusalReason.Verifying));
         }
         return false;
     }

@@ -1,0 +1,30 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// The only code that reads the words of an error or a notice. It recognizes what released servers say in no other way,
+/// so these words must not change. Whatever is new gets a code, a <see cref="RefusalReason"/> or a field instead.
+/// </summary>
+internal static class ReleasedTexts
+{
+    /// <summary>Whether a server has refused a command because it is too old for it, or is no Kvstore.</summary>
+    public static bool SaysUnknownOperation(Code code, string message) =>
+        code == Code.BadRequest && message == KvCommandView.UnknownOperation;
+
+    /// <summary>Whether a server has refused a command because it is too old for one of its topic steps.</summary>
+    public static bool SaysUnknownStep(Code code, string message) =>
+        code == Code.BadRequest && message == TopicRules.UnknownStep;
+
+    /// <summary>Whether a leader before 0.7.0 holds back a removal while the voters verify their files.</summary>
+    public static bool SaysVerifying(Code code, string cure) =>
+        code == Code.Overloaded && cure == TopicRules.VerifyingCure;
+
+    /// <summary>Whether a Logger before 0.7.0 has deleted history for lack of space.</summary>
+    public static bool SaysLoggerHasDeleted(Following following) =>
+        following.Notice.Contains("-unattended has deleted old log or messages", StringComparison.Ordinal);
+
+    /// <summary>Whether the refusal of a full topic names another message than the one at a position.</summary>
+    /// <remarks>Sessions store that refusal, so command version 6 has fixed its fields and its words.</remarks>
+    public static bool BlamesOtherThan(ConsumerPosition position, string refusal) =>
+        refusal.Contains(JobRules.UnfinishedText, StringComparison.Ordinal)
+        && !refusal.Contains($" {position.Offset} of partition {position.Partition}.", StringComparison.Ordinal);
+}
