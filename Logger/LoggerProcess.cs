@@ -39,6 +39,7 @@ internal static class LoggerProcess
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
+            host = host with { DescribeProcess = () => ProcessHealth.Describe(tls) };
             return new LoggerHost(host, daemon.Loggers) { Opened = scribe.Add, View = view }.Run(stop);
         });
     }

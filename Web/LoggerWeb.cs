@@ -45,7 +45,10 @@ public static class LoggerWeb
             ClusterId = () => view.Records.Count > 0 ? view.Records[0].Describe()?.ClusterId : null,
         };
         var watch = new ClusterWatch(
-            name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"));
+            name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"))
+        {
+            Store = () => probe.Store,
+        };
         var meter = new ChorusMeter(Collect, [new("id", name)]);
         var pages = new ArchivePages(view);
         return OwnedWebServer.Start(

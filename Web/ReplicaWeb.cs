@@ -37,7 +37,7 @@ public static class ReplicaWeb
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
             replica.Loggers.CreateLogger("web"))
         {
-            AskShards = probe.AskShardsAsync,
+            Store = () => probe.Store,
         };
         var meter = new ChorusMeter(() => Collect(null), [new("id", replica.Options.Host.Id)]);
         return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Loggers,

@@ -265,6 +265,7 @@ tests:
       - {series: 'up{job="chorus",instance="a"}', values: '1+0x100'}
       - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0+60x79 0x20'}
       - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="b",topic="jobs",consumer="mail"}', values: '0+60x100'}
+      - {series: 'chorus_ready{job="chorus",instance="b"}', values: '1x78 0x21'}
       - {series: 'chorus_consumer_oldest_job_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0+60x79 0x20'}
       - {series: 'chorus_consumer_at_limit{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0x54 1x24 0x20'}
       - {series: 'chorus_consumer_dead_letter_time_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '0x69 4200x19 0x10'}
@@ -308,3 +309,56 @@ tests:
           {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
       - {expr: *firing, eval_time: 35m, exp_samples: [
           {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
+
+  - name: flushes take 52 ms and responses 103 ms, just above the bounds of their buckets
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="0.0512"}', values: '0+0x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="0.1024"}', values: '0+60x40'}
+      - {series: 'chorus_flush_duration_seconds_bucket{job="chorus",instance="a",le="+Inf"}', values: '0+60x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="0.1024"}', values: '0+0x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="0.2048"}', values: '0+60x40'}
+      - {series: 'chorus_peer_round_trip_seconds_bucket{job="chorus",instance="a",le="+Inf"}', values: '0+60x40'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 30m, exp_samples: []}
+
+  - name: a queue is stalled, and one replica has just restarted
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x10'}
+      - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '4000+60x10'}
+      - {series: 'chorus_consumer_stalled_seconds{job="chorus",instance="b",topic="jobs",consumer="mail"}', values: '0+60x10'}
+      - {series: 'chorus_consumer_oldest_job_seconds{job="chorus",instance="a",topic="jobs",consumer="mail"}', values: '4000+60x10'}
+      - {series: 'chorus_consumer_oldest_job_seconds{job="chorus",instance="b",topic="jobs",consumer="mail"}', values: '0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: [
+          {labels: '{alertname="ChorusConsumerStalled",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusOldJob",severity="warning"}', value: 1}]}
+
+  - name: findings without an alert of their own fire that of their severity
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x30'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="commits_hang",severity="critical"}', values: '1x30'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="logger_down",severity="warning"}', values: '1x30'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="memory_low",severity="notice"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: [
+          {labels: '{alertname="ChorusCriticalFinding",severity="critical"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [
+          {labels: '{alertname="ChorusCriticalFinding",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusWarningFinding",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusNoticeFinding",severity="notice"}', value: 1}]}
+
+  - name: a full disk fires no second alert at a replica, and later one at a Logger
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x30'}
+      - {series: 'chorus_info{job="chorus",instance="a"}', values: '1x30'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="disk_full",severity="warning"}', values: '1x30'}
+      - {series: 'chorus_finding{job="loggers",instance="b",code="disk_full",severity="warning"}', values: '_x10 1x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m, exp_samples: [
+          {labels: '{alertname="ChorusWarningFinding",severity="warning"}', value: 1}]}

@@ -40,22 +40,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has seen {{ $value | humanize }} changes of the leader in 15 minutes"
           description: Look for slow disks, busy machines and a network that loses packets. See Client doctor.
+      # The thresholds of these three are bounds of buckets. Between two bounds, a quantile is only a guess.
       - alert: ChorusSlowFlushes
-        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 0.1024
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a flush (p99)"
           description: Every write waits for the disks of a majority. Give the log a faster disk, or one of its own.
       - alert: ChorusVerySlowFlushes
-        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 1
+        expr: histogram_quantile(0.99, rate(chorus_flush_duration_seconds_bucket[5m])) > 0.8192
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a flush (p99)"
           description: If a majority is so slow, each write takes seconds. Check whether the disk is throttled or failing.
       - alert: ChorusSlowMember
-        expr: histogram_quantile(0.99, rate(chorus_peer_round_trip_seconds_bucket[5m])) > 0.15
+        expr: histogram_quantile(0.99, rate(chorus_peer_round_trip_seconds_bucket[5m])) > 0.2048
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -208,16 +209,16 @@ groups:
         annotations:
           summary: "Retention has removed messages that consumer {{ $labels.consumer }} of topic {{ $labels.topic }} had not read"
           description: Raise the topic's limits or run a Logger, or delete the consumer if it is not used. Client doctor counts the messages.
+      # A replica that is cut off sees no progress either, and one that has restarted counts from 0.
       - alert: ChorusOldJob
-        expr: min by (job, topic, consumer) (chorus_consumer_oldest_job_seconds) >= 3600
+        expr: max by (job, topic, consumer) (chorus_consumer_oldest_job_seconds unless on (job, instance) chorus_ready == 0) >= 3600
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "A job of consumer {{ $labels.consumer }} of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
           description: The topic keeps all later messages. Client consumer jobs shows whether the job keeps failing.
-      # A replica that is cut off sees no progress either.
       - alert: ChorusConsumerStalled
-        expr: min by (job, topic, consumer) (chorus_consumer_stalled_seconds) >= 900
+        expr: max by (job, topic, consumer) (chorus_consumer_stalled_seconds unless on (job, instance) chorus_ready == 0) >= 900
         labels: {severity: warning}
         annotations:
           summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} finishes nothing, although messages wait"
@@ -262,3 +263,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections"
           description: A caller uses a wrong CURVE key, or does not speak ZeroMQ. The log of the node names the address.
+      # One alert for each severity covers the findings that have no alert above. The alerts for disks read metrics
+      # that only replicas have, so these rules also cover the disks of servers without chorus_info: the Loggers.
+      - alert: ChorusCriticalFinding
+        expr: |
+          chorus_finding{severity="critical",
+            code!~"memory_quota_reached|publishes_refused|group_not_bound|messages_lost|consumer_losing_messages|consumer_at_limit|certificate_invalid"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }}"
+          description: Client doctor names the cause and the cure.
+      - alert: ChorusWarningFinding
+        expr: |
+          chorus_finding{severity="warning",
+            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired"}
+          or (chorus_finding{code=~"disk_full|disk_hangs"} unless on (job, instance) chorus_info)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }}"
+          description: Client doctor names the cause and the cure.
+      - alert: ChorusNoticeFinding
+        expr: |
+          chorus_finding{severity="notice",
+            code!~"memory_quota_near|disk_slow|link_slow|certificate_expires|consumer_lost_messages|consumer_stalled|old_job|dead_letters"}
+          or (chorus_finding{code=~"disk_slow"} unless on (job, instance) chorus_info)
+        for: 15m
+        labels: {severity: notice}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $labels.code }}"
+          description: Client doctor names the cause and the cure.

@@ -51,6 +51,12 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>The groups, if the store is sharded; null for a cluster in memory.</summary>
     public GroupClients? Groups { get; init; }
 
+    /// <summary>Asks the rest of a sharded store; null for a cluster in memory.</summary>
+    public StoreProbe? Store { get; init; }
+
+    /// <summary>Whether <c>-group</c> has narrowed the command to one group.</summary>
+    public bool IsOneGroup { get; init; }
+
     /// <summary>The client that <see cref="Send"/> uses; null for a cluster in memory.</summary>
     public RoutedClient? Routed { get; init; }
 
@@ -83,6 +89,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
             FailsOnKeyMismatch = !completeInline,
         }, Warnings);
         RoutedClient routed = client.Routed;
+        Task<IReadOnlyList<SurveyedSource>> DescribeAsync(IReadOnlyList<string> addresses) =>
+            Task.Run(() => AskSources(addresses, timeout, stop), stop);
         return new ClusterAccess
         {
             Send = (write, command) => write ? routed.WriteAsync(command, stop) : routed.ReadAsync(command, stop),
@@ -90,7 +98,8 @@ internal sealed record ClusterAccess : IAsyncDisposable
             Groups = routed.Groups,
             IsSharded = () => routed.IsSharded,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
-            Describe = addresses => Task.Run(() => AskSources(addresses, timeout, stop), stop),
+            Describe = DescribeAsync,
+            Store = StoreProbe.Of(routed.Groups, DescribeAsync, stop),
             ChangeMembers = (changes, waiting) => client.ChangeMembersAsync(changes, waiting, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
             ChangeFaults = (address, faults) => client.ChangeFaultsAsync(address, faults, stop),
@@ -107,12 +116,24 @@ internal sealed record ClusterAccess : IAsyncDisposable
         return this with
         {
             Servers = ShardLayout.AddressesOf(group),
+            IsOneGroup = true,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
             ChangeMembers = (changes, waiting) => client.ChangeMembersAsync(changes, waiting, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),
             Close = () => new ValueTask(Task.WhenAll(client.DisposeAsync().AsTask(), Close().AsTask())),
         };
     }
+
+    /// <summary>Asks the members and Loggers of the cluster that <see cref="Servers"/> belong to.</summary>
+    public async Task<ClusterStatus> AskClusterAsync()
+    {
+        ClusterStatus status = await ClusterStatus.AskAsync(Status, Servers, only: false).ConfigureAwait(false);
+        return await status.WithLoggersAsync(Describe).ConfigureAwait(false);
+    }
+
+    /// <summary>Asks the rest of that cluster's sharded store; null if there is none, or it is not meant.</summary>
+    public async Task<StoreStatus?> AskStoreAsync(ClusterStatus own) =>
+        Store is null || IsOneGroup ? null : await Store.AskAsync(own).ConfigureAwait(false);
 
     public ValueTask<ClientResult> GetAsync(ReadOnlyMemory<byte> key) =>
         Send(false, KvClient.Encode(KvCommand.Types.Operation.Get, key, default));

@@ -5,6 +5,7 @@ using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Client.Report;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 
@@ -31,7 +32,8 @@ internal static class ShardViews
                 ShardOverview overview = await ShardOverview
                     .AskAsync(calls, await calls.CopyOfMapAsync().ConfigureAwait(false)).ConfigureAwait(false);
                 answer.Tell(Text(overview), () => ShardText.Json(overview));
-                return parsed.GetValue(check) && ShardText.Problems(overview).ToArray() is { Length: > 0 } problems
+                string[] problems = [.. StoreFindings.Of(overview).Select(finding => finding.Advice)];
+                return parsed.GetValue(check) && problems.Length > 0
                     ? answer.Fail(new ChorusException(ExitCodes.CheckFailed, "unhealthy", string.Join("; ", problems)))
                     : ExitCodes.Ok;
             });
@@ -99,7 +101,7 @@ internal static class ShardViews
         string[] lines =
         [
             $"map version {overview.Layout.Map.Version}: {ShardText.Progress(overview)}{paused}",
-            .. ShardText.Problems(overview),
+            .. StoreFindings.Of(overview).Select(finding => finding.Advice),
             .. overview.Stranded.Select(one => $"note: {one}"),
         ];
         return $"{table}\n{string.Join('\n', lines.Select(KeyText.Printable))}";

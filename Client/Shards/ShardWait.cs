@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 
@@ -58,13 +59,14 @@ internal static class ShardWait
             ? new ChorusException(ExitCodes.CheckFailed, "paused", "moves are paused", "Run Client shards resume")
             : new ChorusException(
                 ExitCodes.CheckFailed, "not_ready", $"timed out: {Summary(overview)}",
-                ShardText.Problems(overview).Any()
+                StoreFindings.Of(overview).Any()
                     ? "Moves continue by themselves when that is resolved; see Client shards status"
                     : "Moves continue in the background; wait longer with -time"));
     }
 
-    private static string Summary(ShardOverview overview) =>
-        string.Join("; ", ShardText.Problems(overview).Take(1).Prepend(ShardText.Progress(overview)));
+    private static string Summary(ShardOverview overview) => StoreFindings.Of(overview).FirstOrDefault() is { } first
+        ? $"{ShardText.Progress(overview)}; {first.Advice}"
+        : ShardText.Progress(overview);
 
     private static async Task<ShardLayout?> TryMapAsync(ShardCalls calls, ShardGroup home)
     {

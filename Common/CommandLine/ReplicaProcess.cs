@@ -53,7 +53,12 @@ public static class ReplicaProcess
                 if (tls?.Problem is { } problem)
                     (status.TlsProblem, status.TlsCure) = (problem.Cause, problem.Cure);
             }
-            return new ReplicaHost(host with { AddToStatus = host.AddToStatus + Describe }, openLogged, daemon.Loggers)
+            ReplicaHostOptions described = host with
+            {
+                AddToStatus = host.AddToStatus + Describe,
+                DescribeProcess = () => ProcessHealth.Describe(tls),
+            };
+            return new ReplicaHost(described, openLogged, daemon.Loggers)
             {
                 MakeState = makeState,
                 View = beside is null ? null : view,

@@ -39,8 +39,8 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
     private string? TroubleOf(LoggerStatus logger, out string note)
     {
         note = "";
-        if (logger.Trouble is { } trouble)
-            return trouble;
+        if (LoggerFindings.Of(logger).FirstOrDefault(finding => finding.Kind.ReadyCheck is not null) is { } failure)
+            return failure.Message;
         if (logger.Description is not { Following: { } following } log)
             return "has recorded nothing yet";
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;

@@ -1,8 +1,8 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
+using Chorus.Common.Health;
 using Chorus.Common.Overview;
-using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Microsoft.Extensions.Logging;
 
@@ -32,9 +32,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private readonly List<PictureEvent> _events = [];
     private readonly Lock _gate = new();
     private readonly Task _looking;
-    private volatile TaskCompletionSource<byte[]> _next = NewTurn();
+    private volatile TaskCompletionSource<PageMessage> _next = NewTurn();
     private ClusterPicture? _newest;
-    private byte[]? _past;
+    private PageMessage? _past;
     private int _watching;
     private bool _hasFailed;
 
@@ -57,7 +57,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
 
     /// <summary>Asks all groups of a sharded store. That takes a connection to each, so only for an open page.
     /// </summary>
-    public Func<Task<ShardOverview?>>? AskShards { get; init; }
+    public Func<StoreProbe?>? Store { get; init; }
 
     /// <summary>Somebody watches until the result is disposed.</summary>
     public IDisposable Enter()
@@ -68,22 +68,18 @@ internal sealed class ClusterWatch : IAsyncDisposable
     }
 
     /// <summary>What has been until now, and where to wait for what comes; the two follow each other.</summary>
-    public (byte[] Past, Task<byte[]> Next) Begin()
+    public (PageMessage Past, Task<PageMessage> Next) Begin()
     {
         lock (_gate)
         {
             // A thousand pages that open again at once get the same bytes.
-            _past ??= Message("past", new Past(_self, _points, _events, _newest));
+            _past ??= MessageOf(_newest, now => Message("past", new Past(_self, _points, _events, now)), [], []);
             return (_past, _next.Task);
         }
     }
 
     /// <summary>Where to wait for what comes behind a message.</summary>
-    public Task<byte[]> Next => _next.Task;
-
-    /// <summary>A message without its event about topics, which is the last.</summary>
-    public static ReadOnlyMemory<byte> WithoutTopics(byte[] message) =>
-        message.AsSpan().IndexOf("\nevent: topics\n"u8) is >= 0 and var at ? message.AsMemory(0, at + 1) : message;
+    public Task<PageMessage> Next => _next.Task;
 
     /// <summary>Ends all waits.</summary>
     public async ValueTask DisposeAsync()
@@ -93,11 +89,33 @@ internal sealed class ClusterWatch : IAsyncDisposable
         _next.TrySetCanceled();
     }
 
-    private static TaskCompletionSource<byte[]> NewTurn() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private static TaskCompletionSource<PageMessage> NewTurn() =>
+        new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     private static byte[] Message<T>(string name, T data) =>
         [.. "event: "u8, .. System.Text.Encoding.ASCII.GetBytes(name), .. "\ndata: "u8,
             .. JsonSerializer.SerializeToUtf8Bytes(data, typeof(T), PageJson.Default), .. "\n\n"u8];
+
+    private static PageMessage MessageOf(
+        ClusterPicture? picture, Func<ClusterPicture?, byte[]> encode, byte[] groups, byte[] topics)
+    {
+        byte[] whole = encode(picture);
+        byte[] limited = picture is not null && picture.Findings.Any(finding => finding.MayNameTopic)
+            ? encode(picture with { Findings = [.. picture.Findings.Select(WithoutTopic)] })
+            : whole;
+        return new PageMessage([.. whole, .. groups, .. topics], [.. limited, .. groups]);
+    }
+
+    // The headline must not turn green for those who may not know the details.
+    private static Finding WithoutTopic(Finding finding) => finding.MayNameTopic
+        ? finding.Kind.Of("the details may name a topic", "Use a token without a prefix limit to see them")
+        : finding;
+
+    private static byte[] Groups(ClusterStatus status, StoreStatus? store) => store?.Overview is { } overview
+        ? Message("shards", new Shards(
+            status.Shards!.Group, ShardText.Json(overview), ShardText.Progress(overview),
+            StoreFindings.Of(overview).Select(finding => finding.Advice)))
+        : [];
 
     private static byte[] Topics(ClusterStatus status) =>
         TopicStatus.Of(status) is { } topics ? Message("topics", TopicStatus.Json(topics)) : [];
@@ -109,8 +127,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
             try
             {
                 ClusterStatus status = await _ask().ConfigureAwait(false);
-                var picture = ClusterPicture.Of(status, _newest, DateTimeOffset.UtcNow);
-                Take(picture, [.. await ShardsAsync(status.Shards).ConfigureAwait(false), .. Topics(status)]);
+                StoreStatus? store = await AskStoreAsync(status).ConfigureAwait(false);
+                var picture = ClusterPicture.Of(status, store, _newest, DateTimeOffset.UtcNow);
+                Take(picture, Groups(status, store), Topics(status));
                 _hasFailed = false;
                 await _arrival.WaitAsync(Volatile.Read(ref _watching) > 0 ? Watched : Unwatched, _stop.Token)
                     .ConfigureAwait(false);
@@ -129,16 +148,19 @@ internal sealed class ClusterWatch : IAsyncDisposable
         }
     }
 
-    private async Task<byte[]> ShardsAsync(ShardSummary? own) =>
-        own is not null && Volatile.Read(ref _watching) > 0 && AskShards is { } ask
-        && await ask().ConfigureAwait(false) is { } overview
-            ? Message("shards", new Shards(
-                own.Group, ShardText.Json(overview), ShardText.Progress(overview), ShardText.Problems(overview)))
-            : [];
-
-    private void Take(ClusterPicture picture, byte[] further)
+    private async Task<StoreStatus?> AskStoreAsync(ClusterStatus status)
     {
-        TaskCompletionSource<byte[]> turn;
+        if (status.Shards is null || Store?.Invoke() is not { } probe)
+            return null;
+        if (Volatile.Read(ref _watching) > 0)
+            return await probe.LatestAsync(status).ConfigureAwait(false);
+        probe.Forget();
+        return null;
+    }
+
+    private void Take(ClusterPicture picture, byte[] groups, byte[] topics)
+    {
+        TaskCompletionSource<PageMessage> turn;
         lock (_gate)
         {
             _newest = picture;
@@ -153,7 +175,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
             _past = null;
             (turn, _next) = (_next, NewTurn());
         }
-        turn.SetResult([.. Message("now", picture), .. further]);
+        turn.SetResult(MessageOf(picture, now => Message("now", now), groups, topics));
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable
@@ -161,6 +183,11 @@ internal sealed class ClusterWatch : IAsyncDisposable
         public void Dispose() => Interlocked.Decrement(ref watch._watching);
     }
 }
+
+/// <summary>What is sent to the open pages at one moment.</summary>
+/// <param name="Whole">For most callers.</param>
+/// <param name="WithoutTopics">For callers with a prefix limit, who must not learn the names of other topics.</param>
+internal sealed record PageMessage(byte[] Whole, byte[] WithoutTopics);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
 [JsonSerializable(typeof(ClusterWatch.Past))]

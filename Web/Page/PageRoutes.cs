@@ -54,14 +54,16 @@ internal static partial class PageRoutes
     {
         context.Response.ContentType = "text/event-stream";
         context.Response.Headers.CacheControl = "no-store";
+        // Otherwise nginx holds the events back until its buffer is full.
+        context.Response.Headers["X-Accel-Buffering"] = "no";
         using var end = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stop);
         using IDisposable watching = watch.Enter();
-        (byte[] message, Task<byte[]> next) = watch.Begin();
+        (PageMessage message, Task<PageMessage> next) = watch.Begin();
         bool isLimited = TokenGate.CallerOf(context) is { IsLimited: true };
         while (true)
         {
             await context.Response.BodyWriter
-                .WriteAsync(isLimited ? ClusterWatch.WithoutTopics(message) : message, end.Token).ConfigureAwait(false);
+                .WriteAsync(isLimited ? message.WithoutTopics : message.Whole, end.Token).ConfigureAwait(false);
             message = await next.WaitAsync(end.Token).ConfigureAwait(false);
             next = watch.Next;
         }

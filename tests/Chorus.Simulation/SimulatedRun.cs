@@ -2,6 +2,7 @@ using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Faults;
+using Chorus.Simulation.Health;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Slow;
 using Chorus.Simulation.Topics;
@@ -29,6 +30,7 @@ internal sealed class SimulatedRun
     private readonly Nemesis? _nemesis;
     private readonly FaultMix? _mix;
     private readonly SlowScenario? _slow;
+    private readonly HealthScenario? _health;
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
     private readonly OddStarts? _oddStarts;
@@ -45,6 +47,11 @@ internal sealed class SimulatedRun
         if (Plan.KindOf(seed) == RunKind.Slow)
         {
             _slow = new SlowScenario(_cluster, _operator, _loggerOperator);
+            return;
+        }
+        if (Plan.KindOf(seed) == RunKind.Health)
+        {
+            _health = new HealthScenario(_cluster, _operator, _loggerOperator);
             return;
         }
         _mix = new FaultMix(
@@ -69,7 +76,8 @@ internal sealed class SimulatedRun
             return Buckets.BucketScenario.Run(seed, options);
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
-        if (Plan.KindOf(seed) is not (RunKind.Cluster or RunKind.Slow or RunKind.Topics or RunKind.Compaction))
+        if (Plan.KindOf(seed) is not (
+            RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;
@@ -89,7 +97,7 @@ internal sealed class SimulatedRun
         return simulation.Result(failure);
     }
 
-    private string Setting => $"{_context.Plan}; {_slow?.ToString() ?? _mix!.ToString()}";
+    private string Setting => $"{_context.Plan}; {_slow?.ToString() ?? _health?.ToString() ?? _mix!.ToString()}";
 
     private void RunFaults()
     {
@@ -108,10 +116,12 @@ internal sealed class SimulatedRun
 
     private void RunAll()
     {
-        if (_slow is null)
-            RunFaults();
-        else
+        if (_slow is not null)
             _slow.Run(Describe);
+        else if (_health is not null)
+            _health.Run(Describe);
+        else
+            RunFaults();
         RunUntil(_context.Events.Now + _context.Plan.ElectionMicros * 5);
         _context.Plan.Workload.IsRunning = false;
         _topics?.Drain();

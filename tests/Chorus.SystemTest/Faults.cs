@@ -23,9 +23,13 @@ internal sealed class Faults(Run run, World world)
         ["cut-slots"] = CutSlotsAsync,
         ["full-memory"] = FullMemoryAsync,
         ["full-disk"] = FullDiskAsync,
+        ["lose-majority"] = LoseMajorityAsync,
+        ["hang-disks"] = HangDisksAsync,
         ["slow-disks"] = () => OnBothAsync((cluster, _) => new SlowFaults(run, cluster).SlowDisksAsync()),
         ["slow-links"] = () => OnBothAsync((cluster, _) => new SlowFaults(run, cluster).SlowLinksAsync()),
     };
+
+    private HealthViews KvViews => new(run, world.Programs, world.Kv);
 
     /// <summary>The faults of the run: rounds of all that are allowed, each round in a new order.</summary>
     public IEnumerable<string> Schedule()
@@ -56,6 +60,26 @@ internal sealed class Faults(Run run, World world)
         foreach (Node node in nodes)
             node.Start();
         world.Logger.Start();
+    }
+
+    private async Task LoseMajorityAsync()
+    {
+        Node survivor = world.Kv.Nodes[_random.Next(world.Kv.Nodes.Length)];
+        Node[] lost = [.. world.Kv.Nodes.Where(node => node != survivor)];
+        await Task.WhenAll(lost.Select(node => node.Server.KillAsync()));
+        await KvViews.ExpectRedAsync(survivor);
+        foreach (Node node in lost)
+            node.Start();
+    }
+
+    // The leader stays in office and serves reads, so nothing but the writes shows the outage.
+    private async Task HangDisksAsync()
+    {
+        Node leader = await world.Kv.LeaderAsync();
+        foreach (Node follower in world.Kv.Nodes.Where(node => node != leader))
+            await world.Kv.ClientAsync("chaos", "slow-disk", "60000", follower.Name);
+        await KvViews.ExpectRedAsync(leader);
+        await world.Kv.ClientAsync("chaos", "heal");
     }
 
     private async Task FreezeAsync(Node node)
@@ -133,6 +157,7 @@ internal sealed class Faults(Run run, World world)
         Run.Expect(result.Message.Contains("memory"), $"a write beyond the quota gets {result}");
         run.Say($"  the quota refused value {count + 1} of 1 MB");
         Run.Expect((await kv.GetAsync("ballast/0")).Payload.Length == value.Length, "no read at the quota");
+        await KvViews.ExpectRedAsync(await world.Kv.LeaderAsync(), exempt: ["wait", "/readyz"]);
 
         Node node = await world.Kv.FollowerAsync(_random);
         await node.Server.KillAsync();

@@ -68,6 +68,8 @@ internal sealed class Scenario(Run run, World world)
                 PortAccess.RenewCertificate();
                 await faults.All[fault]();
                 await run.AllAsync(world.Clusters.Select(cluster => cluster.HealthyAsync()));
+                await run.AllAsync(
+                    world.Clusters.Select(cluster => new HealthViews(run, world.Programs, cluster).ExpectGreenAsync()));
             }
         }
         run.Say("verifying");

@@ -19,14 +19,15 @@ internal static class ClusterCommands
             .WithVariableUnlessGiven("-check", "-servers", "-only");
         FlagOption<bool> only = Flag.Switch("only", "query only the listed servers, not the other members");
         FlagOption<bool> check = Flag.Switch(
-            "check", "exit code 4 unless all members respond, there is a leader, all loggers are recording, their "
-                + "buckets keep up, no messages are lost, and no disk is full, damaged, or hung for 10 s");
+            "check", "exit code 4 if there is a critical finding or a warning, in any group of a sharded store "
+                + "unless -group names one");
         return new Command(
             "status", "Shows all members: role, term, indexes, lag, digest of the state. LAG is in entries, as the "
                 + "leader sees it. Members with the same APPLIED index must have the same DIGEST; if not, the "
                 + "exit code is 4. LOG 'in memory' means that nothing survives a restart. A second table shows "
                 + "for each logger the member that it follows and, since its start, the gaps in the live feed, "
-                + "the records fetched, and the failovers to another source.")
+                + "the records fetched, and the failovers to another source. The findings come last: what is "
+                + "wrong, and what to do.")
             .WithFlags([.. context.MemberFlags, loggers, only, check])
             .WithExamples(
                 new("Client status", "one table of all members"),

@@ -130,7 +130,7 @@ internal static class MemberCommands
                 ExitCodes.Unreachable, "no_leader", $"no leader was found through {string.Join(", ", servers)}",
                 "A majority of the voters must run and reach each other; Client status shows which of them answer."));
         }
-        answer.Tell(Table(leader), () => new JsonObject
+        answer.Tell(Table(status, leader), () => new JsonObject
         {
             ["leader"] = leader.Id,
             ["configuration_index"] = leader.ConfigurationIndex,
@@ -139,9 +139,9 @@ internal static class MemberCommands
         return ExitCodes.Ok;
     }
 
-    private static string Table(Status leader)
+    private static string Table(ClusterStatus status, Status leader)
     {
-        TextTable table = new("ID", "KIND", "ANSWERS", "LAG", "RAFT", "CLIENTS", "REMARK");
+        TextTable table = new("ID", "KIND", "ANSWERS", "LAG", "RAFT", "CLIENTS", "REMARK", "VERSION");
         foreach (MemberStatus member in leader.Members)
         {
             string remark = member.Member.Id == leader.Id ? "leads"
@@ -149,12 +149,14 @@ internal static class MemberCommands
                 : member.Member is { Held: true, Priority: byte.MaxValue } ? "non-voter"
                 : member.WaitsFor.Length > 0 ? $"waits: {member.WaitsFor}" : "";
             bool isLagKnown = ClusterStatus.IsLagKnown(leader, member);
+            Status? own = status.Answered.FirstOrDefault(node => node.Id == member.Member.Id)?.Status;
             table.Add(
                 member.Member.Id, member.Member.Kind.ToString().ToLowerInvariant(),
                 member.RecentlyActive ? "yes" : "no",
                 isLagKnown ? member.LagEntries.ToString(CultureInfo.InvariantCulture) : "-",
                 member.Member.PeerAddress,
-                member.Member.ClientAddress.Length > 0 ? member.Member.ClientAddress : "-", remark);
+                member.Member.ClientAddress.Length > 0 ? member.Member.ClientAddress : "-", remark,
+                StatusReport.VersionText(own?.Version));
         }
         return table.ToString();
     }

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 
@@ -20,32 +21,14 @@ internal static class LoggerReport
             return answer.Fail(new ChorusException(
                 ExitCodes.Unreachable, "unreachable", $"no logger answers at {string.Join(", ", addresses)}",
                 "Start the loggers, or name others with -recov host:port,... (the -hrecov of a logger)"));
-        answer.Tell(string.Join('\n', Lines(loggers)), () => new JsonObject { ["loggers"] = StatusJson.Of(loggers) });
-        string[] problems =
-        [
-            .. loggers.Where(logger => !logger.Answers).Select(logger => $"{logger.Address} does not answer"),
-            .. Problems(loggers),
-        ];
-        return check && problems.Length > 0
-            ? answer.Fail(new ChorusException(
-                ExitCodes.CheckFailed, "not_healthy", string.Join("; ", problems),
-                Cure(loggers) ?? "Start the loggers that do not answer"))
-            : ExitCodes.Ok;
+        IReadOnlyList<Finding> findings = ClusterFindings.Of(loggers);
+        answer.Tell(
+            string.Join('\n', [.. Lines(loggers), .. FindingLines.Of(findings)]),
+            () => new JsonObject { ["loggers"] = StatusJson.Of(loggers), ["findings"] = Finding.Json(findings) });
+        return check && FindingLines.CheckFailureOf(findings) is { } failure ? answer.Fail(failure) : ExitCodes.Ok;
     }
 
-    /// <summary>A sentence for each logger that answers and does not record, or whose archive is impaired.</summary>
-    public static IEnumerable<string> Problems(IReadOnlyList<LoggerStatus> loggers) =>
-        from logger in loggers
-        let problem = logger.Trouble is { } trouble ? $"is not recording ({trouble})" : logger.ArchiveTrouble?.Text
-        where problem is not null
-        select $"{logger.Id ?? logger.Address} {problem}";
-
-    /// <summary>The fix that the first of them names; null if none does.</summary>
-    public static string? Cure(IReadOnlyList<LoggerStatus> loggers) => loggers
-        .SelectMany(logger => (string?[])[logger.Following?.Cure, logger.ArchiveTrouble?.Cure])
-        .FirstOrDefault(cure => !string.IsNullOrEmpty(cure));
-
-    /// <summary>A table, and below it why those record nothing that do not.</summary>
+    /// <summary>A table, and below it what each Logger and its bucket hold.</summary>
     public static IEnumerable<string> Lines(IReadOnlyList<LoggerStatus> loggers)
     {
         if (loggers.Count == 0)
@@ -62,13 +45,6 @@ internal static class LoggerReport
         return
         [
             table.ToString(),
-            .. from logger in loggers
-               where logger is { IsEmpty: true, Following: null }
-               select $"{logger.Id ?? logger.Address}: it is running but has recorded nothing yet. Check its log, and "
-                   + "that a member is listening at its -join address",
-            .. from logger in loggers
-               where logger.Following is { Why.Length: > 0 }
-               select $"{logger.Id}: {logger.Following!.Why}. {logger.Following.Cure}".TrimEnd(),
             .. from logger in loggers
                where logger.Following is { Notice.Length: > 0 }
                select $"{logger.Id}: {logger.Following!.Notice}",

@@ -11,6 +11,7 @@ namespace Chorus.Client.Commands;
 internal static class PictureText
 {
     private const int EventsShown = 8;
+    private const int FindingsShown = 5;
     private const int TopicsShown = 5;
 
     /// <summary>Draws it.</summary>
@@ -20,7 +21,7 @@ internal static class PictureText
     public static string Of(ClusterPicture picture, IReadOnlyList<PictureEvent> events, TopicSummary? topics = null)
     {
         var text = new StringBuilder();
-        text.Append(picture.Summary.Text).Append(' ').Append(picture.Summary.Detail).Append('\n')
+        text.Append(KeyText.Printable($"{picture.Summary.Text} {picture.Summary.Detail}")).Append('\n')
             .Append(SpeedOf(picture)).Append("\n\n");
         var table = new TextTable("MEMBER", "STATE", "LAST", "BEHIND", "SECONDS", "ADDRESS");
         foreach ((string indent, PictureNode node) in Tree(picture))
@@ -32,8 +33,10 @@ internal static class PictureText
                 node.Address);
         }
         text.Append(table).Append('\n');
-        foreach (PictureNode ill in picture.Nodes.Where(node => node.Trouble.Length > 0))
-            text.Append(ill.Id).Append(": ").Append(ill.Trouble).Append('\n');
+        foreach (string line in FindingLines.Of(picture.Findings.Take(FindingsShown)))
+            text.Append(line).Append('\n');
+        if (picture.Findings.Count > FindingsShown)
+            text.Append("and ").Append(picture.Findings.Count - FindingsShown).Append(" more: Client doctor\n");
         if (topics is { Topics: > 0 })
             AppendTopics(text, topics);
         if (events.Count > 0)

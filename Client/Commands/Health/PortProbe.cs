@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -56,8 +57,8 @@ internal sealed record PortProbe
         }
         catch (Exception error) when (error is SocketException or OperationCanceledException)
         {
-            return new Finding(
-                node, $"the name {at.Host} does not resolve on this machine",
+            return FindingCatalogue.NameNotResolved.At(
+                node, $"{node}: the name {at.Host} does not resolve on this machine",
                 "Add it to DNS, or start the node with an -advertise name that all machines can resolve");
         }
         try
@@ -67,8 +68,8 @@ internal sealed record PortProbe
         }
         catch (Exception error) when (error is SocketException or OperationCanceledException)
         {
-            return new Finding(
-                node, $"{at}, its {flag}, does not accept connections from this machine",
+            return FindingCatalogue.PortUnreachable.At(
+                node, $"{node}: {at}, its {flag}, does not accept connections from this machine",
                 at.IsLoopback
                     ? $"Only its own machine reaches a loopback address. Run this there, or give {flag} another host"
                     : "Open the port in the firewall for this machine and for all members");

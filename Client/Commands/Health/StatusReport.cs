@@ -1,4 +1,6 @@
 using System.Globalization;
+using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
@@ -9,9 +11,6 @@ namespace Chorus.Client.Commands;
 /// <summary>Asks for the state of a cluster and prints it, the same on the command line and in the REPL.</summary>
 internal static class StatusReport
 {
-    // From the same difference on the node says so in its log.
-    private const long ClockDifferenceMaxMs = 60_000;
-
     public static async Task<int> RunAsync(
         ClusterAccess cluster, Answer answer, IReadOnlyList<string> servers, bool only, bool check)
     {
@@ -19,26 +18,23 @@ internal static class StatusReport
         if (!status.Answered.Any())
             return answer.Fail(status.Silence);
         if (!only)
+            status = await status.WithLoggersAsync(cluster.Describe).ConfigureAwait(false);
+        // A group that is down takes a timeout to show it, which only a check is worth.
+        StoreStatus? store = check && !only ? await cluster.AskStoreAsync(status).ConfigureAwait(false) : null;
+        IReadOnlyList<Finding> findings = only
+            ? ClusterFindings.Of(status, DateTimeOffset.UtcNow, only)
+            : StoreFindings.Of(status, store, DateTimeOffset.UtcNow);
+        answer.Tell(string.Join('\n', FindingLines.Of(findings).Prepend(Table(status))), () =>
         {
-            Google.Protobuf.ByteString clusterId = status.Answered.First().Status!.ClusterId;
-            IReadOnlyList<LoggerStatus> loggers = await LoggerStatus.AskAsync(
-                cluster.Describe, status.ObserverAddresses, clusterId).ConfigureAwait(false);
-            status = status with { Loggers = loggers };
-        }
-        answer.Tell(Table(status), () => StatusJson.Of(status));
-        if (status.Divergence is (NodeStatus one, NodeStatus other, ulong index))
-            return answer.Fail(new ChorusException(
-                ExitCodes.CheckFailed, "states_differ",
-                $"{one.Id} and {other.Id} applied index {index} and hold different states",
-                "Keep the data directories of both, and report it. If a third member shows which one is wrong, "
-                    + "replace that one: Client members replace NAME."));
-        string[] problems = check ? [.. status.Problems(only)] : [];
-        string[] ofLoggers = check ? [.. LoggerReport.Problems(status.Loggers)] : [];
-        if (problems.Length + ofLoggers.Length > 0)
-            return answer.Fail(new ChorusException(
-                ExitCodes.CheckFailed, "not_healthy", string.Join("; ", [.. problems, .. ofLoggers]),
-                (problems.Length == 0 ? LoggerReport.Cure(status.Loggers) : null)
-                    ?? Diagnosis.CureOf(problems.FirstOrDefault(""), status, only)));
+            JsonObject json = StatusJson.Of(status);
+            json["findings"] = Finding.Json(findings);
+            return json;
+        });
+        if (findings.FirstOrDefault(one => one.Kind == FindingCatalogue.StatesDiffer) is { } differ)
+            return answer.Fail(
+                new ChorusException(ExitCodes.CheckFailed, "states_differ", differ.Sentence, differ.Cure));
+        if (check && FindingLines.CheckFailureOf(findings) is { } failure)
+            return answer.Fail(failure);
         bool hasLeader = status.Answered.Any(node => node.Status!.Leader.Length > 0);
         return hasLeader || only ? ExitCodes.Ok : answer.Fail(new ChorusException(
             ExitCodes.Unreachable, "no_leader", "the cluster has no leader at the moment",
@@ -48,40 +44,38 @@ internal static class StatusReport
     private static string Table(ClusterStatus status)
     {
         TextTable table = new(
-            "ID", "ROLE", "TERM", "COMMIT", "APPLIED", "LAST", "LAG", "LAG BYTES", "LAG S", "DIGEST", "LOG", "ADDRESS");
+            "ID", "ROLE", "TERM", "COMMIT", "APPLIED", "LAST", "LAG", "LAG BYTES", "LAG S", "DIGEST", "LOG", "ADDRESS",
+            "VERSION");
         foreach (NodeStatus node in status.Nodes.OrderBy(node => node.Id ?? "~", StringComparer.Ordinal))
         {
             (string lag, string bytes, string seconds) = LagText(status, node);
             if (node.Status is not { } state)
                 table.Add(
-                    node.Id ?? "?", "no answer", "-", "-", "-", "-", lag, bytes, seconds, "-", "-", node.Address);
+                    node.Id ?? "?", "no answer", "-", "-", "-", "-", lag, bytes, seconds, "-", "-", node.Address, "-");
             else
                 table.Add(
                     state.Id, Role(status, node), Text(state.Term), Text(state.CommitIndex), Text(state.AppliedIndex),
                     Text(state.LastIndex), lag, bytes, seconds, state.NoDigest ? "none" : state.Digest,
-                    Log(state), node.Address);
+                    Log(state), node.Address, VersionText(state.Version));
         }
         foreach (MemberStatus observer in status.Observers)
         {
             bool isHeard = observer.MatchIndex > 0 || observer.RecentlyActive;
             bool isKnown = ClusterStatus.IsLagKnown(status.Leader!.Status!, observer);
-            string? source = status.Loggers
-                .FirstOrDefault(logger => logger.Id == observer.Member.Id)?.Following?.Source;
+            Following? following = status.Loggers.FirstOrDefault(logger => logger.Id == observer.Member.Id)?.Following;
+            string? source = following?.Source;
             string role = !observer.RecentlyActive ? "observer, silent"
                 : string.IsNullOrEmpty(source) ? "observer" : $"observer of {source}";
             table.Add(
                 observer.Member.Id, role, "-", "-", "-", isHeard ? Text(observer.MatchIndex) : "-",
                 isKnown ? Text(observer.LagEntries) : "-", isKnown ? Text(observer.LagBytes) : "-",
                 isKnown ? Seconds(observer) : "-", "-", "-",
-                observer.Member.PeerAddress);
+                observer.Member.PeerAddress, VersionText(following?.Version));
         }
         return string.Join(
             '\n',
             [
-                table.ToString(), .. Group(status),
-                .. Strangers(status), .. Waiting(status), .. Deaf(status), .. Repairs(status), .. Digests(status),
-                .. status.Answered.Select(node => TopicStatus.ProblemOf(node.Status!)).OfType<string>(),
-                .. Clocks(status),
+                table.ToString(), .. Group(status), .. Strangers(status), .. Waiting(status), .. Digests(status),
                 .. Libraries(status), .. LoggerReport.Lines(status.Loggers),
             ]);
     }
@@ -110,33 +104,9 @@ internal static class StatusReport
             : isNonVoter ? $"{member.Member.Id} is a non-voter: it stays a learner until Client members promote"
             : $"{member.Member.Id} does not vote yet: {member.WaitsFor}";
 
-    private static IEnumerable<string> Deaf(ClusterStatus status) =>
-        from node in status.Answered
-        let silent = status.UnheardBy(node)
-        where silent.Any()
-        orderby node.Id
-        select $"{node.Id} does not hear from {string.Join(", ", silent)}";
-
     private static IEnumerable<string> Digests(ClusterStatus status) => status.HasNoDigest
         ? ["states are not compared: their state machine has no digest (IStateMachine.Digest)"]
         : [];
-
-    private static IEnumerable<string> Repairs(ClusterStatus status) =>
-        from node in status.Answered
-        where node.Status!.Repair.Length > 0
-        select $"{node.Status!.Id}: {node.Status.Repair}";
-
-    private static IEnumerable<string> Clocks(ClusterStatus status) =>
-        Diagnosis.LogTime(status, ClockDifferenceMaxMs) is { } log ? [$"{log.Message}. {log.Cure}"] : Outliers(status);
-
-    private static IEnumerable<string> Outliers(ClusterStatus status) =>
-        from node in status.Answered
-        let ahead = node.Status!.ClockAheadMs
-        where Math.Abs(ahead) > ClockDifferenceMaxMs
-        select string.Create(
-            CultureInfo.InvariantCulture,
-            $"{node.Status!.Id}: its clock is {Math.Abs(ahead) / 1_000} s {(ahead > 0 ? "ahead of" : "behind")} the "
-                + $"time in the log. Synchronize the clocks of all machines with NTP");
 
     // Older nodes do not say it.
     private static IEnumerable<string> Libraries(ClusterStatus status) =>
@@ -166,6 +136,9 @@ internal static class StatusReport
     private static string Seconds(MemberStatus member) => member is { LagEntries: > 0, LagMs: 0 }
         ? "-"
         : (member.LagMs / 1e3).ToString("0.000", CultureInfo.InvariantCulture);
+
+    /// <summary>A version for a table; Loggers before 0.7.0 and silent members do not tell theirs.</summary>
+    public static string VersionText(string? version) => string.IsNullOrEmpty(version) ? "-" : version;
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

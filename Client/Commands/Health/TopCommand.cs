@@ -39,8 +39,8 @@ internal static class TopCommand
                 Answer answer = context.AnswerFor(parsed);
                 await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 Task<int> ShowAsync(CancellationToken end) => RunAsync(
-                    context.Terminal, answer, cluster, cluster.Servers,
-                    TimeSpan.FromSeconds(parsed.GetValue(every)), parsed.GetValue(count), end);
+                    context.Terminal, answer, cluster, TimeSpan.FromSeconds(parsed.GetValue(every)),
+                    parsed.GetValue(count), end);
                 return await (parsed.GetValue(count) > 0
                     ? ShowAsync(stop)
                     : context.Terminal.WhileReadAsync(ShowAsync, stop)).ConfigureAwait(false);
@@ -48,23 +48,20 @@ internal static class TopCommand
     }
 
     private static async Task<int> RunAsync(
-        Terminal terminal, Answer answer, ClusterAccess cluster, IReadOnlyList<string> servers, TimeSpan pause,
-        int count, CancellationToken stop)
+        Terminal terminal, Answer answer, ClusterAccess cluster, TimeSpan pause, int count, CancellationToken stop)
     {
         ClusterPicture? picture = null;
         List<PictureEvent> events = [];
-        ShardProbe? probe = null;
         for (int shown = 1; !stop.IsCancellationRequested; shown++)
         {
-            ClusterStatus status = await AskAsync(cluster, servers).ConfigureAwait(false);
+            ClusterStatus status = await cluster.AskClusterAsync().ConfigureAwait(false);
             if (picture is null && !status.Answered.Any())
                 return answer.Fail(status.Silence);
-            picture = ClusterPicture.Of(status, picture, DateTimeOffset.UtcNow);
+            StoreStatus? store = await LatestAsync(cluster.Store, status, stop).ConfigureAwait(false);
+            picture = ClusterPicture.Of(status, store, picture, DateTimeOffset.UtcNow);
             events.AddRange(picture.Events);
             events.RemoveRange(0, Math.Max(0, events.Count - EventsMax));
-            if (status.Shards is not null)
-                probe ??= new ShardProbe(cluster.Groups!, stop);
-            ShardOverview? shards = await LatestAsync(probe, stop).ConfigureAwait(false);
+            ShardOverview? shards = store?.Overview;
             TopicSummary? topics = TopicStatus.Of(status);
             string text = answer.IsJson ? "" : TextOf(shards, status) + PictureText.Of(picture, events, topics);
             if (answer.IsJson || !terminal.IsOutputTerminal)
@@ -92,11 +89,11 @@ internal static class TopCommand
         return ExitCodes.Ok;
     }
 
-    private static async Task<ShardOverview?> LatestAsync(ShardProbe? probe, CancellationToken stop)
+    private static async Task<StoreStatus?> LatestAsync(StoreProbe? probe, ClusterStatus own, CancellationToken stop)
     {
         try
         {
-            return probe is null ? null : await probe.LatestAsync().ConfigureAwait(false);
+            return probe is null ? null : await probe.LatestAsync(own).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -108,17 +105,6 @@ internal static class TopCommand
         ? ""
         : $"{ShardViews.Text(shards)}\n\n"
             + (status.Shards is { } own ? KeyText.Printable($"Group {own.Group}: ") : "");
-
-    /// <summary>Asks members and loggers.</summary>
-    internal static async Task<ClusterStatus> AskAsync(ClusterAccess cluster, IReadOnlyList<string> servers)
-    {
-        ClusterStatus status = await ClusterStatus.AskAsync(cluster.Status, servers, only: false).ConfigureAwait(false);
-        if (status.Answered.FirstOrDefault()?.Status is not { } any)
-            return status;
-        IReadOnlyList<LoggerStatus> loggers = await LoggerStatus.AskAsync(
-            cluster.Describe, status.ObserverAddresses, any.ClusterId).ConfigureAwait(false);
-        return status with { Loggers = loggers };
-    }
 }
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]

@@ -20,15 +20,15 @@ internal static class WaitCommand
     public static Command Create(CommandContext context)
     {
         FlagOption<bool> healthy = Flag.Switch(
-            "healthy", "wait until 'Client status -check' would succeed; the default without -lag");
+            "healthy", "wait until the cluster is healthy; the default without -lag");
         FlagOption<double?> lag = Flag.Value<double?>(
             "lag", "TIME", "wait until no member lags by more than this time, such as 5s or 200ms", ParseLag,
             null, null);
         FlagOption<double> time = Flag.Seconds("time", "give up after this time", PatienceDefault, 0, 1e6);
         return new Command(
-            "wait", "Waits until all members respond, there is a leader, and no disk is full, hung or damaged; or, "
-                + "with -lag, until every member and logger has caught up with the leader. The exit code is 4 on "
-                + "timeout.")
+            "wait", "Waits until 'Client status -check' would succeed, apart from findings that the next command may "
+                + "cure, such as the memory quota; or, with -lag, until every member and logger has caught up with the "
+                + "leader. The exit code is 4 on timeout.")
             .WithFlags([.. context.MemberFlags, healthy, lag, time])
             .WithExamples(
                 new("Client wait", "continue when the cluster is healthy"),
@@ -40,20 +40,21 @@ internal static class WaitCommand
                 Answer answer = context.AnswerFor(parsed);
                 await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
                 return await RunAsync(
-                    answer, cluster, cluster.Servers, wantsHealth, lagMax,
-                    TimeSpan.FromSeconds(parsed.GetValue(time)), stop).ConfigureAwait(false);
+                    answer, cluster, wantsHealth, lagMax, TimeSpan.FromSeconds(parsed.GetValue(time)), stop)
+                    .ConfigureAwait(false);
             });
     }
 
     private static async Task<int> RunAsync(
-        Answer answer, ClusterAccess cluster, IReadOnlyList<string> servers, bool wantsHealth, double? lagMax,
-        TimeSpan patience, CancellationToken stop)
+        Answer answer, ClusterAccess cluster, bool wantsHealth, double? lagMax, TimeSpan patience,
+        CancellationToken stop)
     {
         long start = Stopwatch.GetTimestamp();
         while (true)
         {
-            ClusterStatus status = await TopCommand.AskAsync(cluster, servers).ConfigureAwait(false);
-            string[] problems = [.. Problems(status, wantsHealth, lagMax)];
+            ClusterStatus status = await cluster.AskClusterAsync().ConfigureAwait(false);
+            StoreStatus? store = wantsHealth ? await cluster.AskStoreAsync(status).ConfigureAwait(false) : null;
+            string[] problems = [.. Problems(status, store, wantsHealth, lagMax)];
             TimeSpan passed = Stopwatch.GetElapsedTime(start);
             if (problems.Length == 0)
             {
@@ -69,12 +70,15 @@ internal static class WaitCommand
         }
     }
 
-    private static IEnumerable<string> Problems(ClusterStatus status, bool wantsHealth, double? lagMax)
+    private static IEnumerable<string> Problems(
+        ClusterStatus status, StoreStatus? store, bool wantsHealth, double? lagMax)
     {
         if (!status.Answered.Any())
             return [status.Silence.Message];
         IEnumerable<string> problems = wantsHealth
-            ? status.Problems(only: false).Concat(LoggerReport.Problems(status.Loggers))
+            ? from finding in StoreFindings.Of(status, store, DateTimeOffset.UtcNow)
+              where finding.Kind.HoldsWait
+              select finding.Sentence
             : [];
         return lagMax is { } most ? problems.Concat(Lags(status, most)) : problems;
     }

@@ -1,5 +1,8 @@
 using System.ComponentModel;
 using System.Globalization;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Overview;
@@ -43,8 +46,13 @@ public sealed record ClusterPicture
     /// <summary>How the cluster is, in a sentence, and what that means or what to do.</summary>
     public PictureSummary Summary => PictureSummary.Of(this);
 
-    /// <summary>Whether the leader has entries that it cannot commit.</summary>
-    internal bool CommitsHang { get; private init; }
+    /// <summary>What is wrong, the most severe first.</summary>
+    internal IReadOnlyList<Finding> Findings { get; init; } = [];
+
+    /// <summary>The same for the page and for <c>top -o json</c>.</summary>
+    [JsonInclude]
+    [JsonPropertyName("findings")]
+    internal JsonArray FindingsJson => Finding.Json(Findings);
 
     private Durations? Commits { get; init; }
 
@@ -52,8 +60,14 @@ public sealed record ClusterPicture
     /// <param name="status">What members and loggers say.</param>
     /// <param name="before">The picture before; null: this is the first one.</param>
     /// <param name="at">Now.</param>
-    public static ClusterPicture Of(ClusterStatus status, ClusterPicture? before, DateTimeOffset at)
+    public static ClusterPicture Of(ClusterStatus status, ClusterPicture? before, DateTimeOffset at) =>
+        Of(status, null, before, at);
+
+    /// <summary>The same, with the findings of the rest of a sharded store.</summary>
+    internal static ClusterPicture Of(
+        ClusterStatus status, StoreStatus? store, ClusterPicture? before, DateTimeOffset at)
     {
+        IReadOnlyList<Finding> findings = StoreFindings.Of(status, store, at);
         Status? leader = status.Leader?.Status;
         var picture = new ClusterPicture
         {
@@ -61,8 +75,8 @@ public sealed record ClusterPicture
             Leader = status.Leader?.Id ?? "",
             Term = status.Answered.Select(node => node.Status!.Term).DefaultIfEmpty().Max(),
             Commit = status.Answered.Select(node => node.Status!.CommitIndex).DefaultIfEmpty().Max(),
-            Nodes = [.. Members(status), .. Observers(status)],
-            CommitsHang = leader is { CommitsHang: true },
+            Nodes = [.. Members(status).Concat(Observers(status)).Select(node => WithTrouble(node, findings))],
+            Findings = findings,
             Commits = leader?.Durations.GetValueOrDefault(CommitDuration),
         };
         if (before is null)
@@ -84,6 +98,21 @@ public sealed record ClusterPicture
             CommitSecondsMedian = recent is null ? null : Quantiles.SecondsAt(recent, 0.5),
             CommitSecondsP99 = recent is null ? null : Quantiles.SecondsAt(recent, 0.99),
             Events = [.. PictureEvents.Between(before, picture)],
+        };
+    }
+
+    // That a member does not answer is its state, and needs no further words.
+    private static PictureNode WithTrouble(PictureNode node, IReadOnlyList<Finding> findings)
+    {
+        Finding[] own =
+        [
+            .. findings.Where(finding => node.Answers && finding.Node == node.Id
+                && finding is { Group: "", Severity: not Severity.Notice }),
+        ];
+        return node with
+        {
+            Trouble = string.Join(". ", own.Select(finding => finding.Advice)),
+            TroubleCodes = string.Join(' ', own.Select(finding => finding.Kind.Code)),
         };
     }
 
@@ -128,27 +157,16 @@ public sealed record ClusterPicture
             LagEntries = leads ? 0 : lag?.LagEntries,
             LagSeconds = leads ? 0 : SecondsOf(lag),
         };
-        string[] unheard = Unheard(status, node);
         return node.Status is not { } state ? picture with { State = "no answer" } : picture with
         {
             State = leads ? "leader" : isLearner ? "learner" : state.Role.ToLowerInvariant(),
             Follows = leads ? "" : state.Leader,
             Last = state.LastIndex,
             Applied = state.AppliedIndex,
-            Trouble = state.DiskFull ? "its disk is full: make room"
-                : state.DiskHangs ? "its disk does not respond"
-                : state.Repair.Length > 0 ? state.Repair
-                : unheard.Length > 0 ? $"does not hear from {string.Join(", ", unheard)}"
-                : ShardSummaries.FenceOf(state) ?? TopicStatus.TroubleOf(state)?.Text ?? "",
-            Unheard = unheard,
             Snapshots = state.Counters.GetValueOrDefault("chorus_snapshots_total"),
             Refusals = RefusalsOf(state),
         };
     }
-
-    // That nobody hears a voter that is down goes without saying.
-    private static string[] Unheard(ClusterStatus status, NodeStatus node) =>
-        [.. status.UnheardBy(node).Where(id => status.Answered.Any(other => other.Id == id))];
 
     private static IEnumerable<PictureNode> Observers(ClusterStatus status)
     {
@@ -175,11 +193,6 @@ public sealed record ClusterPicture
                 Applied = logger?.Description?.LastIndex ?? member.MatchIndex,
                 LagEntries = isLagKnown ? member.LagEntries : null,
                 LagSeconds = isLagKnown ? SecondsOf(member) : null,
-                Trouble = string.Join(". ", new[]
-                {
-                    logger?.Following?.Why, logger?.Following?.Cure, logger?.ArchiveTrouble?.Text,
-                    logger?.ArchiveTrouble?.Cure,
-                }.Where(text => !string.IsNullOrEmpty(text))),
             };
         }
     }
@@ -239,8 +252,8 @@ public sealed record PictureNode
     /// <summary>Messages and connections that it has refused since its start.</summary>
     public ulong Refusals { get; init; }
 
-    /// <summary>Voters that run, and that it does not hear.</summary>
-    internal IReadOnlyList<string> Unheard { get; init; } = [];
+    /// <summary>The codes of the findings in <see cref="Trouble"/>, whose words change from second to second.</summary>
+    internal string TroubleCodes { get; init; } = "";
 }
 
 /// <summary>Something that has happened in a cluster.</summary>

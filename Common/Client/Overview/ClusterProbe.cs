@@ -4,7 +4,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Recovery;
-using Chorus.Common.Shards;
+using Chorus.Common.Transfer;
 using Google.Protobuf;
 
 namespace Chorus.Common.Overview;
@@ -18,11 +18,12 @@ public sealed class ClusterProbe : IAsyncDisposable
 
     private readonly Func<IReadOnlyList<string>> _servers;
     private ChorusClient? _client;
-    private ShardProbe? _shards;
+    private StoreProbe? _store;
     private ByteString? _cluster;
     private readonly ZmqContext _context = new();
     private readonly CancellationTokenSource _stop = new();
     private readonly Pump _pump;
+    private readonly Lock _pumpLock = new();
 
     /// <summary>Connects to nobody yet.</summary>
     /// <param name="servers">Client addresses of some members, as far as they are known; asked each time.</param>
@@ -51,18 +52,13 @@ public sealed class ClusterProbe : IAsyncDisposable
         _cluster = ClusterId?.Invoke();
         ClusterStatus status = await ClusterStatus.AskAsync(
             address => AskMemberAsync(client, address), servers, only: false, Grace).ConfigureAwait(false);
-        if (status.Answered.FirstOrDefault()?.Status is not { } any || status.ObserverAddresses.Count == 0)
-            return status;
-        IReadOnlyList<LoggerStatus> loggers = await LoggerStatus.AskAsync(
-            addresses => Task.Run(() => _pump.Survey(addresses, (long)Grace.TotalMicroseconds)),
-            status.ObserverAddresses, any.ClusterId).ConfigureAwait(false);
-        return status with { Loggers = loggers };
+        return await status.WithLoggersAsync(DescribeAsync).ConfigureAwait(false);
     }
 
-    /// <summary>Asks all groups of a sharded store; null before the first <see cref="AskAsync"/>.</summary>
-    internal Task<ShardOverview?> AskShardsAsync() => _client is { } client
-        ? (_shards ??= new ShardProbe(client.Routed.Groups, _stop.Token)).LatestAsync()
-        : Task.FromResult<ShardOverview?>(null);
+    /// <summary>Asks the rest of a sharded store; null before the first <see cref="AskAsync"/>.</summary>
+    internal StoreProbe? Store => _client is { } client
+        ? _store ??= StoreProbe.Of(client.Routed.Groups, DescribeAsync, _stop.Token)
+        : null;
 
     /// <summary>Asks one address for its state.</summary>
     /// <param name="client">By whom.</param>
@@ -80,6 +76,17 @@ public sealed class ClusterProbe : IAsyncDisposable
         }
         return answer.Code == Code.Ok ? Status.Parser.ParseFrom(answer.Payload.Span) : null;
     }
+
+    // The Loggers of other groups are asked in the background, which may outlast this probe.
+    private Task<IReadOnlyList<SurveyedSource>> DescribeAsync(IReadOnlyList<string> addresses) => Task.Run(() =>
+    {
+        lock (_pumpLock)
+        {
+            if (_stop.IsCancellationRequested)
+                throw new OperationCanceledException();
+            return _pump.Survey(addresses, (long)Grace.TotalMicroseconds);
+        }
+    });
 
     // A server of another cluster at a member's address is shown as a member that does not answer.
     private async Task<Status?> AskMemberAsync(ChorusClient client, string address)
@@ -101,7 +108,8 @@ public sealed class ClusterProbe : IAsyncDisposable
         await _stop.CancelAsync().ConfigureAwait(false);
         if (_client is { } client)
             await client.DisposeAsync().ConfigureAwait(false);
-        _pump.Dispose();
+        lock (_pumpLock)
+            _pump.Dispose();
         _context.Dispose();
         _stop.Dispose();
     }

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
 
 namespace Chorus.Common.Overview;
 
@@ -122,52 +123,25 @@ public sealed record ClusterStatus
             && (member.RecentlyActive || member.Member.Id == status.Leader));
     }
 
-    /// <summary>What is not as it should be, a sentence for each; empty: all is well.</summary>
+    /// <summary>The findings that fail <c>Client status -check</c>, a sentence for each; empty: all is well.</summary>
     /// <param name="only">Whether only named nodes were asked.</param>
-    public IEnumerable<string> Problems(bool only)
+    public IEnumerable<string> Problems(bool only) =>
+        from finding in ClusterFindings.Of(this, DateTimeOffset.UtcNow, only)
+        where finding.Kind.FailsCheck
+        select finding.Sentence;
+
+    /// <summary>This status with what the cluster's Loggers say.</summary>
+    /// <param name="describe">Asks transfer addresses what is recorded there.</param>
+    internal async Task<ClusterStatus> WithLoggersAsync(
+        Func<IReadOnlyList<string>, Task<IReadOnlyList<SurveyedSource>>> describe)
     {
-        if (Leader is null && !(only && Answered.Any(node => node.Status!.Leader.Length > 0)))
-            yield return "there is no leader";
-        foreach (NodeStatus silent in Nodes.Where(node => only && node.Status is null))
-            yield return $"{silent.Id ?? silent.Address} does not answer";
-        HashSet<string> answering = [.. Answered.Select(node => node.Status!.Id)];
-        NodeStatus? knowing = Leader ?? Answered.MaxBy(node => node.Status!.ConfigurationIndex);
-        foreach (MemberStatus member in only || knowing is null ? [] : Members(knowing))
+        if (Answered.FirstOrDefault()?.Status is not { } any)
+            return this;
+        return this with
         {
-            bool isObserver = member.Member.Kind == Member.Types.Kind.Observer;
-            bool answers = isObserver
-                ? knowing != Leader || member.RecentlyActive
-                    || Loggers.Any(logger => logger.Id == member.Member.Id && logger.Following is { Why.Length: > 0 })
-                : answering.Contains(member.Member.Id);
-            if (!answers)
-                yield return SilenceText(member.Member);
-        }
-        foreach (Status state in Answered.Select(node => node.Status!))
-        {
-            if (state.DiskFull)
-                yield return DiskFullText(state.Id);
-            if (state.DiskHangs)
-                yield return DiskHangsText(state.Id);
-            if (state.Repair.Length > 0)
-                yield return $"{state.Id}: {state.Repair}";
-            if (ShardSummaries.FenceOf(state) is { } fence)
-                yield return $"{state.Id} {fence}";
-            if (TopicStatus.ProblemOf(state) is { } problem)
-                yield return problem;
-        }
-        if (Leader?.Status is { CommitsHang: true })
-            yield return WriteTrouble.CommitsHang;
+            Loggers = await LoggerStatus.AskAsync(describe, ObserverAddresses, any.ClusterId).ConfigureAwait(false),
+        };
     }
-
-    /// <summary>How <see cref="Problems"/> reports a member that does not answer.</summary>
-    internal static string SilenceText(Member member) =>
-        $"{member.Id} ({member.Kind.ToString().ToLowerInvariant()}) does not answer";
-
-    /// <summary>How <see cref="Problems"/> reports a full disk.</summary>
-    internal static string DiskFullText(string node) => $"the disk of {node} is full";
-
-    /// <summary>How <see cref="Problems"/> reports a disk that hangs.</summary>
-    internal static string DiskHangsText(string node) => $"the disk of {node} does not respond";
 
     /// <summary>What the leader knows of a node's progress; null when there is no leader.</summary>
     public MemberStatus? ProgressOf(NodeStatus node) =>

@@ -30,6 +30,9 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter that is 1 while its uploads lag or fail, or readers wait for its bucket.</summary>
     internal const string BucketImpaired = "chorus_bucket_impaired";
 
+    /// <summary>The counter of the damaged objects in its bucket that are not replaced.</summary>
+    internal const string DamagedObjects = "chorus_bucket_damaged_objects";
+
     /// <summary>Part of its notice while its folder has the file <see cref="DeletionMark"/>.</summary>
     internal const string DeletionNotice =
         "-unattended has deleted old log or messages for lack of disk space, so its folder may not restore a state";
@@ -43,33 +46,9 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>What it said about itself while it has no log; null: nothing.</summary>
     internal Following? WithoutLog { get; init; }
 
-    /// <summary>
-    /// Why it does not record, with its state; null if it records, or does not answer. <c>status -check</c>,
-    /// <c>/readyz</c> and the metrics all use this.
-    /// </summary>
+    /// <summary>Why it does not record, with its state; null if it records, or does not answer.</summary>
     internal string? Trouble => Following is { Why.Length: > 0 } following ? $"{following.State}: {following.Why}"
         : IsEmpty ? "has recorded nothing yet" : null;
-
-    /// <summary>What is wrong with its archive or its bucket, and what to do; null if nothing is.</summary>
-    internal (string Text, string Cure)? ArchiveTrouble =>
-        Trouble is null && Following?.Counters.GetValueOrDefault(ArchiveStopped) > 0
-            ? ("is not archiving messages", "Client status and its log name the cause and the cure")
-        : Following?.Counters.GetValueOrDefault(DamagedFiles) is > 0 and { } files
-            ? ($"has {Plural.Grouped(files, "damaged or missing message file")}",
-                "Start a replica or logger that has the messages. If none has, its log says what to do")
-        : BucketTrouble ?? Loss;
-
-    private (string Text, string Cure)? Loss => Following?.Counters.GetValueOrDefault(MissingMessages) > 0
-        ? ($"has lost messages ({Following.Notice})",
-            "Start a Logger that has them, or put the bucket's objects back. To give them up, run Client topic "
-                + "accept-loss TOPIC")
-        : null;
-
-    /// <summary>What is wrong with its bucket, and what to do; null if nothing is.</summary>
-    internal (string Text, string Cure)? BucketTrouble => Following?.Counters.GetValueOrDefault(BucketImpaired) > 0
-        ? ($"has trouble with its bucket ({Following.Notice})",
-            "Its log has details. While uploads fail, it removes no files, so watch its disk")
-        : null;
 
     /// <summary>Whether it answered that it has recorded nothing yet: then it has no description.</summary>
     public bool IsEmpty { get; init; }

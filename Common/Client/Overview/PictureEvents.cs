@@ -48,7 +48,7 @@ internal static class PictureEvents
             yield return ("plain", $"{id} has taken a snapshot");
         if (now.Refusals > old.Refusals && old.Answers)
             yield return ("bad", $"{id} has refused messages or connections; its log names the cause");
-        if (now.Trouble != old.Trouble && now.Answers)
-            yield return now.Trouble.Length > 0 ? ("bad", $"{id}: {now.Trouble}") : ("good", $"{id} is healthy again");
+        if (now.TroubleCodes != old.TroubleCodes && now.Answers)
+            yield return now.Trouble.Length > 0 ? ("bad", now.Trouble) : ("good", $"{id} is healthy again");
     }
 }

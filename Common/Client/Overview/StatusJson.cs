@@ -1,6 +1,7 @@
 using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
@@ -59,6 +60,7 @@ public static class StatusJson
             json["group"] = shards.Group;
         if (TopicStatus.Of(state) is { } topics)
             json["topics"] = TopicStatus.Json(topics);
+        json["findings"] = Finding.Json(ReplicaFindings.Of(state));
         json["members"] = new JsonArray([.. state.Members.Select(member => Of(state, member))]);
         json["counters"] = new JsonObject(state.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)
             .Select(pair => KeyValuePair.Create<string, JsonNode?>(pair.Key, pair.Value)));
@@ -103,6 +105,7 @@ public static class StatusJson
         if (logger.IsEmpty)
             json["state"] = logger.State;
         json["recording"] = logger is { Answers: true, Trouble: null };
+        json["findings"] = Finding.Json(LoggerFindings.Of(logger));
         if (logger.Description is { } description)
         {
             json["cluster_id"] = ClusterIdText(description.ClusterId);
@@ -116,6 +119,7 @@ public static class StatusJson
         json["why"] = following.Why;
         json["cure"] = following.Cure;
         json["notice"] = following.Notice;
+        json["version"] = following.Version;
         json["follows"] = following.Source;
         json["commit_index"] = following.CommitIndex;
         json["counters"] = new JsonObject(following.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)

@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Shards;
 
 namespace Chorus.Common.Overview;
 
@@ -15,23 +14,6 @@ internal static class TopicStatus
     /// <summary>The summary of the replica that has applied most.</summary>
     public static TopicSummary? Of(ClusterStatus status) =>
         Of(status.Answered.MaxBy(node => node.Status!.AppliedIndex)?.Status);
-
-    /// <summary>What is wrong with the messages of a replica, and what to do; null if nothing is.</summary>
-    public static (string Text, string Cure)? TroubleOf(Status status) => Of(status) switch
-    {
-        { MissingBytes: > 0 and var bytes } => (
-            $"lacks {ShardText.Size(bytes)} of messages, and is trying to fetch them",
-            "Start the members and Loggers that have them. If none has, its log names the files, and Client topic "
-                + "trim gives the messages up"),
-        { AtReserve: true, Bytes: var bytes } => (
-            "has no disk space left for messages, and refuses publishes while it leads",
-            $"Free space on that disk or enlarge it. Trimming or deleting topics frees up to {ShardText.Size(bytes)}"),
-        _ => null,
-    };
-
-    /// <summary>The same as one line that begins with the replica.</summary>
-    public static string? ProblemOf(Status status) =>
-        TroubleOf(status) is { } trouble ? $"{status.Id} {trouble.Text}" : null;
 
     /// <summary>The summary as JSON.</summary>
     public static JsonObject Json(TopicSummary summary) => new()
@@ -55,8 +37,8 @@ internal static class TopicStatus
             ["consumer"] = consumer.Consumer,
             ["lag"] = consumer.Lag,
             ["members"] = consumer.Members,
-            ["troubles"] = new JsonArray([.. ConsumerTroubles.Of(consumer, DateTimeOffset.UtcNow)
-                .Select(trouble => (JsonNode)$"{trouble.Text}. {trouble.Cure}")]),
+            ["troubles"] = new JsonArray([.. ConsumerFindings.Of(consumer, DateTimeOffset.UtcNow)
+                .Select(finding => (JsonNode)finding.Advice)]),
         }.WithJobs(consumer.Jobs))]),
     };
 }

@@ -1,3 +1,4 @@
+using Chorus.Common.Health;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
@@ -51,10 +52,10 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
             answers++;
             if (status.Leader.Length == 0)
                 continue;
-            if (status.Id == status.Leader && WriteTrouble.Of(status) is { Length: > 0 } writes)
+            if (status.Id == status.Leader && ReplicaFindings.WriteObstacleOf(status) is { } writes)
             {
                 await enough.CancelAsync().ConfigureAwait(false);
-                return HealthCheckResult.Degraded($"{status.Leader} leads, but {writes}");
+                return HealthCheckResult.Degraded($"{status.Leader} leads, but {writes.Message}");
             }
             string obstacle = ObstacleOf(status);
             if (obstacle.Length == 0)
@@ -65,7 +66,7 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
                     ? HealthCheckResult.Degraded($"{status.Leader} leads. {trouble}")
                     : HealthCheckResult.Healthy($"{status.Leader} leads");
             }
-            degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {status.Id}: {obstacle}");
+            degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {obstacle}");
         }
         cancellationToken.ThrowIfCancellationRequested();
         return degraded ?? new HealthCheckResult(
@@ -76,10 +77,8 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
     }
 
     // Such a member cannot vouch for the cluster, but another one still may.
-    private static string ObstacleOf(Status member) =>
-        member.Repair.Length > 0 ? member.Repair
-        : member.DiskHangs ? "its disk does not respond"
-        : WriteTrouble.Of(member);
+    private static string ObstacleOf(Status member) => ReplicaFindings.Of(member)
+        .FirstOrDefault(finding => finding.Kind.ReadyCheck is not (null or ReadyChecks.Applied))?.Message ?? "";
 
     private async Task<string> TroubleOfGroupsAsync(CancellationToken stop)
     {

@@ -8,6 +8,9 @@ internal sealed class ShardException(string message, string cure = "") : Excepti
     /// <summary>The fix; may be empty.</summary>
     public string Cure => cure;
 
+    /// <summary>Whether the cause is a group that was restored, and waits for a rebind.</summary>
+    public bool IsUnbound { get; init; }
+
     /// <summary>The response that was the cause; null if a rule was.</summary>
     public Client.ClientResult? Result { get; init; }
 }

@@ -1,3 +1,4 @@
+using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Shards;
@@ -24,8 +25,8 @@ internal sealed record GroupOverview(
     /// <summary>Whether it has responded.</summary>
     public bool Responds { get; init; }
 
-    /// <summary>The problem and its cure.</summary>
-    public string Advice => Cure.Length > 0 ? $"{Problem}. {Cure}" : Problem;
+    /// <summary>Whether it was restored, and waits for a rebind.</summary>
+    public bool IsUnbound { get; init; }
 
     /// <summary>Whether it is part of the store, and did not respond or cannot store writes.</summary>
     public bool HasProblem => !Group.Gone && Problem.Length > 0;
@@ -74,6 +75,7 @@ internal sealed class ShardOverview
         {
             Responds = report is not null,
             Cure = problem?.Cure ?? "",
+            IsUnbound = problem is { IsUnbound: true },
             Successor = successor,
             MaySwitchOff = group.Gone && successor is null && IsCurrent,
         };
@@ -159,7 +161,10 @@ internal sealed class ShardOverview
                     KeyValue.ShardRefusal.OtherCluster.Cure)),
                 { Fenced: true } => (null, new(
                     $"group {group.Name}: {KeyValue.ShardRefusal.Replaced.Message}", ShardSummaries.FenceCure)),
-                { Unbound: true } => (null, new($"group {group.Name} was restored. Run Client shards rebind")),
+                { Unbound: true } => (null, new($"group {group.Name} was restored. Run Client shards rebind")
+                {
+                    IsUnbound = true,
+                }),
                 _ => (report, checksWrites ? await WriteProblemAsync(calls, group).ConfigureAwait(false) : null),
             };
         }
@@ -182,8 +187,9 @@ internal sealed class ShardOverview
             // The group has just responded. Most likely its leader is changing.
             return null;
         }
-        string cause = leader.DiskHangs ? $"the disk of {leader.Id} does not respond" : WriteTrouble.Of(leader);
-        return cause.Length == 0 ? null : new($"group {group.Name}: {cause}", $"See Client doctor -group {group.Name}");
+        return ReplicaFindings.WriteObstacleOf(leader) is { } finding
+            ? new($"group {group.Name}: {finding.Message}", $"See Client doctor -group {group.Name}")
+            : null;
     }
 
     private static ulong? Sum(IList<ulong>? bySlot, IEnumerable<uint> slots) =>

@@ -1,5 +1,5 @@
-using System.Globalization;
 using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Shards;
@@ -8,13 +8,7 @@ namespace Chorus.Common.Shards;
 internal static class ShardText
 {
     /// <summary>Memory in binary units.</summary>
-    public static string Size(ulong bytes) => bytes switch
-    {
-        < 1 << 10 => $"{bytes} B",
-        < 1 << 20 => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1024.0:0.0} KiB"),
-        < 1 << 30 => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1048576.0:0.0} MiB"),
-        _ => string.Create(CultureInfo.InvariantCulture, $"{bytes / 1073741824.0:0.0} GiB"),
-    };
+    public static string Size(ulong bytes) => FindingText.Size(bytes);
 
     /// <summary>A number of slots.</summary>
     public static string Slots(int count) => count == 1 ? "1 slot" : $"{count} slots";
@@ -32,23 +26,6 @@ internal static class ShardText
         string copied = overview.CopiedBytes is { } bytes ? $"{Size(Math.Min(bytes, move.Bytes))} of " : "";
         return $"{left}; now {Slots(move.Slots.Count)} from {layout.Group(move.Source).Name} to "
             + $"{layout.Group(move.Target).Name}, {(move.Decided ? "switching over" : copied + Size(move.Bytes))}";
-    }
-
-    /// <summary>What an operator should know, one sentence each; a stuck move comes first.</summary>
-    public static IEnumerable<string> Problems(ShardOverview overview)
-    {
-        if (overview.Obstacle.Length > 0)
-        {
-            yield return overview.Layout.Map.Move is { Decided: true } move
-                ? $"slots {ShardSlots.Text(move.Slots)} may not be served until their move ends: {overview.Obstacle}"
-                : $"waiting: {overview.Obstacle}";
-        }
-        foreach (GroupOverview group in overview.Groups.Where(group => group.HasProblem))
-            yield return group.Advice;
-        if (overview.IsRebinding)
-            yield return $"{KeyValue.ShardRefusal.Rebinding.Message}. {KeyValue.ShardRefusal.Rebinding.Cure}";
-        if (!overview.IsCurrent)
-            yield return "the home has not responded, so this copy of the map may be out of date";
     }
 
     /// <summary>All of it for programs.</summary>

@@ -103,7 +103,8 @@ public sealed class Recorder : ILogSink
         _follower = new LogFollower(
             options.Follow with { GapCure = GapCure }, log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock,
             this, logger);
-        _status = new RecorderStatus(options, log, _follower, logger);
+        _status = new RecorderStatus(options, log, _follower, _clock, logger);
+        log.MeasureBy(() => _clock.MonotonicMicros);
         _follower.Use(_membership.Sources);
         _commitDueMicros = now + options.CommitMicros;
         foreach (string note in log.RecoveryNotes.Concat(ports.Base?.Store.Notes ?? []))
@@ -267,6 +268,7 @@ public sealed class Recorder : ILogSink
             if (completion.Error is { } error)
                 throw Stopped(error);
             DiskBatches++;
+            _status.Flushed(now);
             _flushTookMicros = now - _flushedMicros;
         }
         if (!worked)

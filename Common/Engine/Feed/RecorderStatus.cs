@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
@@ -8,7 +9,8 @@ namespace Chorus.Common.Feed;
 /// <summary>
 /// Decides whether a recorder is recording and, if not, why. Status, readiness and metrics all show this one report.
 /// </summary>
-internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, LogFollower follower, ILogger logger)
+internal sealed class RecorderStatus(
+    RecorderOptions options, RecordLog log, LogFollower follower, IClock clock, ILogger logger)
 {
     /// <summary>The cause that a removed logger reports.</summary>
     public const string RemovedWhy = "the cluster has removed it";
@@ -40,6 +42,12 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
+    // A record arrives some time after it got its time, so only a large difference is a wrong clock.
+    private const long ClockDifferenceMaxMs = 60_000;
+
+    private readonly SlownessWatch _flushes = new(SlownessWatch.SlowFlushMicros);
+    private (LogIndex Index, long AheadMs) _clockSample;
+    private long _clockAheadMs;
     private LogIndex _durable;
     private LogIndex _commit;
     private long? _progressMicros;
@@ -48,6 +56,9 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
     private bool _wasStalled;
     private bool _wasIsolated;
     private string _notice = "";
+
+    /// <summary>The disk has finished a batch.</summary>
+    public void Flushed(long nowMicros) => _flushes.Add(log.LastFlushMicros, nowMicros);
 
     /// <summary>The present report. Logs what the follower does not log itself.</summary>
     public FollowingReport Report(RecorderMembership membership, RecordBaseFetch? fetch, bool isRemoved, long nowMicros)
@@ -85,10 +96,32 @@ internal sealed class RecorderStatus(RecorderOptions options, RecordLog log, Log
             Why = why,
             Cure = cure,
             Notice = Notice(membership),
+            IsDiskFull = log.IsDiskFull,
+            DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,
+            SlowFlushMicros = _flushes.RecentSlowMicros(nowMicros),
+            ClockAheadMs = CompareClock(),
             Source = isFetching ? fetch!.Source : follower.Source,
             Commit = _commit,
             Counters = [.. follower.Counters.All()],
         };
+    }
+
+    // Only a record that has just arrived tells the log's time. The first after an outage is old, so two must agree.
+    private long CompareClock()
+    {
+        if (follower.State != FollowerState.Live || log.LastIndex < follower.HighestCommit)
+        {
+            _clockSample = (log.LastIndex, 0);
+        }
+        else if (log.LastIndex != _clockSample.Index)
+        {
+            long timeMicros = log.HeaderAt(log.LastIndex).TimeMicros;
+            long aheadMs = timeMicros == 0 ? 0 : (clock.UnixMicros - timeMicros) / 1_000;
+            bool isConfirmed = Math.Min(Math.Abs(aheadMs), Math.Abs(_clockSample.AheadMs)) > ClockDifferenceMaxMs;
+            _clockAheadMs = isConfirmed ? aheadMs : 0;
+            _clockSample = (log.LastIndex, aheadMs);
+        }
+        return _clockAheadMs;
     }
 
     private bool IsStalled(bool isFetching, long nowMicros)

@@ -436,6 +436,7 @@ public sealed class ReplicaHost(
         Zmq = ZeroMq.Description,
         OpenPorts = options.OpenPorts,
         AddToStatus = options.AddToStatus,
+        DescribeProcess = options.DescribeProcess,
         Relays = true,
     };
 

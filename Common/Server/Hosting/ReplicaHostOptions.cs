@@ -105,6 +105,9 @@ public sealed record ReplicaHostOptions
     /// <inheritdoc cref="ReplicaOptions.AddToStatus"/>
     internal Action<Protocol.Status>? AddToStatus { get; init; }
 
+    /// <inheritdoc cref="ReplicaOptions.DescribeProcess"/>
+    internal Func<Health.ProcessFacts>? DescribeProcess { get; init; }
+
     /// <summary>Whether listening beyond loopback without keys, where anybody may connect, is wanted.</summary>
     public bool Insecure { get; init; }
 

@@ -17,7 +17,9 @@ public static class LoggerMetrics
         set.Add("chorus_loop_round_seconds_max", view.LongestRoundMicros / 1e6);
         foreach (RecordedLog record in view.Records)
             set.Add("chorus_record_commands_total", record.Commands, ("observer", record.Id));
-        foreach (LoggerStatus logger in view.Statuses)
+        IReadOnlyList<LoggerStatus> loggers = view.Statuses;
+        FindingMetrics.AddTo(set, loggers.SelectMany(LoggerFindings.Of));
+        foreach (LoggerStatus logger in loggers)
         {
             (string, string) observer = ("observer", logger.Id!);
             set.Add("chorus_record_recording", logger.Trouble is null, observer);

@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Chorus.Common.Health;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -55,6 +56,8 @@ public static class ReplicaMetrics
             AddShards(set, shards);
         if (TopicStatus.Of(status) is { } topics)
             AddTopics(set, topics);
+        FindingMetrics.AddTo(
+            set, [.. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow)]);
         AddCounters(set, status);
         foreach ((string name, Durations durations) in status.Durations)
             set.Add(name, durations);

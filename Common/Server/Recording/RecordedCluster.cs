@@ -155,6 +155,7 @@ internal sealed class RecordedCluster : IDisposable
             Snapshots = _snapshots,
             StateBase = _directory.StateBase,
             Topics = _topics,
+            Examine = Examine,
         };
         _server = new TransferServer(_source, socket, _clock, null, _loggers.CreateLogger("transfer"));
         transfer = new TransferService(_server, socket);
@@ -292,6 +293,16 @@ internal sealed class RecordedCluster : IDisposable
             ? Task.CompletedTask
             : Task.Factory.StartNew(
                 remote.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+    }
+
+    private void Examine(LogDescription description)
+    {
+        if (description.Following is not { } following || _following.Newest is not { } report)
+            return;
+        following.Version = ProgramVersion.Text;
+        following.Findings = LoggerFindings.Encode(
+            description, report, _host.DescribeProcess?.Invoke() ?? new(), _topics?.Disks.Oldest,
+            _shortage is { HasDeleted: true });
     }
 
     private NodeDirectory OpenDirectory()

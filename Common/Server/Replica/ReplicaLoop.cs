@@ -33,6 +33,7 @@ internal sealed class ReplicaLoop
     private readonly EventLines _lines;
     private readonly SlowParts _slow;
     private readonly HungDiskPolicy _hungDisk;
+    private readonly ProgressWatch _progress;
     private readonly BatchWait _batch;
     private readonly TickSchedule _ticks;
     private readonly FeedPublisher? _feed;
@@ -101,11 +102,14 @@ internal sealed class ReplicaLoop
 
         (_quota, _disks) = LimitWrites();
         _applier.Due = _due = new DueCommands(context, extension);
-        var report = new StatusReport(context, extension, _removal, _telemetry.Trips, _slow, _hungDisk, _liveness);
+        _progress = new ProgressWatch(context);
+        context.Survey.AskedByLeader = _progress.NoteSurvey;
+        Report = new StatusReport(
+            context, extension, _removal, _telemetry.Trips, _slow, _hungDisk, _liveness, _progress);
         if (_ports.Shown is { } shown)
-            _telemetry.Status = new(shown, _options.Id, _node, _log, _applier, report, _clock);
+            _telemetry.Status = new(shown, _options.Id, _node, _log, Report, _clock);
         _writes = new WriteRequests(context, extension);
-        _requests = new ClientRequestHandler(context, extension, _writes, _operators, report);
+        _requests = new ClientRequestHandler(context, extension, _writes, _operators, Report);
 
         _ticks = new TickSchedule(_options, _clock.MonotonicMicros);
         // The start may still wait for files. So other threads never see a log that seems empty.
@@ -120,6 +124,9 @@ internal sealed class ReplicaLoop
 
     /// <summary>Takes, fetches and installs snapshots; null if there are none.</summary>
     public SnapshotCoordinator? Snapshots { get; }
+
+    /// <summary>Describes the node, for looking at.</summary>
+    public StatusReport Report { get; }
 
     /// <summary>Which processes it lets speak for the members, for looking at.</summary>
     public ProcessGate Processes { get; }
@@ -495,6 +502,7 @@ internal sealed class ReplicaLoop
         _slow.Work(now);
         _hungDisk.Work(now);
         _context.Survey.Resources!.OwnDiskHangs = _slow.DiskHangs || _hungDisk.Hung is not null;
+        _progress.Work(now);
         Flush();
         return true;
     }

@@ -174,6 +174,9 @@ public sealed record ReplicaOptions
     /// <summary>Adds what only the process knows to a status. Called on the loop's thread.</summary>
     internal Action<Status>? AddToStatus { get; init; }
 
+    /// <summary>Says what only the program knows about the node's health; called by the loop's thread.</summary>
+    internal Func<Health.ProcessFacts>? DescribeProcess { get; init; }
+
     /// <summary>Whether the client socket relays requests to other replicas; for the status.</summary>
     internal bool Relays { get; init; }
 }

@@ -52,9 +52,6 @@ public sealed record ReplicaFigures
     /// </summary>
     public bool HasCaughtUp { get; init; }
 
-    /// <summary>For how long the node has applied nothing although the leader has committed more.</summary>
-    internal long ApplyStallMicros { get; init; }
-
     /// <summary>Whether the active configuration names the node.</summary>
     public bool IsMember { get; init; }
 }

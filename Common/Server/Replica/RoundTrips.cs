@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;

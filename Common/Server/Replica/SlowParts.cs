@@ -7,7 +7,6 @@ namespace Chorus.Common.Replica;
 /// <summary>Names a slow disk or link in the log, and says when it has recovered.</summary>
 internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips trips, IClock clock, ILogger logger)
 {
-    private const long SlowFlushMicros = 100_000;
     private const long StalledFlushMicros = 8_000_000;
     private const long HangMicros = 10_000_000;
     private const long CheckMicros = 1_000_000;
@@ -15,7 +14,7 @@ internal sealed partial class SlowParts(RaftNode node, RecordLog log, RoundTrips
     // A part that hovers around its limit gets two lines in this time.
     private const long RecoveryLineMicros = 30_000_000;
 
-    private readonly SlownessWatch _flushes = new(SlowFlushMicros);
+    private readonly SlownessWatch _flushes = new(SlownessWatch.SlowFlushMicros);
 
     // When each slow part was named. The node's own id stands for its disk, the others for their links.
     private readonly Dictionary<NodeId, long> _namedAt = [];

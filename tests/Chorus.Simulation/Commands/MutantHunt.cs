@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Reflection;
 using Chorus.Bucket;
 using Chorus.Common.Client;
+using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using RunKind = Chorus.Simulation.Nodes.RunKind;
@@ -55,7 +56,7 @@ internal static class MutantSwitch
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
         typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
-        typeof(CompactionMutants),
+        typeof(CompactionMutants), typeof(HealthMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -65,6 +66,7 @@ internal static class MutantSwitch
     public static IReadOnlyList<string> NamesOf(RunKind kind) => kind switch
     {
         RunKind.Cluster => NamesIn(typeof(Mutants)),
+        RunKind.Health => NamesIn(typeof(HealthMutants)),
         RunKind.Slow => NamesIn(typeof(SlowMutants)),
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],

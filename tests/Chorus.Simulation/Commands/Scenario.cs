@@ -11,7 +11,8 @@ internal sealed record Scenario(string Name, SeedRange Seeds)
 
     public static IReadOnlyList<Scenario> All { get; } =
     [
-        Between("core", Plan.LastSeedWithoutNonVoters, Plan.LastSeedWithoutSlowParts),
+        Between("core", Plan.LastSeedWithoutNonVoters, Plan.LastSeedWithoutHealth),
+        Between("health", Plan.LastSeedWithoutHealth, Plan.LastSeedWithoutSlowParts),
         Between("slow", Plan.LastSeedWithoutSlowParts, Plan.LastUnshardedSeed),
         Between("shards", Plan.LastUnshardedSeed + LastPartial, Plan.LastSeedWithoutTopics),
         Between("topics", Plan.LastTopicSeedWithoutQueues, Plan.LastSeedWithoutCompaction),

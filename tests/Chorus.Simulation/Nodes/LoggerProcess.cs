@@ -1,5 +1,6 @@
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
+using Chorus.Common.Overview;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
@@ -8,6 +9,7 @@ using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.World;
+using LogDescription = Chorus.Common.Protocol.LogDescription;
 
 namespace Chorus.Simulation.Nodes;
 
@@ -26,6 +28,8 @@ internal sealed class LoggerProcess : IMachineProcess
     private readonly LogView _view = new();
     private readonly ObserverReports _reports = new();
     private readonly SnapshotView _snapshots = new();
+    private readonly FollowingView? _following;
+    private TransferSource? _source;
     private RecordLog? _log;
     private TransferServer? _server;
     private RetentionWatch? _retention;
@@ -37,6 +41,7 @@ internal sealed class LoggerProcess : IMachineProcess
         _context = context;
         _machine = machine;
         _random = random;
+        _following = Plan.KindOf(context.Seed) == RunKind.Health ? new FollowingView() : null;
         _published = new FeedWatch(machine.Name, context.ClusterId);
         _loop = new SimulatedThread(context, machine, random, lagMicros: 100) { Work = () => Guard(Work) };
         Disk = new SimulatedDisk(context.Events, random.Fork(), machine.Pace, _loop.Wake)
@@ -68,6 +73,9 @@ internal sealed class LoggerProcess : IMachineProcess
         ? $"{recorder.Follower.State} at {recorder.Follower.Position.Index} from {recorder.Follower.Source}"
             + $"{(recorder.IsRemoved ? ", removed" : "")}: {recorder.Follower.Why}"
         : "not up";
+
+    /// <summary>What it tells an operator; null while it has no log.</summary>
+    public LogDescription? Describe() => _view.Extent is { } extent ? _source?.Describe(extent) : null;
 
     public void Boot()
     {
@@ -117,6 +125,7 @@ internal sealed class LoggerProcess : IMachineProcess
                 Transfer = _fetch,
                 Feed = _outlet,
                 View = _view,
+                Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
                 Reports = _reports,
                 Base = new RecordBasePorts(snapshots, Disk, _snapshots),
@@ -124,7 +133,7 @@ internal sealed class LoggerProcess : IMachineProcess
             },
             new TraceLogger(_context.Trace, _machine.Name));
         _context.Network.Listen(_machine.FeedAddress, _outlet);
-        _server = _transfer.Start(new TransferSource
+        _server = _transfer.Start(_source = new TransferSource
         {
             Id = _machine.Name,
             IsLogger = true,
@@ -132,6 +141,8 @@ internal sealed class LoggerProcess : IMachineProcess
             Storage = _machine.Storage,
             Reports = _reports,
             Snapshots = _snapshots,
+            Following = _following,
+            Examine = Examine,
         });
         _machine.Watch.Started(_log);
         if (_machine.KeepBytes is { } keepBytes)
@@ -165,6 +176,12 @@ internal sealed class LoggerProcess : IMachineProcess
         _inlet.End();
         _fetch.End();
         _transfer.End();
+    }
+
+    private void Examine(LogDescription description)
+    {
+        if (_following?.Newest is { } report)
+            description.Following.Findings = LoggerFindings.Encode(description, report, new(), null, hasDeleted: false);
     }
 
     private void Work()

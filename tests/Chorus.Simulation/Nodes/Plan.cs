@@ -50,6 +50,10 @@ internal sealed class Plan
     /// <summary>Seeds this far into their million may have <see cref="Faults.OddStarts"/>.</summary>
     public const ulong LastSeedWithoutOddStarts = 70_000;
 
+    /// <summary>Seeds after this one compare findings with lasting faults: see <see cref="Health.HealthScenario"/>.
+    /// </summary>
+    public const ulong LastSeedWithoutHealth = 800_000;
+
     /// <summary>Seeds after this one have a lasting slow disk or link: see <see cref="Slow.SlowScenario"/>.</summary>
     public const ulong LastSeedWithoutSlowParts = 900_000;
 
@@ -230,6 +234,8 @@ internal sealed class Plan
     {
         if (KindOf(seed) == RunKind.Slow)
             return new Plan(random);
+        if (KindOf(seed) == RunKind.Health)
+            return new Plan(random) { ManagesResources = true };
         Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
             ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
             : new Plan(random, seed);
@@ -254,7 +260,8 @@ internal sealed class Plan
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch
     {
-        <= LastSeedWithoutSlowParts => RunKind.Cluster,
+        <= LastSeedWithoutHealth => RunKind.Cluster,
+        <= LastSeedWithoutSlowParts => RunKind.Health,
         <= LastUnshardedSeed => RunKind.Slow,
         <= LastSeedWithoutTopics => RunKind.Sharded,
         <= LastSeedWithoutCompaction => RunKind.Topics,
@@ -305,7 +312,7 @@ internal sealed class Plan
     public long SkewMicrosMax { get; } = 3_600_000_000;
 
     /// <summary>Whether replicas measure their state and act on full disks.</summary>
-    public bool ManagesResources { get; }
+    public bool ManagesResources { get; private init; }
 
     /// <summary>The memory quota of every replica; 0: none.</summary>
     public long MemoryQuotaBytes { get; }
@@ -403,6 +410,7 @@ internal sealed class Plan
 internal enum RunKind
 {
     Cluster,
+    Health,
     Slow,
     Sharded,
     Topics,

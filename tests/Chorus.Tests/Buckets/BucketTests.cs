@@ -2,6 +2,7 @@ using System.Text.Json;
 using Chorus.Bucket;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -174,8 +175,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             async () => await new KeyValueStore(replica.Caller).Topic("orders")
                 .ReadAsync<string>(TopicPosition.At(0), new ReadOptions { Patience = TimeSpan.Zero }).FirstAsync());
         Assert.Contains("is damaged; Client doctor names it", error.Message);
-        Waiting.Poll(() => logger.View.Statuses[0].BucketTrouble is not null, "the status shows it");
-        Assert.Contains(oldest.MaxBy(extent => extent.Bytes).Key, logger.View.Statuses[0].ArchiveTrouble?.Text);
+        Waiting.Poll(() => logger.FindingOf(FindingCatalogue.BucketImpaired) is not null, "the status shows it");
+        Assert.Contains(
+            oldest.MaxBy(extent => extent.Bytes).Key, logger.FindingOf(FindingCatalogue.BucketImpaired)?.Message);
         ulong damaged = logger.View.Statuses[0].Following!.Counters["chorus_bucket_damaged_objects"];
         Assert.InRange((int)damaged, 1, oldest.Length);
     }

@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
+using Chorus.Common.Health;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -65,14 +66,14 @@ public sealed class LookingTests : IDisposable
         Status leader = StatusOf("a");
         leader.Members[1].Member.ClientAddress = "10.0.0.2:11000";
         ClusterStatus status = new() { Nodes = [new NodeStatus("a", AddressOf("a"), leader)] };
-        Finding open = Assert.Single(Diagnosis.Keys(status, folder: null));
+        Finding open = Assert.Single(SetupAdvice.Keys(status, folder: null));
         Assert.Contains("anyone who can reach b can read and write", open.Message, StringComparison.Ordinal);
 
         using var folder = new TemporaryDirectory();
-        Assert.Empty(Diagnosis.Keys(status, folder.Path));
+        Assert.Empty(SetupAdvice.Keys(status, folder.Path));
         string trusted = Directory.CreateDirectory(Path.Combine(folder.Path, "trusted")).FullName;
         File.WriteAllText(Path.Combine(trusted, "node0.old.key"), "");
-        Assert.Contains("node0.old.key", Assert.Single(Diagnosis.Keys(status, folder.Path)).Message);
+        Assert.Contains("node0.old.key", Assert.Single(SetupAdvice.Keys(status, folder.Path)).Message);
     }
 
     [Fact]
@@ -97,14 +98,15 @@ public sealed class LookingTests : IDisposable
         JsonArray findings = JsonNode.Parse(_program.Out)!["findings"]!.AsArray();
         Assert.Equal(
             [
+                "b: its clock is 4 s ahead of the time in the log",
                 "b: its log is in memory: a restart loses the writes that it acknowledged",
+                "the members run several versions: 0.1.0 (b), 0.2.0 (a, c)",
                 "b: 1% of its disk flushes since its start took 204 ms or longer",
-                "b: its clock is 4.0 s ahead of that of a",
-                "cluster: its members run several versions: 0.1.0 (b), 0.2.0 (a, c)",
                 "b: the name nowhere does not resolve on this machine",
                 "c: 127.0.0.1:11002, its -port, does not accept connections from this machine",
             ],
-            findings.Select(finding => $"{finding!["about"]}: {finding["message"]}"));
+            findings.Select(finding => $"{finding!["message"]}"));
+        Assert.Equal(["b", "b", "cluster", "b", "b", "c"], findings.Select(finding => $"{finding!["about"]}"));
         Assert.All(findings, finding => Assert.NotEmpty($"{finding!["cure"]}"));
     }
 
@@ -155,7 +157,7 @@ public sealed class LookingTests : IDisposable
         (second.StateBytes, second.MemoryQuotaBytes, second.DiskFull) = (90 << 20, 100 << 20, true);
         Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
         Assert.Contains("b: its state takes 90 % of its memory quota of 100 MiB", _program.Out);
-        Assert.Contains("the disk of b is full\n    Make room", _program.Out);
+        Assert.Contains("warning   the disk of b is full [disk_full]\n          Make room", _program.Out);
     }
 
     [Fact]
@@ -170,9 +172,9 @@ public sealed class LookingTests : IDisposable
         (second.Limits["-valuemax"], second.StateBytes) = (500, 45 << 20);
         (second.TlsProblem, second.TlsCure) = ("the certificate expires", "Replace it");
         Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
-        Assert.Contains("-valuemax differs between its members: 1000 (a, c), 500 (b)", _program.Out);
-        Assert.Contains("quota differs between its members: 100.0 MiB (a, c), 50.0 MiB (b)", _program.Out);
-        Assert.Contains("b: the certificate expires\n    Replace it", _program.Out);
+        Assert.Contains("-valuemax differs between the members: 1000 (a, c), 500 (b)", _program.Out);
+        Assert.Contains("quota differs between the members: 100.0 MiB (a, c), 50.0 MiB (b)", _program.Out);
+        Assert.Contains("b: the certificate expires [certificate_expires]\n          Replace it", _program.Out);
         Assert.DoesNotContain("-election", _program.Out);
     }
 

@@ -88,8 +88,8 @@ public sealed class MemberTests : IDisposable
         });
         _program.Cluster.Statuses["127.0.0.1:11000"] = status;
         Assert.Equal(0, _program.Run("members", "list"));
-        Assert.Matches(@"node0 +voter +yes +0 +127\.0\.0\.1:12000 +- +leads\n", _program.Out);
-        Assert.Matches(@"node3 +learner +no +5000 .* waits: 5000 entries behind, votes at 1000\n", _program.Out);
+        Assert.Matches(@"node0 +voter +yes +0 +127\.0\.0\.1:12000 +- +leads +\S+\n", _program.Out);
+        Assert.Matches(@"node3 +learner +no +5000 .* waits: 5000 entries behind, votes at 1000 +-\n", _program.Out);
         Assert.Equal(0, _program.Run("status"));
         Assert.Contains("node3 does not vote yet: 5000 entries behind", _program.Out, StringComparison.Ordinal);
         Assert.Equal(0, _program.Run("members", "list", "-o", "json"));

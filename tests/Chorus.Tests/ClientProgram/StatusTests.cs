@@ -24,9 +24,11 @@ public sealed class StatusTests : IDisposable
         string[] lines = _program.Out.TrimEnd().Split('\n');
         Assert.Equal(4, lines.Length);
         Assert.Matches(
-            @"^ID +ROLE +TERM +COMMIT +APPLIED +LAST +LAG +LAG BYTES +LAG S +DIGEST +LOG +ADDRESS$", lines[0]);
-        Assert.Matches(@"^node0 +leader +3 +100 +100 +101 +0 +0 +0.000 +00aa +durable +127\.0\.0\.1:11000$", lines[1]);
-        Assert.Matches(@"^node1 +follower .* 7 +700 +0.070 +00aa +in memory +127\.0\.0\.1:11001$", lines[2]);
+            @"^ID +ROLE +TERM +COMMIT +APPLIED +LAST +LAG +LAG BYTES +LAG S +DIGEST +LOG +ADDRESS +VERSION$",
+            lines[0]);
+        Assert.Matches(
+            @"^node0 +leader +3 +100 +100 +101 +0 +0 +0.000 +00aa +durable +127\.0\.0\.1:11000 +0\.6\.0$", lines[1]);
+        Assert.Matches(@"^node1 +follower .* 7 +700 +0.070 +00aa +in memory +127\.0\.0\.1:11001 +0\.6\.0$", lines[2]);
     }
 
     [Fact]
@@ -45,7 +47,7 @@ public sealed class StatusTests : IDisposable
     {
         _program.Cluster.Statuses.Remove("127.0.0.1:11001");
         Assert.Equal(0, _program.Run("status", "-servers", ":11000"));
-        Assert.Matches(@"node1 +no answer +- .* 127\.0\.0\.1:11001\n", _program.Out);
+        Assert.Matches(@"node1 +no answer +- .* 127\.0\.0\.1:11001 +-\n", _program.Out);
     }
 
     [Fact]
@@ -61,7 +63,7 @@ public sealed class StatusTests : IDisposable
     [Fact]
     public void A_clock_that_is_far_from_the_time_in_the_log_is_named()
     {
-        _program.Cluster.Statuses["127.0.0.1:11000"].ClockAheadMs = 59_000;
+        _program.Cluster.Statuses["127.0.0.1:11000"].ClockAheadMs = 900;
         _program.Cluster.Statuses["127.0.0.1:11001"].ClockAheadMs = -900_000;
         Assert.Equal(0, _program.Run("status", "-servers", ":11000"));
         Assert.Contains("node1: its clock is 900 s behind the time in the log", _program.Out, StringComparison.Ordinal);
@@ -86,9 +88,9 @@ public sealed class StatusTests : IDisposable
         MemberStatus dead = _program.Cluster.Statuses["127.0.0.1:11000"].Members[1];
         (dead.LagEntries, dead.LagBytes, dead.LagMs) = (101, 10_100, 5_000);
         Assert.Equal(0, _program.Run("status"));
-        Assert.Matches(@"node1 +no answer( +-){9} +127\.0\.0\.1:11001\n", _program.Out);
+        Assert.Matches(@"node1 +no answer( +-){9} +127\.0\.0\.1:11001 +-\n", _program.Out);
         Assert.Equal(0, _program.Run("members", "list"));
-        Assert.Matches(@"node1 +voter +no +- ", _program.Out);
+        Assert.Matches(@"node0 +voter .* leads +0\.6\.0\nnode1 +voter +no +- ", _program.Out);
         Assert.Equal(0, _program.Run("members", "list", "-o", "json"));
         Assert.Null(JsonNode.Parse(_program.Out)!["members"]![1]!["lag_entries"]);
         dead.MatchIndex = 60;
@@ -185,11 +187,14 @@ public sealed class StatusTests : IDisposable
         Describe("127.0.0.1:14000", "log0");
         Assert.Equal(0, _program.Run("status", "-servers", ":11001"));
         string[] lines = _program.Out.TrimEnd().Split('\n');
-        Assert.Equal(10, lines.Length);
+        Assert.Equal(13, lines.Length);
         Assert.Matches(@"^LOGGER +STATE +FOLLOWS +LAST +COMMIT +GAPS +FETCHED +FAILOVERS +ADDRESS$", lines[6]);
         Assert.Matches(@"^log0 +gap +node1 +90 +100 +2 +40 +1 +127\.0\.0\.1:14000$", lines[7]);
         Assert.Matches(@"^log1 +no answer +- +- +- +- +- +- +127\.0\.0\.1:14001$", lines[8]);
-        Assert.Equal("log0: records 91 to 95 are lost. Name a source that keeps more", lines[9]);
+        Assert.Equal("warning   log1 (observer) does not answer [logger_down]", lines[9]);
+        Assert.Equal(
+            "warning   log0 is not recording (gap: records 91 to 95 are lost) [logger_not_recording]", lines[11]);
+        Assert.Equal("          Name a source that keeps more", lines[12]);
 
         // Whoever else has its address by now is not it.
         Describe("127.0.0.1:14000", "log7");
@@ -222,8 +227,7 @@ public sealed class StatusTests : IDisposable
         Assert.Equal(0, _program.Run("status", "-recov", ":14003"));
         string[] lines = _program.Out.TrimEnd().Split('\n');
         Assert.Matches(@"^\? +no log yet +- +- +- +- +- +- +127\.0\.0\.1:14003$", lines[1]);
-        const string why = "127.0.0.1:14003: it is running but has recorded nothing yet. ";
-        Assert.StartsWith(why, lines[2], StringComparison.Ordinal);
+        Assert.Contains("127.0.0.1:14003 is not recording (has recorded nothing yet)", lines[2]);
         Assert.Equal(0, _program.Run("status", "-recov", ":14003", "-o", "json"));
         JsonNode logger = Assert.Single(JsonNode.Parse(_program.Out)!["loggers"]!.AsArray())!;
         Assert.Equal("no log yet", logger["state"]!.GetValue<string>());
@@ -271,6 +275,7 @@ public sealed class StatusTests : IDisposable
             LastIndex = 101,
             Digest = "00aa",
             Durable = number != 1,
+            Version = "0.6.0",
         };
         for (int i = 0; i < 3; i++)
             status.Members.Add(new MemberStatus

@@ -1,4 +1,6 @@
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -24,6 +26,10 @@ internal sealed class RunningLogger : ServerThread
     }
 
     public LoggerView View { get; }
+
+    /// <summary>Its finding of a kind; null if it has none.</summary>
+    public Finding? FindingOf(FindingKind kind) =>
+        View.Statuses.SelectMany(LoggerFindings.Of).FirstOrDefault(finding => finding.Kind == kind);
 
     public static LoggerCluster Cluster(string id, string folder, HostEndpoint? join)
     {

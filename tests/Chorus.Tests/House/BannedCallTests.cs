@@ -54,6 +54,14 @@ public sealed class BannedCallTests
             && Path.GetFileName(file) != "Prefetch.cs");
 
     [Fact]
+    public void Only_the_adapter_for_released_servers_reads_the_words_of_an_error() => Expect(
+        "Give the error or the finding a code, or use ReleasedTexts.",
+        @"\b(Message|Cure|Why|Notice|Sentence|Advice|Problem)\??\.(Contains|StartsWith|EndsWith|Equals|IndexOf)\("
+            + @"|\.(Message|Cure|Why|Notice|Sentence) [!=]= (""[^""]|[A-Z]\w+\.[A-Z])"
+            + @"|[{,] (Message|Cure|Why|Notice): [A-Z]\w+\.[A-Z]\w+ [,}]",
+        file => !Repository.IsIn(file, "tests") && Path.GetFileName(file) != "ReleasedTexts.cs");
+
+    [Fact]
     public void No_method_is_async_void() => Expect(
         "An exception in it ends the process: return a Task.", @"\basync\s+void\b", _ => true);
 

@@ -18,7 +18,7 @@ public sealed partial class LayerTests
         "Engine/Feed",
         "Engine/Store/Shared", "Engine/Store/Keys", "Engine/Store/Shards", "Engine/Store/Topics",
         "Engine/Store/KafkaGroups", "Engine/Store", "Engine/Slots",
-        "Client/History", "Client/Transports", "Client/Errors", "Client/Shards",
+        "Client/History", "Client/Transports", "Client/Errors", "Client/Health", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",

@@ -26,6 +26,10 @@ public sealed class ReferenceTests
            select $"| `{metric.Name}` | {kind} | {metric.Labels} | {metric.Help} |",
     ]));
 
+    [Fact]
+    public void The_page_of_findings_is_current() =>
+        Check("docs/findings.md", "`FindingCatalogue`", FindingReference.Text());
+
     private static void Check(string page, string source, string text)
     {
         string current = $"This page is generated from {source}; do not edit it.\n\n{text.TrimEnd()}\n";

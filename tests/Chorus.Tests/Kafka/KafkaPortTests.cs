@@ -1,4 +1,3 @@
-using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
@@ -97,7 +96,8 @@ public sealed class KafkaPortTests
 
         Assert.Equal(KafkaError.GroupMaxSizeReached, (KafkaError)joined.Int16());
         await using var probe = new ClusterProbe(() => [server.ClientAddress]);
-        Assert.Contains(Diagnosis.Of(await probe.AskAsync()), finding => finding.Cure == KafkaLimit.Groups.Cure);
+        Assert.Contains(
+            ClusterFindings.Of(await probe.AskAsync(), default), finding => finding.Cure == KafkaLimit.Groups.Cure);
         Waiting.Poll(
             () => server.Http.GetStringAsync("metrics").Result.Split('\n')
                 .Any(line => line.StartsWith("chorus_kafka_limits_reached_total", StringComparison.Ordinal)

@@ -163,7 +163,7 @@ public sealed class LateLoggerTests : IDisposable
 
     private static void AssertNotRecording(RunningLogger logger, string id, string cause)
     {
-        Assert.Contains(LoggerReport.Problems(logger.View.Statuses), problem => problem.Contains(cause));
+        Assert.Contains(ClusterFindings.Of(logger.View.Statuses), finding => finding.Message.Contains(cause));
         var health = new LoggerHealth(logger.View, new SystemClock(), default);
         Assert.Contains(cause, health.Ready().Single(check => check.Name == id).Trouble);
         var metrics = new MetricSet();

@@ -1,4 +1,5 @@
 using System.Buffers;
+using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -370,7 +371,7 @@ public sealed class JobStateTests
                 monitor.Work(leads: true);
             }
             var now = DateTimeOffset.FromUnixTimeMilliseconds((_timeMicros + clock.MonotonicMicros) / 1_000);
-            return string.Join('\n', ConsumerTroubles.Of(monitor.Describe().Single(), now).Select(one => one.Text));
+            return string.Join('\n', ConsumerFindings.Of(monitor.Describe().Single(), now).Select(one => one.Message));
         }
         Publish(2);
         Write(Step(Kind.Share));
@@ -427,8 +428,8 @@ public sealed class JobStateTests
             monitor.Work(leads: true);
         }
 
-        ConsumerTrouble trouble = Assert.Single(ConsumerTroubles.Of(monitor.Describe().Single(), default));
-        Assert.Contains("finished nothing in partition 1 for 19 minutes", trouble.Text);
+        Finding trouble = Assert.Single(ConsumerFindings.Of(monitor.Describe().Single(), default));
+        Assert.Contains("finished nothing in partition 1 for 19 minutes", trouble.Message);
     }
 
     [Fact]
@@ -440,7 +441,7 @@ public sealed class JobStateTests
         Write(new TopicStep { Kind = Kind.Reset, Topic = "errors", Consumer = "replay/t/c" });
         var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), new ManualClock(), NullLogger.Instance);
 
-        ConsumerTrouble trouble = Assert.Single(ConsumerTroubles.Of(
+        Finding trouble = Assert.Single(ConsumerFindings.Of(
             monitor.Describe().Single(one => one.Consumer == "c"),
             DateTimeOffset.FromUnixTimeSeconds(_timeMicros / Second)));
 

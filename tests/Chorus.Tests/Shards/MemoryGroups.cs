@@ -99,6 +99,7 @@ internal sealed class MemoryGroups : IShardNetwork
         new Status
         {
             Id = $"{found.Name}0",
+            Role = "leader",
             ClusterId = found.ClusterId,
             DiskHangs = found.DiskHangs,
             CommitsHang = found.CommitsHang,

@@ -2,6 +2,7 @@ using System.Text;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Raft;
@@ -270,7 +271,7 @@ public sealed class RebindTests
 
         ShardOverview overview = await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout);
 
-        Assert.Contains("shards rebind", Assert.Single(ShardText.Problems(overview)));
+        Assert.Contains("shards rebind", Assert.Single(StoreFindings.Of(overview)).Cure);
     }
 
     [Fact]
@@ -368,7 +369,7 @@ public sealed class RebindTests
             Assert.Contains("rebind", (await RefusalAsync(_groups.Admin.PauseAsync(true))).Cure);
             ShardOverview overview = await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout);
             if (overview.IsCurrent)
-                Assert.Contains("shards rebind again", string.Concat(ShardText.Problems(overview)));
+                Assert.Contains(StoreFindings.Of(overview), finding => finding.Advice.Contains("shards rebind again"));
             await _groups.DelayAsync(1, default);
         }
         await RebindAsync(replacesHome: true);

@@ -1,3 +1,4 @@
+using Chorus.Common.Overview;
 using Chorus.Common.Shards;
 
 namespace Chorus.Tests.Shards;
@@ -8,20 +9,21 @@ public sealed class ShardOverviewTests
     private readonly MemoryGroups _groups = new("a", "b");
 
     [Theory]
-    [InlineData(true, false, "", "the disk of b0 does not respond")]
+    [InlineData(true, false, "", "writes wait at the leader: the disk of b0 does not respond")]
     [InlineData(false, true, "", "writes wait, and none has been committed for over 10 s")]
     [InlineData(false, false, "the leader's disk is full", "writes are refused: the leader's disk is full")]
     public async Task A_group_that_serves_reads_but_cannot_write_is_a_problem(
         bool diskHangs, bool commitsHang, string refusal, string cause)
     {
         await ShardAsync();
-        Assert.Empty(ShardText.Problems(await AskAsync()));
+        Assert.Empty(StoreFindings.Of(await AskAsync()));
 
         MemoryGroups.Group group = _groups["b"];
         (group.DiskHangs, group.CommitsHang, group.WritesRefused) = (diskHangs, commitsHang, refusal);
         ShardOverview overview = await AskAsync();
 
-        Assert.Equal($"group b: {cause}. See Client doctor -group b", Assert.Single(ShardText.Problems(overview)));
+        Assert.Equal(
+            $"group b: {cause}. See Client doctor -group b", Assert.Single(StoreFindings.Of(overview)).Advice);
         // Scripts may restart a group that is "down".
         Assert.Equal(["serving", "serving"], overview.Groups.Select(one => one.State));
     }
@@ -44,7 +46,7 @@ public sealed class ShardOverviewTests
         await ShardAsync();
         (_groups["b"].DiskHangs, _groups["b"].IsDown) = (true, true);
 
-        Assert.Contains("no server could be reached", Assert.Single(ShardText.Problems(await AskAsync())));
+        Assert.Contains("no server could be reached", Assert.Single(StoreFindings.Of(await AskAsync())).Message);
     }
 
     private async Task ShardAsync()

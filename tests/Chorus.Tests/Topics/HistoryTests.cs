@@ -2,6 +2,7 @@ using System.Net;
 using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -495,7 +496,7 @@ public sealed class HistoryTests : IDisposable
     private async Task<Finding[]> FindingsAsync()
     {
         await using var probe = new ClusterProbe(() => [_server.ClientAddress]);
-        return [.. Diagnosis.Of(await probe.AskAsync())];
+        return [.. SetupAdvice.Of(await probe.AskAsync())];
     }
 
     private sealed class FirstValue(TaskCompletionSource<string> first) : IMessageHandler<string>

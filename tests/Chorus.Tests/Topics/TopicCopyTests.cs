@@ -2,6 +2,7 @@ using System.Security.Cryptography;
 using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
@@ -84,9 +85,9 @@ public sealed class TopicCopyTests : IDisposable
         AssertDamageIsFound("log0");
 
         using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
-        Waiting.Poll(() => logger.View.Statuses is [{ ArchiveTrouble: not null }], "the loss is reported");
+        Waiting.Poll(() => logger.FindingOf(FindingCatalogue.ArchiveDamaged) is not null, "the loss is reported");
         using var back = new RunningReplica("a", Folder("a"), endpoints: ports);
-        Waiting.Poll(() => logger.View.Statuses is [{ ArchiveTrouble: null }], "the file is fetched");
+        Waiting.Poll(() => logger.FindingOf(FindingCatalogue.ArchiveDamaged) is null, "the file is fetched");
         Assert.Equal(ExitCodes.Ok, ToolRun.Of("verify", Folder("log0")).Code);
     }
 

@@ -88,8 +88,8 @@ public sealed class UnreadLossTests
     private ulong LostOf(string consumer) => _monitor.Describe().Single(one => one.Consumer == consumer).Progress.Lost;
 
     private IEnumerable<string> Troubles() => _monitor.Describe()
-        .SelectMany(one => ConsumerTroubles.Of(one, DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000)))
-        .Select(trouble => trouble.Text);
+        .SelectMany(one => ConsumerFindings.Of(one, DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000)))
+        .Select(finding => finding.Message);
 
     private void Expire()
     {

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Web;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Web;
@@ -19,8 +20,9 @@ public sealed class ClusterWatchTests
         await using var watch = new ClusterWatch("a", AskAsync, NullLogger.Instance);
         using IDisposable watching = watch.Enter();
         Waiting.Until(() => _questions > 0, "the first look");
-        (byte[] Past, Task<byte[]> Next)[] pages = [.. Enumerable.Range(0, 1_000).Select(_ => watch.Begin())];
-        byte[][] news = await Task.WhenAll(pages.Select(page => page.Next)).WaitAsync(TimeSpan.FromSeconds(10));
+        (PageMessage Past, Task<PageMessage> Next)[] pages =
+            [.. Enumerable.Range(0, 1_000).Select(_ => watch.Begin())];
+        PageMessage[] news = await Task.WhenAll(pages.Select(page => page.Next)).WaitAsync(TimeSpan.FromSeconds(10));
         // They are asked every second, however long this takes.
         long seconds = (Environment.TickCount64 - startMs) / 1_000;
         Assert.True(_questions <= 4 + seconds);
@@ -40,7 +42,7 @@ public sealed class ClusterWatchTests
             async () =>
             {
                 await watch.Next;
-                string text = Encoding.UTF8.GetString(watch.Begin().Past);
+                string text = Encoding.UTF8.GetString(watch.Begin().Past.Whole);
                 Assert.StartsWith("event: past\ndata: {", text, StringComparison.Ordinal);
                 Assert.EndsWith("}\n\n", text, StringComparison.Ordinal);
                 past = JsonNode.Parse(text["event: past\ndata: ".Length..])!;
@@ -49,6 +51,29 @@ public sealed class ClusterWatchTests
             "the change of the leader is told");
         Assert.Equal("b leads, term 1", (string?)past["events"]![0]!["text"]);
         Assert.True(past["points"]!.AsArray().Count >= 2);
+    }
+
+    [Fact]
+    public async Task A_caller_with_a_prefix_limit_sees_a_finding_about_a_topic_without_its_name()
+    {
+        var full = new ConsumerProgress { Limits = { new ConsumerTrouble { Text = "topic payroll is full" } } };
+        var topics = new TopicSummary { Lags = { new ConsumerLag { Topic = "payroll", Progress = full } } };
+        async Task<ClusterStatus> AskWithTopicsAsync()
+        {
+            ClusterStatus status = await AskAsync();
+            status.Nodes[0].Status!.Topics = topics.ToByteString();
+            return status;
+        }
+        await using var watch = new ClusterWatch("a", AskWithTopicsAsync, NullLogger.Instance);
+        using IDisposable watching = watch.Enter();
+
+        foreach (PageMessage message in new[] { await watch.Next, watch.Begin().Past })
+        {
+            string limited = Encoding.UTF8.GetString(message.WithoutTopics);
+            Assert.Contains("topic payroll is full", Encoding.UTF8.GetString(message.Whole));
+            Assert.Contains("consumer_at_limit", limited);
+            Assert.DoesNotContain("payroll", limited);
+        }
     }
 
     private Task<ClusterStatus> AskAsync()

@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using System.Text.RegularExpressions;
 using Chorus.Common.Feed;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -68,13 +69,29 @@ public sealed partial class MetricTests
         ];
         string[] listed =
         [
-            .. AlertRowPattern().Matches(Repository.Read("docs/monitoring.md")).SelectMany(
+            .. AlertRowPattern().Matches(Repository.Read("docs/alerts.md")).SelectMany(
                 row => row.Groups[1].Captures.Select(name => $"{name} {row.Groups[2]}")),
         ];
         string tests = Repository.Read("monitoring/alerts.test.yml");
         Assert.True(rules.Length > 20);
         Assert.Equal(rules.Order(), listed.Order());
         Assert.All(rules, rule => Assert.Contains($"alertname=\"{rule.Split(' ')[0]}\"", tests));
+    }
+
+    [Fact]
+    public void The_alert_of_a_severity_leaves_out_exactly_the_findings_that_have_their_own()
+    {
+        string alerts = Repository.Read("monitoring/alerts.yml");
+        FindingKind[] covered = [.. FindingCatalogue.All.Where(kind => kind.Alert is not null)];
+
+        IEnumerable<string> leftOut = LeftOutPattern().Matches(alerts)
+            .SelectMany(rule => rule.Groups[2].Value.Split('|').Select(code => $"{rule.Groups[1]} {code}"));
+
+        Assert.Equal(
+            covered.Where(kind => kind.Source == FindingSource.Server)
+                .Select(kind => $"{kind.SeverityName} {kind.Code}").Order(),
+            leftOut.Order());
+        Assert.All(covered, kind => Assert.Contains($"- alert: {kind.Alert}\n", alerts));
     }
 
     [Fact]
@@ -199,6 +216,9 @@ public sealed partial class MetricTests
         });
         return view;
     }
+
+    [GeneratedRegex(@"chorus_finding\{severity=""(\w+)"",\s*code!~""([\w|]+)""")]
+    private static partial Regex LeftOutPattern();
 
     [GeneratedRegex(@"- alert: (\w+).*?severity: (\w+)", RegexOptions.Singleline)]
     private static partial Regex RulePattern();

@@ -35,7 +35,10 @@ public sealed class PageTests
             await client.SetAsync("key", "value");
 
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(15));
-        using Stream stream = await server.Http.GetStreamAsync("events", patience.Token);
+        using HttpResponseMessage events =
+            await server.Http.GetAsync("events", HttpCompletionOption.ResponseHeadersRead, patience.Token);
+        Assert.Equal("no", Header(events.Headers, "X-Accel-Buffering"));
+        using Stream stream = await events.Content.ReadAsStreamAsync(patience.Token);
         using var reader = new StreamReader(stream);
         Assert.Equal("event: past", await reader.ReadLineAsync(patience.Token));
         string? data = await reader.ReadLineAsync(patience.Token);

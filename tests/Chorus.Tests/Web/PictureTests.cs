@@ -1,4 +1,5 @@
 using Chorus.Client.Commands;
+using Chorus.Common.Health;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -14,17 +15,17 @@ public sealed class PictureTests
     public void A_picture_says_in_a_sentence_how_the_cluster_is()
     {
         Assert.Equal("b leads, and all 3 voters answer.", Picture("b", "abc").Summary.Text);
-        PictureSummary one = Picture("b", "bc").Summary;
-        Assert.Equal(("warn", "b leads. a does not answer."), (one.Kind, one.Text));
-        Assert.Contains("one more failure stops it", one.Detail, StringComparison.Ordinal);
+        ClusterStatus two = Status("b", "bc");
+        two.Leader!.Status!.Members[0].RecentlyActive = false;
+        PictureSummary one = ClusterPicture.Of(two, null, Start).Summary;
+        Assert.Equal(("warn", "A voter does not answer."), (one.Kind, one.Text));
+        Assert.StartsWith("a (voter) does not answer. One more failure stops the cluster.", one.Detail);
         Assert.Equal("There is no leader.", Picture("", "ab").Summary.Text);
         var nobody = new ClusterStatus { Nodes = [] };
-        Assert.StartsWith(
-            "No member", ClusterPicture.Of(nobody, null, Start).Summary.Text, StringComparison.Ordinal);
+        Assert.Contains("no member is known yet", ClusterPicture.Of(nobody, null, Start).Summary.Detail);
         PictureSummary stopped = Picture("", "a").Summary;
-        Assert.Equal(
-            ("bad", "Writes are blocked: 1 of 3 voters answer.", "2 are needed. Start b and c again."),
-            (stopped.Kind, stopped.Text, stopped.Detail));
+        Assert.Equal(("bad", "Writes are blocked: too few voters answer."), (stopped.Kind, stopped.Text));
+        Assert.Contains("1 of 3 voters answer. Start voters until 2 of 3 run", stopped.Detail);
     }
 
     [Fact]
@@ -34,27 +35,28 @@ public sealed class PictureTests
         status.Nodes[1].Status!.CommitsHang = true;
         status.Nodes[2].Status!.DiskHangs = true;
 
+        ClusterPicture picture = ClusterPicture.Of(status, null, Start);
+
+        Assert.Equal("Writes are blocked: no majority stores them.", picture.Summary.Text);
         Assert.Equal(
-            new PictureSummary(
-                "bad", "Writes are blocked: no majority stores them.",
-                "a does not answer. c: its disk does not respond. See Client doctor."),
-            ClusterPicture.Of(status, null, Start).Summary);
+            [("commits_hang", ""), ("voter_down", "a"), ("disk_hangs", "c")],
+            picture.Findings.Select(finding => (finding.Kind.Code, finding.Node)));
     }
 
     [Theory]
-    [InlineData("b", "abc", "warn", "b does not hear from a. Check the network")]
-    [InlineData("", "abc", "bad", "b does not hear from a. Check the network")]
-    [InlineData("b", "bc", "warn", "The cluster works, but one more failure stops it")]
+    [InlineData("b", "abc", "warn", true)]
+    [InlineData("", "abc", "bad", true)]
+    [InlineData("b", "bc", "warn", false)]
     public void A_picture_says_who_does_not_hear_a_voter_that_runs(
-        string leader, string answering, string kind, string detail)
+        string leader, string answering, string kind, bool isSaid)
     {
         ClusterStatus status = Status(leader, answering);
         status.Nodes[1].Status!.Members[0].SilentMs = 3_000;
 
-        PictureSummary summary = ClusterPicture.Of(status, null, Start).Summary;
+        ClusterPicture picture = ClusterPicture.Of(status, null, Start);
 
-        Assert.Equal(kind, summary.Kind);
-        Assert.StartsWith(detail, summary.Detail, StringComparison.Ordinal);
+        Assert.Equal(kind, picture.Summary.Kind);
+        Assert.Equal(isSaid, picture.Findings.Any(finding => finding.Message == "b does not hear from a"));
     }
 
     [Theory]
@@ -125,12 +127,12 @@ public sealed class PictureTests
         }.ToByteString();
 
         string top = PictureText.Of(ClusterPicture.Of(status, null, Start), [], TopicStatus.Of(status));
-        Finding[] findings = [.. Diagnosis.Of(status)];
+        Finding[] findings = [.. ClusterFindings.Of(status, Start), .. SetupAdvice.Of(status)];
 
-        Assert.Matches(@"(?s)a needs attention.*lacks 3.0 MiB.*orders +70 +80.*billing +orders +41", top);
+        Assert.Matches(@"(?s)A replica lacks messages.*lacks 3.0 MiB.*orders +70 +80.*billing +orders +41", top);
         Assert.StartsWith("a lacks 3.0 MiB of messages", Assert.Single(status.Problems(only: false)));
         Assert.Contains(findings, one => one.Message.Contains("lacks") && one.Cure.Contains("topic trim"));
-        Assert.Contains(findings, one => one.About == "a" && one.Message.Contains("room for 2.0 GiB"));
+        Assert.Contains(findings, one => one.Node == "a" && one.Message.Contains("room for 2.0 GiB"));
     }
 
     private static ClusterPicture Picture(string leader, string answering, string follows = "") =>

@@ -32,6 +32,18 @@ public sealed record FollowingReport
     /// <summary>What an operator should know although it records; empty: nothing.</summary>
     internal string Notice { get; init; } = "";
 
+    /// <summary>Whether its disk has no room for the next file.</summary>
+    internal bool IsDiskFull { get; init; }
+
+    /// <summary>Whether its disk has made no progress for ten seconds.</summary>
+    internal bool DiskHangs { get; init; }
+
+    /// <summary>How long most recent flushes took at least; 0 unless its disk is slow.</summary>
+    internal long SlowFlushMicros { get; init; }
+
+    /// <summary>How far its clock is ahead of the time in the log; 0 unless that is over a minute either way.</summary>
+    internal long ClockAheadMs { get; init; }
+
     /// <summary>Name of the source that it follows; empty when there is none.</summary>
     public string Source { get; init; } = "";
 

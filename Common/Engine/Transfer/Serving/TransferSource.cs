@@ -43,6 +43,9 @@ public sealed record TransferSource
     /// <summary>Its topics; null: it stores none, or has not started yet.</summary>
     internal ITopicSource? Topics { get; set; }
 
+    /// <summary>Adds a Logger's findings to a description that is otherwise complete. Any thread.</summary>
+    internal Action<LogDescription>? Examine { get; init; }
+
     /// <summary>What the node says of its log and of itself. Any thread.</summary>
     /// <param name="extent">What may be read.</param>
     public LogDescription Describe(LogExtent extent)
@@ -64,6 +67,7 @@ public sealed record TransferSource
             SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,
         };
         Topics?.Describe(description);
+        Examine?.Invoke(description);
         return description;
     }
 

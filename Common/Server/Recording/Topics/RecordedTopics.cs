@@ -39,6 +39,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         ILogger logger, IRemoteCopy? remote = null, DiskShortage? shortage = null)
     {
         (_name, _view, _clock, _logger) = (name, view, clock, logger);
+        Disks = new DiskMonitor(() => clock.MonotonicMicros);
         _remote = remote;
         _shortage = shortage;
         if (remote is not null)
@@ -58,6 +59,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     /// <summary>Serves the archive.</summary>
     public ArchiveReads Reads { get; }
+
+    /// <summary>Sees the calls that the thread of the archive makes to files.</summary>
+    public DiskMonitor Disks { get; }
 
     /// <summary>See <see cref="RecorderPorts.ShortageBytes"/>; it applies to the messages too.</summary>
     public Func<long, long>? ShortageBytes { get; }
@@ -119,6 +123,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private void Run(ZmqContext context)
     {
         using TopicArchive archive = _archive;
+        using IDisposable watch = Disks.WatchThread();
         try
         {
             new IoRetry(() => !_stop.IsCancellationRequested).Enter();

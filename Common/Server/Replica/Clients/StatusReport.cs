@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Health;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.State;
@@ -11,7 +12,7 @@ namespace Chorus.Common.Replica;
 /// <summary>Describes a node to those who ask for its status.</summary>
 internal sealed class StatusReport(
     ReplicaContext replica, IReplicaExtension extension, RemovalWatch? removal, RoundTrips trips, SlowParts slow,
-    HungDiskPolicy hungDisk, PeerLiveness hearing)
+    HungDiskPolicy hungDisk, PeerLiveness hearing, ProgressWatch progress)
 {
     // An observer reports at least every second.
     private const long ReportPatienceMicros = 2_500_000;
@@ -27,10 +28,10 @@ internal sealed class StatusReport(
     private readonly IStateSize? _size = replica.Machine.Find<IStateSize>();
 
     /// <summary>The status as of now, serialized.</summary>
-    public byte[] Make() => Describe().ToByteArray();
+    public byte[] Make() => Describe(out _).ToByteArray();
 
-    /// <summary>The status as of now.</summary>
-    public Status Describe()
+    /// <summary>The status as of now, and the facts from which its findings were made.</summary>
+    public Status Describe(out ReplicaFacts facts)
     {
         (Applier applier, ReplicaCounters counters) = (replica.Applier, replica.Counters);
         ulong digest = applier.Digest;
@@ -95,6 +96,8 @@ internal sealed class StatusReport(
         status.Counters.Add("chorus_peer_messages_refused_total", (ulong)_node.RefusedMessagesTotal);
         status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
         status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);
+        facts = progress.Facts();
+        status.Findings = ReplicaFindings.Encode(status, facts);
         return status;
     }
 

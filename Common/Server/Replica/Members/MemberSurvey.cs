@@ -50,6 +50,9 @@ internal sealed class MemberSurvey(
     /// <summary>Exchanges in the same requests what it must know before a member leaves.</summary>
     public IRemovalCheck? Removals { get; set; }
 
+    /// <summary>Gets each request of this node's leader.</summary>
+    public Action<StatusRequest>? AskedByLeader { get; set; }
+
     /// <summary>What this node answers when it is asked.</summary>
     public Status Describe(StatusRequest request)
     {
@@ -93,6 +96,7 @@ internal sealed class MemberSurvey(
         foreach (Member member in Others())
         {
             StatusRequest question = Resources?.Request() ?? new StatusRequest();
+            question.NotHeard = node.Peers.Any(peer => peer.Id == member.Id && !peer.RecentlyActive && !peer.IsAwaited);
             Action<Status>? answered = Removals?.Ask(member.Id, question);
             forwarding.Ask(
                 member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),

@@ -70,7 +70,10 @@ internal sealed class OperatorRequestHandler(
         else if (request.BodyCase == Request.BodyOneofCase.Status)
         {
             if (question.Envelope.From == node.Leader)
+            {
                 survey.Resources?.Take(request.Status);
+                survey.AskedByLeader?.Invoke(request.Status);
+            }
             Status status = survey.Describe(request.Status);
             forwarding.Answer(question, new Response { Payload = status.ToByteString() }.ToByteArray());
         }

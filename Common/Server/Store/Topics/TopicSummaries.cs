@@ -29,7 +29,11 @@ internal static class TopicSummaries
             MissingBytes = store.MissingBytes,
             LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
-            Largest = { state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax).Select(UsageOf) },
+            Largest =
+            {
+                state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax)
+                    .Select(topic => UsageOf(topic, state)),
+            },
             Lags = { consumers },
         };
     }
@@ -39,7 +43,7 @@ internal static class TopicSummaries
         .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)
         .Take(ListedMax).OrderByDescending(BacklogOf);
 
-    private static TopicUsage UsageOf(Topic topic)
+    private static TopicUsage UsageOf(Topic topic, TopicState state)
     {
         var usage = new TopicUsage
         {
@@ -52,6 +56,7 @@ internal static class TopicSummaries
             return usage;
         usage.UncompactedBytes = (ulong)topic.Partitions.Sum(partition => partition.Bytes - partition.BlockBytes);
         usage.CompactedMicros = topic.Partitions.Max(partition => partition.Compaction?.EndedMicros ?? 0);
+        usage.LiveExceedsLimit = SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(state));
         return usage;
     }
 
@@ -59,7 +64,7 @@ internal static class TopicSummaries
     {
         if (consumer.Progress is { Limits.Count: > 0 })
             return 2;
-        return ConsumerTroubles.Of(consumer, now).Any() ? 1 : 0;
+        return ConsumerFindings.Of(consumer, now).Any() ? 1 : 0;
     }
 
     private static ulong BacklogOf(ConsumerLag consumer) => consumer.Lag + (consumer.Jobs?.Dead ?? 0);

@@ -1,4 +1,4 @@
-namespace Chorus.Common.Replica;
+namespace Chorus.Common.Log;
 
 /// <summary>
 /// Says whether a disk or a link is slow now. A histogram cannot: after a month, an hour's samples do not show in it.
@@ -6,6 +6,9 @@ namespace Chorus.Common.Replica;
 /// <param name="limitMicros">A sample of this length is slow.</param>
 internal sealed class SlownessWatch(long limitMicros)
 {
+    /// <summary>A flush of this length is slow, at a replica and at a Logger.</summary>
+    public const long SlowFlushMicros = 100_000;
+
     private const long WindowMicros = 3_000_000;
     private const int WindowSamplesMin = 3;
     private const long ValidMicros = 60_000_000;

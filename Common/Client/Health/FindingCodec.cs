@@ -1,0 +1,38 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
+namespace Chorus.Common.Health;
+
+/// <summary>Findings as a server puts them into its status.</summary>
+internal static class FindingCodec
+{
+    public static ByteString Encode(IEnumerable<Finding> findings) => new FindingList
+    {
+        Examined = true,
+        Findings =
+        {
+            findings.Select(finding => new ListedFinding
+            {
+                Code = finding.Kind.Code,
+                Severity = finding.Severity,
+                Node = finding.Node,
+                Message = finding.Message,
+                Cure = finding.Cure,
+                Topic = finding.Topic,
+            }),
+        },
+    }.ToByteString();
+
+    /// <summary>Null if the server has not examined itself, because it is older than 0.7.0.</summary>
+    public static IReadOnlyList<Finding>? Decode(ByteString bytes)
+    {
+        if (FindingList.Parser.ParseOrNull(bytes.Span) is not { Examined: true } list)
+            return null;
+        return
+        [
+            .. from one in list.Findings
+               let kind = FindingCatalogue.Find(one.Code, one.Severity)
+               select new Finding(kind, one.Message, one.Cure) { Node = one.Node, Topic = one.Topic },
+        ];
+    }
+}

@@ -1,0 +1,18 @@
+namespace Chorus.Common.Health;
+
+/// <summary>Deliberate breakages of the rules of health, which the simulator must find.</summary>
+internal static class HealthMutants
+{
+#if CHORUS_SIMULATION
+#pragma warning disable CA2211, CS0649 // switches that the simulator sets between runs
+    public static bool
+#else
+    public const bool
+#endif
+        // A cluster with a leader counts as working, although nothing is committed.
+        HangingCommitsUnreported = false,
+        // A voter counts as healthy because it responds to the operator.
+        SilentVotersUnreported = false,
+        // A replica that the leader did not hear for a while never learns that it is heard again.
+        UnheardForEver = false;
+}

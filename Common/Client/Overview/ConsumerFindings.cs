@@ -1,0 +1,103 @@
+using Chorus.Common.Health;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Overview;
+
+/// <summary>The rules for consumers, whose alerts have the same thresholds, and for their topics.</summary>
+internal static class ConsumerFindings
+{
+    private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(15);
+    private static readonly TimeSpan JobAgeMax = TimeSpan.FromHours(1);
+    private static readonly TimeSpan NewLetterAge = TimeSpan.FromDays(1);
+    private static readonly TimeSpan NewLossAge = TimeSpan.FromDays(1);
+    private static readonly TimeSpan OngoingLossAge = TimeSpan.FromSeconds(30);
+
+    /// <summary>The findings about the topics and consumers that a replica lists.</summary>
+    public static IEnumerable<Finding> Of(Status replica, DateTimeOffset now)
+    {
+        if (TopicStatus.Of(replica) is not { } topics)
+            return [];
+        return topics.Largest.Where(topic => topic.LiveExceedsLimit).Select(LosingKeys)
+            .Concat(topics.Lags.SelectMany(consumer => Of(consumer, now)));
+    }
+
+    public static IEnumerable<Finding> Of(ConsumerLag consumer, DateTimeOffset now) =>
+        Examine(consumer, now).Select(finding => finding with { Topic = consumer.Topic, Consumer = consumer.Consumer });
+
+    /// <summary>Whether a replica finds this only if it has been running while it happened.</summary>
+    public static bool IsSinceStart(FindingKind kind) => kind == FindingCatalogue.ConsumerStalled
+        || kind == FindingCatalogue.ConsumerLostMessages;
+
+    private static Finding LosingKeys(TopicUsage topic) => new(
+        FindingCatalogue.TopicLosingKeys,
+        $"the newest values in compacted topic {topic.Name} exceed its size limit, which removes the oldest keys",
+        $"Raise the limit with Client topic set {topic.Name} -size SIZE, or delete keys with tombstones")
+    {
+        Topic = topic.Name,
+    };
+
+    private static IEnumerable<Finding> Examine(ConsumerLag consumer, DateTimeOffset now)
+    {
+        string name = $"consumer {consumer.Consumer} of topic {consumer.Topic}";
+        string words = $"{consumer.Topic} {consumer.Consumer}";
+        ConsumerProgress progress = consumer.Progress ?? new();
+        foreach (ConsumerTrouble limit in progress.Limits)
+            yield return FindingCatalogue.ConsumerAtLimit.Of(limit.Text, limit.Cure);
+        if (progress.Paused)
+        {
+            yield return FindingCatalogue.ConsumerPaused.Of(
+                $"{name} is paused", $"Client consumer resume {words} lets it go on");
+        }
+
+        TimeSpan lossAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.LostMicros / 1_000);
+        if (progress.Lost > 0 && lossAge < NewLossAge)
+        {
+            // A past loss cannot be cured, so it must not fail the checks for a whole day.
+            FindingKind kind = lossAge.Duration() < OngoingLossAge
+                ? FindingCatalogue.ConsumerLosingMessages
+                : FindingCatalogue.ConsumerLostMessages;
+            yield return kind.Of(
+                $"retention has removed {Plural.Grouped(progress.Lost, "message")} that {name} had not read, "
+                    + $"the last {TextOf(lossAge)} ago",
+                TopicRules.LossCure(consumer.Topic));
+        }
+
+        TimeSpan stall = TimeSpan.FromSeconds(progress.StalledSeconds);
+        if (stall >= StallMax)
+        {
+            string where = progress.HasStalledPartition ? $" in partition {progress.StalledPartition}" : "";
+            yield return FindingCatalogue.ConsumerStalled.Of(
+                $"{name} is stalled: it has finished nothing{where} for {TextOf(stall)}, with a lag of "
+                    + Plural.Grouped(consumer.Lag, "message"),
+                "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
+                    + $"{words} shows where it stands");
+        }
+
+        TimeSpan age = consumer.Jobs?.AgeOfOldest(now) ?? TimeSpan.Zero;
+        if (age >= JobAgeMax)
+        {
+            yield return FindingCatalogue.OldJob.Of(
+                $"the oldest job of {name} is {TextOf(age)} old; the topic keeps all later messages, and "
+                    + "refuses publishes when it is full",
+                $"Run its workers, or delete the consumer. Client consumer jobs {words} shows the retries");
+        }
+
+        TimeSpan letterAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.DeadMicros / 1_000);
+        if (progress.Dead > 0 && letterAge < NewLetterAge)
+        {
+            if (progress.DeadLetters.Length > 0)
+                words += $" -dead-letters {progress.DeadLetters}";
+            yield return FindingCatalogue.DeadLetters.Of(
+                $"{name} has {Plural.Grouped(progress.Dead, "dead letter")}, and got the last {TextOf(letterAge)} ago",
+                $"Client consumer jobs {words} -state dead shows the errors. When they are fixed, run Client "
+                    + $"consumer replay {words}");
+        }
+    }
+
+    private static string TextOf(TimeSpan span) => span switch
+    {
+        { TotalMinutes: < 1 } => "less than a minute",
+        { TotalHours: < 2 } => Plural.Of((long)span.TotalMinutes, "minute"),
+        _ => Plural.Of((long)span.TotalHours, "hour"),
+    };
+}

@@ -1,0 +1,107 @@
+using Chorus.Common.Health;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Transfer;
+using Google.Protobuf;
+
+namespace Chorus.Common.Overview;
+
+/// <summary>The rules by which a Logger examines itself.</summary>
+internal static class LoggerFindings
+{
+    private const long HangMicros = 10_000_000;
+
+    /// <summary>
+    /// What a Logger has found; nothing if it has not answered. For one before 0.7.0, or one that has no log yet, the
+    /// same rules are applied to its report.
+    /// </summary>
+    public static IReadOnlyList<Finding> Of(LoggerStatus logger)
+    {
+        if (logger.Following is not { } following)
+            return Examine(logger, new ServerFacts(), hasDeleted: false);
+        return FindingCodec.Decode(following.Findings)
+            ?? Examine(logger, new ServerFacts(), ReleasedTexts.SaysLoggerHasDeleted(following));
+    }
+
+    /// <summary>The value of <see cref="Following.Findings"/> for an otherwise complete description.</summary>
+    /// <param name="description">What the Logger says about one cluster.</param>
+    /// <param name="report">Its recorder's newest report.</param>
+    /// <param name="process">What its program knows.</param>
+    /// <param name="archiveCall">The call to a file for which its archive waits; null if there is none.</param>
+    /// <param name="hasDeleted">Whether it has deleted history for lack of space.</param>
+    public static ByteString Encode(
+        LogDescription description, FollowingReport report, ProcessFacts process, PendingFileCall? archiveCall,
+        bool hasDeleted)
+    {
+        string hungFile = archiveCall is { Micros: >= HangMicros } call ? call.Path : "";
+        var facts = new ServerFacts
+        {
+            IsDiskFull = report.IsDiskFull,
+            DiskHangs = report.DiskHangs || hungFile.Length > 0,
+            HungFile = hungFile,
+            SlowFlushMicros = report.SlowFlushMicros,
+            ClockAheadMs = report.ClockAheadMs,
+            Process = process,
+        };
+        return FindingCodec.Encode(Examine(new LoggerStatus(description.Id, "", description), facts, hasDeleted));
+    }
+
+    private static IReadOnlyList<Finding> Examine(LoggerStatus logger, ServerFacts facts, bool hasDeleted)
+    {
+        string id = logger.Id ?? logger.Address;
+        List<Finding> findings = [.. ServerFindings.Of(id, facts)];
+        if (logger.Trouble is { } trouble)
+        {
+            string cure = logger.Following is { Cure.Length: > 0 } cured
+                ? cured.Cure
+                : "Check its log, and that a member is listening at its -join address";
+            findings.Add(FindingCatalogue.LoggerNotRecording.At(id, $"{id} is not recording ({trouble})", cure));
+        }
+        if (logger.Following is { } following)
+            findings.AddRange(OfArchive(id, following, isRecording: logger.Trouble is null));
+        if (hasDeleted)
+        {
+            findings.Add(FindingCatalogue.LoggerDeletedHistory.At(
+                id, $"{id}: {LoggerStatus.DeletionNotice}",
+                "Take a backup, and enlarge its disk or add -bucket or -keep. Then delete the file "
+                    + $"{LoggerStatus.DeletionMark} in its folder"));
+        }
+        return Finding.Sorted(findings);
+    }
+
+    private static IEnumerable<Finding> OfArchive(string id, Following following, bool isRecording)
+    {
+        ulong Count(string counter) => following.Counters.GetValueOrDefault(counter);
+        // A Logger that does not record has no source for messages either.
+        if (isRecording && Count(LoggerStatus.ArchiveStopped) > 0)
+        {
+            yield return FindingCatalogue.ArchiveStopped.At(
+                id, $"{id} is not archiving messages", "Client status and its log name the cause and the cure");
+        }
+        if (Count(LoggerStatus.DamagedFiles) > 0)
+        {
+            yield return FindingCatalogue.ArchiveDamaged.At(
+                id, $"{id} has {Plural.Grouped(Count(LoggerStatus.DamagedFiles), "damaged or missing message file")}",
+                "Start a replica or logger that has the messages. If none has, its log says what to do");
+        }
+        if (Count(LoggerStatus.BucketImpaired) > 0)
+        {
+            yield return FindingCatalogue.BucketImpaired.At(
+                id, $"{id} has trouble with its bucket ({following.Notice})",
+                "Its log has details. While uploads fail, it removes no files, so watch its disk");
+        }
+        else if (Count(LoggerStatus.DamagedObjects) > 0)
+        {
+            yield return FindingCatalogue.BucketDamaged.At(
+                id, $"{id} has {Plural.Grouped(Count(LoggerStatus.DamagedObjects), "damaged object")} in its bucket",
+                "Logger verify -deep names them. Put good copies back, or delete them");
+        }
+        if (Count(LoggerStatus.MissingMessages) > 0)
+        {
+            yield return FindingCatalogue.MessagesLost.At(
+                id, $"{id} has lost messages ({following.Notice})",
+                "Start a Logger that has them, or put the bucket's objects back. To give them up, run Client topic "
+                    + "accept-loss TOPIC");
+        }
+    }
+}

@@ -1,0 +1,196 @@
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Common.Health;
+using Chorus.Common.Log;
+using Chorus.Common.Messaging;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Log;
+using Chorus.Tests.Shards;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Health;
+
+/// <summary>Every view shows each finding as the catalogue says.</summary>
+public sealed class FindingViewTests : IDisposable
+{
+    // The status of a server before 0.7.0 has no trace of these.
+    private static readonly string[] OnlyOfNewServers =
+    [
+        "certificate_invalid", "learner_not_replicating", "not_heard_by_leader", "replica_starting", "memory_low",
+        "disk_slow",
+    ];
+
+    // These depend on the flags or on the keyring of Client, and have tests of their own below.
+    private static readonly string[] OfTheCaller = ["server_down", "old_key_trusted", "key_without_role"];
+
+    private readonly HealthScene _scene = new();
+
+    public static TheoryData<string> Codes => [.. FindingConditions.Codes];
+
+    public static TheoryData<string> CodesOfReleasedServers => [.. FindingConditions.Codes.Except(OnlyOfNewServers)];
+
+    public void Dispose() => _scene.Dispose();
+
+    [Fact]
+    public void Every_code_of_the_catalogue_has_a_condition() => Assert.Equal(
+        FindingCatalogue.All.Select(kind => kind.Code).Order(), FindingConditions.Codes.Concat(OfTheCaller).Order());
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_healthy_cluster_has_no_finding_in_any_view(bool isReleased)
+    {
+        _scene.Start(isReleased);
+
+        Assert.Equal((0, 0, 0), (Run("doctor"), Run("status", "-check"), Run("wait", "-time=0")));
+        Assert.Equal("good", (string?)Top()["summary"]!["kind"]);
+        Assert.Empty(_scene.FailingChecks());
+        Assert.DoesNotContain("chorus_finding", _scene.Metrics());
+    }
+
+    [Theory]
+    [MemberData(nameof(Codes))]
+    public async Task Every_view_treats_a_finding_as_the_catalogue_says(string code)
+    {
+        FindingKind kind = FindingCatalogue.All.Single(kind => kind.Code == code);
+        bool isShownEverywhere = kind.Source != FindingSource.Doctor;
+        await FindingConditions.CauseAsync(code, _scene);
+        _scene.Start();
+
+        Assert.Equal(4, Run("doctor", "-o=json"));
+        JsonNode found = FindingsIn(JsonNode.Parse(_scene.Program.Out)!).First(one => (string?)one["code"] == code);
+        Assert.Equal(kind.SeverityName, (string?)found["severity"]);
+        Assert.NotEmpty($"{found["message"]}");
+
+        Assert.Equal(kind.FailsCheck ? 4 : 0, Run("status", "-check"));
+        Assert.Equal(isShownEverywhere, _scene.Program.Out.Contains($"[{code}]"));
+        Assert.Equal(kind.HoldsWait ? 4 : 0, Run("wait", "-time=0"));
+
+        // The live page gets the same picture as top.
+        JsonNode picture = Top();
+        string tone = kind.Severity switch { Severity.Critical => "bad", Severity.Warning => "warn", _ => "good" };
+        Assert.Equal(tone, (string?)picture["summary"]!["kind"]);
+        Assert.Equal(isShownEverywhere, FindingsIn(picture).Any(one => (string?)one["code"] == code));
+
+        // The leader's disk fails its check as any other disk does.
+        string? check = kind == FindingCatalogue.LeaderStalled ? ReadyChecks.Writes : kind.ReadyCheck;
+        Assert.Equal(check is null ? [] : [check], _scene.FailingChecks());
+        Assert.Equal(
+            kind.Source == FindingSource.Server,
+            _scene.Metrics().Contains($"chorus_finding{{code=\"{code}\",severity=\"{kind.SeverityName}\"}}"));
+    }
+
+    [Theory]
+    [MemberData(nameof(CodesOfReleasedServers))]
+    public async Task A_finding_is_derived_from_the_status_of_a_released_server(string code)
+    {
+        await FindingConditions.CauseAsync(code, _scene);
+        _scene.Start(isReleased: true);
+
+        Assert.Equal(4, Run("doctor"));
+        Assert.Contains($"[{code}]", _scene.Program.Out);
+    }
+
+    [Fact]
+    public void A_Logger_whose_archive_hangs_names_the_file_and_is_not_ready()
+    {
+        _scene.LoggerCall = new PendingFileCall(FileCallKind.Write, "topics/7", 11_000_000);
+        _scene.Start();
+
+        Assert.Equal(4, Run("status", "-check"));
+        Assert.Contains("the disk of log does not respond: it waits for topics/7", _scene.Program.Error);
+        Assert.Equal([ReadyChecks.Logger], _scene.FailingChecks());
+    }
+
+    [Fact]
+    public void A_code_of_a_newer_server_counts_by_its_severity()
+    {
+        _scene.Start();
+        var unknown =
+            new ListedFinding { Code = "fan_broken", Severity = Severity.Warning, Node = "b", Message = "hot" };
+        _scene.Follower.Findings = new FindingList { Examined = true, Findings = { unknown } }.ToByteString();
+
+        Assert.Equal(4, Run("status", "-check"));
+        Assert.Contains("warning   hot [fan_broken]", _scene.Program.Out);
+    }
+
+    [Fact]
+    public async Task A_voter_of_another_group_fails_the_check_and_is_named_with_its_group()
+    {
+        MemoryGroups groups = await _scene.ShardAsync();
+        await groups.SettleAsync();
+        Status leader = _scene.Leader.Clone();
+        _scene.OtherGroup = new ClusterStatus { Nodes = [new NodeStatus("a", "b:1", leader)] };
+        _scene.Start();
+
+        Assert.Equal((4, 4), (Run("wait", "-time=0"), Run("status", "-check")));
+        Assert.Contains("group b: c (voter) does not answer [voter_down]", _scene.Program.Out);
+        Assert.Equal("Group b: A voter does not answer.", (string?)Top()["summary"]!["text"]);
+    }
+
+    [Fact]
+    public void What_a_replica_that_is_cut_off_believes_of_the_cluster_does_not_count()
+    {
+        _scene.Follower.CommitsHang = true;
+        _scene.Silence("b");
+        _scene.Start();
+
+        Assert.Equal("warn", (string?)Top()["summary"]!["kind"]);
+    }
+
+    [Fact]
+    public void A_replica_that_was_just_removed_does_not_fail_the_check()
+    {
+        foreach (Status replica in _scene.Replicas.Values)
+            replica.Members.RemoveAt(1);
+        _scene.FollowerFacts = new ReplicaFacts { LeaderlessMicros = 6_000_000 };
+        _scene.Start();
+
+        Assert.Equal(0, _scene.Program.Run("status", "-check", "-servers", ":11000,:11001"));
+    }
+
+    [Fact]
+    public void A_replica_that_has_restarted_does_not_hide_a_stalled_consumer()
+    {
+        _scene.AddConsumer(new ConsumerProgress { StalledSeconds = 1_000 });
+        _scene.Leader.Topics = ByteString.Empty;
+        _scene.Start();
+
+        Assert.Single(FindingsIn(Top()), finding => (string?)finding["code"] == "consumer_stalled");
+    }
+
+    [Theory]
+    [InlineData("-only", "-servers=:11000,:11009")]
+    [InlineData("-recov=:14000,:14009", "-timeout=1")]
+    public void A_named_server_that_is_down_fails_the_check(string flag, string other)
+    {
+        _scene.Start();
+
+        Assert.Equal(4, _scene.Program.Run("status", "-check", flag, other));
+        Assert.Contains("009 does not answer [server_down]", _scene.Program.Out);
+    }
+
+    [Fact]
+    public void The_keyring_is_examined_for_old_keys_and_keys_without_a_role()
+    {
+        using var folder = new TemporaryDirectory();
+        string trusted = Directory.CreateDirectory(Path.Combine(folder.Path, Keyring.TrustFolder)).FullName;
+        File.WriteAllText(Path.Combine(trusted, "node0.old.key"), "");
+        KeyFile.Make("alice").WritePublic(Path.Combine(trusted, "alice.key"));
+
+        IEnumerable<Finding> findings = SetupAdvice.Keys(new ClusterStatus { Nodes = [] }, folder.Path);
+
+        Assert.Equal(["old_key_trusted", "key_without_role"], findings.Select(finding => finding.Kind.Code));
+    }
+
+    private int Run(params string[] command) => _scene.Program.Run([.. command, "-servers", ":11000"]);
+
+    private JsonNode Top()
+    {
+        Assert.Equal(0, Run("top", "-count=1", "-o=json"));
+        return JsonNode.Parse(_scene.Program.Out)!;
+    }
+
+    private static IEnumerable<JsonNode> FindingsIn(JsonNode json) => json["findings"]!.AsArray().OfType<JsonNode>();
+}
