@@ -16,9 +16,6 @@ namespace Chorus.Tests.Replica;
 /// <summary>Replicas in memory with small disks and memory quotas, on one thread and one manual clock.</summary>
 internal sealed class ResourceWorld : IDisposable
 {
-    /// <summary>A member if the nodes have <see cref="Node.Reports"/>. No process stands behind it.</summary>
-    public static readonly Member Logger = new(new NodeId("log"), 1, MemberKind.Observer, "log:1", "");
-
     private readonly Configuration _members;
     private readonly ManualClock _clock = new();
     private ulong _lastId;
@@ -37,8 +34,8 @@ internal sealed class ResourceWorld : IDisposable
         Nodes.ToList().ForEach(prepare);
         _members = new Configuration(Nodes.Select(node =>
             new Member(new NodeId(node.Name), 1, MemberKind.Voter, $"{node.Name}:1", $"{node.Name}:2")));
-        if (Nodes[0].Reports is not null)
-            _members = _members.With(Logger);
+        foreach (string logger in Nodes[0].Loggers)
+            _members = _members.With(new Member(new NodeId(logger), 1, MemberKind.Observer, $"{logger}:1", ""));
         foreach (Node node in Nodes)
             node.Start();
         Run(1_000);
@@ -110,6 +107,11 @@ internal sealed class ResourceWorld : IDisposable
         /// <summary>Makes the port for the messages of topics; null: it stores none.</summary>
         public Func<TopicPort>? Topics { get; set; }
 
+        public LogOptions LogOptions { get; set; } = LogTestOptions.Small;
+
+        /// <summary>The Loggers among the first members. No process stands behind them.</summary>
+        public string[] Loggers { get; set; } = [];
+
         public ObserverReports? Reports { get; set; }
 
         public Action? AfterRound { get; set; }
@@ -139,7 +141,7 @@ internal sealed class ResourceWorld : IDisposable
         {
             var port = new SnapshotPort { Store = SnapshotStore.Open(Storage, Guid.Empty), Executor = Disk };
             Log = RecordLog.Open(
-                Storage, Disk, LogTestOptions.Small, Guid.Empty, default, port.Store.Newest?.Header.Last);
+                Storage, Disk, LogOptions, Guid.Empty, default, port.Store.Newest?.Header.Last);
             var machine = new KvStateMachine();
             StateRestoring.Run(machine, port.Store, Log);
             var options = new ReplicaOptions

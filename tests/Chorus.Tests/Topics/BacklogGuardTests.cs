@@ -12,7 +12,7 @@ namespace Chorus.Tests.Topics;
 public sealed class BacklogGuardTests : IDisposable
 {
     private readonly MessageWorld _world =
-        new(3, new SnapshotOptions { EveryBytes = 8_000, KeepBytes = 0, KeepMicros = 0 }, hasLogger: true);
+        new(3, new SnapshotOptions { EveryBytes = 8_000, KeepBytes = 0, KeepMicros = 0 }, loggers: ["log"]);
 
     public BacklogGuardTests()
     {
@@ -76,6 +76,38 @@ public sealed class BacklogGuardTests : IDisposable
     }
 
     [Fact]
+    public void A_member_that_still_waits_for_a_snapshot_does_not_count_as_a_copy()
+    {
+        (Node holder, Node lagging) = (Cluster.Followers[0], Cluster.Followers[1]);
+        lagging.Stop();
+        Trim();
+        LoseTrimmedFiles(except: holder);
+        lagging.Start();
+        Cluster.Run(1_000);
+        Assert.True(lagging.Log.LastIndex.Next < Cluster.Leader.Log.FirstIndex);
+
+        Response refused = Decide(Change(Action.Remove, holder));
+
+        Assert.Equal(Code.Refused, refused.Code);
+        Assert.StartsWith($"{holder.Name} may hold the last copy of trimmed messages", refused.Message);
+    }
+
+    [Fact]
+    public void Two_silent_loggers_are_told_to_leave_together()
+    {
+        using var world = new MessageWorld(1, loggers: ["log0", "log1"]);
+        world.Do(MessageWorld.Publish("orders", 500));
+        var removal = new Request { ChangeMembers = new() };
+        removal.ChangeMembers.Changes.Add(new MemberChange { Action = Action.Remove, Id = "log0" });
+
+        Response refused = world.Cluster.Ask(removal);
+        removal.ChangeMembers.Changes.Add(new MemberChange { Action = Action.Remove, Id = "log1" });
+
+        Assert.Contains("remove them together: Client members remove log0,log1.", refused.Cure);
+        Assert.Equal(Code.Ok, world.Cluster.Ask(removal).Code);
+    }
+
+    [Fact]
     public void A_removal_waits_for_a_logger_that_is_copying()
     {
         Node holder = Cluster.Followers[0];
@@ -128,7 +160,7 @@ public sealed class BacklogGuardTests : IDisposable
 
     private void Report(LogIndex archivedUntil)
     {
-        var report = new ObserverReport(ResourceWorld.Logger.Id, 1, Cluster.Leader.Replica.Node.Commit, 0, 0);
+        var report = new ObserverReport(new NodeId("log"), 1, Cluster.Leader.Replica.Node.Commit, 0, 0);
         foreach (Node node in Cluster.Nodes)
             node.Reports!.Set(report with { ArchivedUntil = archivedUntil, ReceivedAtMicros = Cluster.NowMicros });
     }
@@ -136,7 +168,7 @@ public sealed class BacklogGuardTests : IDisposable
     // A replica that is short of space gives them up. It must still know that after a restart.
     private void LoseTrimmedFiles(Node? except)
     {
-        foreach (Node node in Cluster.Nodes.Where(node => node != except))
+        foreach (Node node in Cluster.Nodes.Where(node => node != except && node.IsUp))
         {
             long capacityBytes = node.Storage.CapacityBytes;
             _world.RunUntil(() =>

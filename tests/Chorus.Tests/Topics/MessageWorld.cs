@@ -21,10 +21,10 @@ internal sealed class MessageWorld : IDisposable
     /// <param name="snapshots">When they take snapshots; null: never.</param>
     /// <param name="quotaBytes">Their memory quota; 0: none.</param>
     /// <param name="scrubsOften">Whether all files are read every second, or only once, after four seconds.</param>
-    /// <param name="hasLogger">Whether <see cref="ResourceWorld.Logger"/> is a member.</param>
+    /// <param name="loggers">The names of the Loggers that are members; null: none.</param>
     public MessageWorld(
         int voters, SnapshotOptions? snapshots = null, long quotaBytes = 0, bool scrubsOften = false,
-        bool hasLogger = false) =>
+        string[]? loggers = null) =>
         Cluster = new ResourceWorld(
             node =>
             {
@@ -44,7 +44,8 @@ internal sealed class MessageWorld : IDisposable
                     ScrubPauseMicros = scrubsOften ? 1_000_000 : 3_600_000_000,
                     FetchTimeoutMicros = 100_000,
                 };
-                node.Reports = hasLogger ? new ObserverReports() : null;
+                node.Loggers = loggers ?? [];
+                node.Reports = loggers is null ? null : new ObserverReports();
                 node.AfterRound = disk.Step;
             },
             [.. Enumerable.Repeat(quotaBytes, voters)]);

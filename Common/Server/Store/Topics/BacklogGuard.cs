@@ -27,6 +27,7 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
 
     private readonly Dictionary<NodeId, (KeptFiles Files, ulong Incarnation, long AtMicros)> _kept = [];
     private long _beganAtMicros;
+    private LogIndex _beganAtCommit;
     private long _activeUntilMicros = long.MinValue;
 
     /// <summary>Whether the other replicas are asked what they keep.</summary>
@@ -64,8 +65,7 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         if (reports is null || !topics.AreInUse)
             return null;
         Member[] loggers = [.. next.Members.Where(member => member.Kind == MemberKind.Observer)];
-        ulong keptFrom = next.Members.Select(member => KeptBy(member)?.CompleteFrom ?? ulong.MaxValue)
-            .Append(topics.TrimmedCompleteFrom.Value).Min();
+        ulong keptFrom = next.Members.Select(CompleteFrom).Append(topics.TrimmedCompleteFrom.Value).Min();
         foreach (Member holder in leaving)
         {
             if (Array.Find(loggers, logger => NeededFrom(logger, holder) < keptFrom) is { } lacking)
@@ -79,6 +79,14 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         && clock.MonotonicMicros - known.AtMicros < ReportMicros
             ? known.Files
             : null;
+
+    // A replica that lags may go on from a snapshot, and learns only then that it lacks files. The index is fixed,
+    // since under load no follower has applied the newest one.
+    private ulong CompleteFrom(Member replica) =>
+        KeptBy(replica) is { } kept && kept.Applied >= _beganAtCommit.Value ? kept.CompleteFrom : ulong.MaxValue;
+
+    private bool IsRunning(Member logger) =>
+        clock.MonotonicMicros - reports!.Find(logger)?.ReceivedAtMicros < ReportMicros;
 
     // The first index whose files a Logger lacks and a member may have.
     private ulong NeededFrom(Member logger, Member holder)
@@ -97,20 +105,34 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
     {
         long now = clock.MonotonicMicros;
         if (!IsActive)
-            _beganAtMicros = now;
+            (_beganAtMicros, _beganAtCommit) = (now, node.Commit);
         _activeUntilMicros = now + IdleMicros;
         foreach (NodeId gone in _kept.Keys.Where(id => node.Configuration.Find(id) is null).ToArray())
             _kept.Remove(gone);
-        bool isRunning = now - reports!.Find(logger)?.ReceivedAtMicros < ReportMicros;
+        bool isRunning = IsRunning(logger);
         string risk = $"{holder.Id} may hold the last copy of trimmed messages that the Logger {logger.Id} lacks";
         if (now - _beganAtMicros < (isRunning ? CopyMicros : ReportMicros))
             return new OperatorAnswer(Code.Overloaded, risk, TopicRules.VerifyingCure, RefusalReason.Verifying);
         string cure = isRunning
             ? $"Try again when {logger.Id} has copied them; Client status shows what holds it up"
-            : $"Start {logger.Id}, and try again when it has caught up. If it is gone for good, remove it first";
+            : $"Start {logger.Id}, and try again when it has caught up. {AdviceIfGone(holder)}";
         return new OperatorAnswer(
             Code.Refused, risk,
             $"{cure}. To give the messages up: Client members {(isReplaced ? "replace" : "remove")} {holder.Id} "
                 + "-i-accept-data-loss");
+    }
+
+    // Silent Loggers may each have what the others lack, so none of them could be the first to leave.
+    private string AdviceIfGone(Member holder)
+    {
+        NodeId[] silent =
+        [
+            .. node.Configuration.Target.Members
+                .Where(member => member.Kind == MemberKind.Observer && !IsRunning(member)).Select(member => member.Id),
+        ];
+        return silent.Contains(holder.Id)
+            ? $"If {string.Join(" and ", silent)} are gone for good, remove them together: "
+                + $"Client members remove {string.Join(',', silent)}"
+            : "If it is gone for good, remove it first";
     }
 }

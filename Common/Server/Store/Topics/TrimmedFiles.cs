@@ -72,7 +72,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     /// <param name="applied">The files that later commands trim are still here, too.</param>
     public KeptFiles Describe(LogIndex applied)
     {
-        var kept = new KeptFiles { CompleteFrom = CompleteFrom.Value };
+        var kept = new KeptFiles { CompleteFrom = CompleteFrom.Value, Applied = applied.Value };
         foreach (Member logger in members().Members.Where(member => member.Kind == MemberKind.Observer))
         {
             LogIndex needed = NeededFrom(reports?.Find(logger));
