@@ -111,6 +111,51 @@ public sealed class CompactionTests : IDisposable
     }
 
     [Fact]
+    public void The_steps_of_a_transaction_do_not_wait_for_each_other()
+    {
+        Leader.LogOptions = Leader.LogOptions with { PayloadBytesMax = Limit / 2, SegmentSizeBytes = 2 * Limit };
+        Use(new CompactionOptions());
+        Create(withinMs: null);
+        for (int key = 0; key < 125; key++)
+            Publish(($"key{key}", RandomText(LargeBytes)));
+        _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } });
+        _world.Cluster.Run(4_000);
+        Assert.InRange((long)Describe().Partitions[0].Bytes, 700_000, 800_000);
+        TopicStep step = StepOf(MessageOf("large", new string('x', 120_000)));
+
+        Response response = Leader.Ask(new() { Write = ByteString.CopyFrom(TopicCommand.Write(step, step, step)) });
+
+        Assert.Equal(Code.Ok, response.Code);
+        Assert.Equal(128ul, Describe().Partitions[0].End);
+    }
+
+    [Fact]
+    public void Producers_at_a_limit_do_not_wait_for_the_pass_of_another_topic()
+    {
+        Use(new CompactionOptions { PageBytes = 1 });
+        Create(new TopicSettings { Bytes = Limit });
+        _world.Do(new TopicStep { Kind = Kind.Create, Topic = "large" });
+        for (int i = 0; i < 4 * Limit / LargeBytes; i++)
+            _world.Do(new TopicStep(StepOf(MessageOf("a", new string('x', LargeBytes)))) { Topic = "large" });
+        CleanerRoute route = Leader.Replica.Store.Topics!.Cleaner.Route;
+        route.AddRoute = command => new StoreCommand(command).Key.SequenceEqual("large"u8) ? command : null;
+        Request busy = MessageWorld.Write(StepOf(MessageOf("busy", new string('x', LargeBytes))));
+        _world.RunUntil(() => Leader.Ask(busy).Message.Contains("compaction is making room", StringComparison.Ordinal));
+        _world[Leader].RoundsPerJob = 10;
+        var settings = new TopicSettings { Compact = true };
+        CompactionSettings.Declare(settings, CompactionSettings.MaxLag, 1);
+        _world.Do(new TopicStep { Kind = Kind.ConfigureCompaction, Topic = "large", Settings = settings });
+        _world.Cluster.Run(1_500);
+
+        route.AddRoute = command => command;
+        _world.RunUntil(() => Leader.Ask(busy).Code == Code.Ok, millisecondsMax: 30_000);
+
+        _world.Cluster.Run(300);
+        TopicUsage large = MessageWorld.SummaryOf(Leader).Largest.Single(one => one.Name == "large");
+        Assert.Equal(0, large.CompactedMicros);
+    }
+
+    [Fact]
     public void A_lower_limit_compacts_first()
     {
         Enable(CommandVersions.LimitsAwaitPasses);

@@ -23,8 +23,8 @@ internal sealed class CleanerRoute
 }
 
 /// <summary>
-/// Compacts topics, on the leader. It works on one partition at a time, and beside it on a much smaller one, which
-/// would otherwise wait for as long as the largest pass takes. Needs the lock of the state.
+/// Compacts topics, on the leader. It works on one partition at a time, and beside it on a much smaller one, or on one
+/// whose producers wait. These would otherwise wait for as long as the largest pass takes. Needs the lock of the state.
 /// </summary>
 internal sealed class Cleaner
 {
@@ -118,7 +118,8 @@ internal sealed class Cleaner
             _schedule.ForgetRemoved();
         while (turns.Next() is { } partition)
         {
-            if (partition == taken || partition.Bytes > bytesMax)
+            bool fits = partition.Bytes <= bytesMax || Rounds.Find(partition) is { HoldsPublishes: true };
+            if (partition == taken || !fits)
                 continue;
             if (_schedule.PlanFor(partition, _replica.Time.NowMicros) is { } plan && Route.Serves(partition.Topic))
             {

@@ -19,6 +19,9 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
     // The publishes that were admitted and may not be applied yet, and their sums.
     private readonly Queue<(LogIndex Index, SizeLimit Limit, long Bytes)> _coming = [];
     private readonly Dictionary<SizeLimit, long> _comingBytes = [];
+
+    // What the command that is being judged publishes under each limit.
+    private readonly Dictionary<SizeLimit, long> _commandBytes = [];
     private Term _term;
 
     /// <summary>Whether a valid command about topics may be the next entry of the log; refuses it if not.</summary>
@@ -30,18 +33,28 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
             return true;
         ForgetApplied();
         LogIndex index = replica.Log.LastIndex.Next;
+        // A command is judged as a whole: no pass could make room if its later steps had to wait for its earlier ones.
+        _commandBytes.Clear();
         foreach (TopicStep step in _reader.Read(command)!.Steps)
         {
             if (LimitOf(step, index) is not { } limit)
                 continue;
             long bytes = step.Messages.Length + ((long)BatchFrame.HeaderBytes * Math.Max(1, step.Batches.Count));
+            _commandBytes[limit] = _commandBytes.GetValueOrDefault(limit) + bytes;
+        }
+        foreach ((SizeLimit limit, long bytes) in _commandBytes)
+        {
             if (MustWait(limit, bytes))
             {
                 replica.Responder.Fail(
-                    target, Code.Overloaded, $"topic {step.Topic} is at its size limit, and compaction is making room",
+                    target, Code.Overloaded,
+                    $"topic {limit.Topic.Name} is at its size limit, and compaction is making room",
                     "Try again. If this lasts, raise the topic's size; Client doctor says if a pass cannot go on");
                 return false;
             }
+        }
+        foreach ((SizeLimit limit, long bytes) in _commandBytes)
+        {
             _coming.Enqueue((index, limit, bytes));
             _comingBytes[limit] = _comingBytes.GetValueOrDefault(limit) + bytes;
         }
