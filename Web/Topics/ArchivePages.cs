@@ -36,23 +36,28 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
         if (info is null)
             return awaitsListing ? throw TopicException.Unavailable(NotListed) : null;
-        // Another Logger may have uploaded earlier messages since the last listing. And any message of a compacted
-        // topic may be the newest of its key, so its readers must meet a gap if the archive lacks the first ones.
-        foreach (PartitionInfo range in HasBucket || info.Compacted ? info.Partitions : [])
-            range.First = 0;
+        // Another Logger may have uploaded earlier messages since the last listing.
+        foreach (PartitionInfo range in info.Partitions)
+            range.First = HasBucket ? 0 : Math.Min(range.First, LatestStartOf(info, range));
         return info;
     }
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
     {
-        if (!HasBucket || topic.Compacted)
+        ulong latest = LatestStartOf(topic, topic.Partitions[partition]);
+        if (!HasBucket || latest == 0)
             return topic.Partitions[partition].First;
         PartitionBounds bounds =
             await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
-        return bounds.First ?? throw TopicException.Unavailable(NotListed);
+        return Math.Min(latest, bounds.First ?? throw TopicException.Unavailable(NotListed));
     }
 
     public TieredPartition Open(string topic) => new(new Source(this, topic));
+
+    // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
+    // begins later than the replicas do.
+    private static ulong LatestStartOf(TopicInfo topic, PartitionInfo range) =>
+        topic.Compacted ? range.TableFirst : ulong.MaxValue;
 
     private async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {

@@ -1,9 +1,12 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
 using Chorus.Kafka.Hosts;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
 using Confluent.Kafka;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Kafka;
@@ -113,6 +116,39 @@ public sealed class KafkaLoggerTests : IDisposable
         Assert.Equal(ErrorCode.InvalidMsg, ErrorOf(consumer));
     }
 
+    [Theory]
+    [InlineData(1, true)]
+    [InlineData(2, false)]
+    public async Task A_logger_serves_a_trimmed_table_if_it_has_all_that_the_replicas_have(int removed, bool isWhole)
+    {
+        LoggerCluster log0;
+        using (var replica = new RunningReplica("a", Folder("a")))
+        {
+            using var first = new RunningLogger(log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+            await using KeyValueStore store = StoreOf(replica);
+            // Its files are so small that each message gets its own.
+            await store.Topic(Topic).CreateAsync(new TopicOptions { Compact = true, Bytes = 8 << 20 });
+            foreach (string key in (string[])["a", "b", "c"])
+                await store.Topic(Topic).PublishAsync(new byte[600_000], new() { Key = key });
+            Waiting.Poll(() => EndAt(first, "log0") == 3 && first.Durable("log0") > 0, "all is archived");
+            await TrimAsync(replica, 1);
+            Waiting.Poll(
+                () => first.View.DescribeTopic(Topic, "log0")!.Partitions[0].TableFirst == 1, "the trim is known");
+        }
+        RemoveFirstFiles(log0, removed);
+        HostEndpoint[] ports = FreePorts.Endpoints(1);
+        using var logger = new RunningLogger(log0 with { JoinEndpoint = null });
+        using LoggerKafka kafka = Serve(logger.View, ports);
+
+        using var consumer = new KafkaClients($"{ports[0]}").Consumer(("auto.offset.reset", "earliest"));
+        consumer.Assign(new TopicPartitionOffset(First, Offset.Beginning));
+
+        if (isWhole)
+            Assert.Equal(["b", "c"], KafkaClients.Take(consumer, 2).Select(one => one.Message.Key));
+        else
+            Assert.Equal(ErrorCode.InvalidMsg, ErrorOf(consumer));
+    }
+
     [Fact]
     public async Task A_consumer_starts_again_when_its_topic_is_created_anew()
     {
@@ -149,6 +185,22 @@ public sealed class KafkaLoggerTests : IDisposable
     private static LoggerKafka Serve(LoggerView view, HostEndpoint[] ports) => LoggerKafka.Start(
         ports.Select((port, i) => new ArchivePort($"log{i}", false, port, port)), null, null, view,
         NullLoggerFactory.Instance);
+
+    // Leaves the archive as -keep does.
+    private static void RemoveFirstFiles(LoggerCluster logger, int count)
+    {
+        string[] files = Directory.GetFiles(logger.Folder, "*.messages", SearchOption.AllDirectories);
+        foreach (string file in files.Order(StringComparer.Ordinal).Take(count))
+            File.Delete(file);
+        string path = Path.Combine(logger.Folder, ArchiveFile.Index);
+        Assert.True(SmallFiles.TryCheck(File.ReadAllBytes(path), out ReadOnlySpan<byte> content));
+        ArchiveIndex index = ArchiveIndex.Parser.ParseFrom(content);
+        ArchiveIndex.Types.Partition partition = Assert.Single(index.Partitions);
+        for (int i = 0; i < count; i++)
+            partition.Extents.RemoveAt(0);
+        partition.KeptFrom = partition.Extents[0].First;
+        File.WriteAllBytes(path, SmallFiles.WithChecksum(index.ToByteArray()));
+    }
 
     private static ErrorCode ErrorOf(IConsumer<string?, string?> consumer) =>
         Assert.Throws<ConsumeException>(() => consumer.Consume(Waiting.Patience)).Error.Code;

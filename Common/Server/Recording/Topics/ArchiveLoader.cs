@@ -64,6 +64,7 @@ internal sealed class ArchiveLoader
             SourceEnd = partition.SourceEnd,
             Deleted = partition.IsDeleted,
             AcceptedLoss = partition.AcceptedLoss,
+            TableFirst = partition.TableFirst,
         };
         if (partition.OwedFrom is { } owed)
             entry.OwedFrom = owed;
@@ -95,6 +96,7 @@ internal sealed class ArchiveLoader
             OwedFrom = entry.HasOwedFrom ? entry.OwedFrom : null,
             KeptFrom = entry.HasKeptFrom ? entry.KeptFrom : null,
             AcceptedLoss = entry.AcceptedLoss,
+            TableFirst = entry.TableFirst,
             IsDeleted = entry.Deleted,
         };
         foreach (Entry.Extent listed in entry.Extents)

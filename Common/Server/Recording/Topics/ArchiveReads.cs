@@ -286,6 +286,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             {
                 First = first(partition),
                 End = partition.Next,
+                TableFirst = partition.TableFirst,
                 Bytes = (ulong)partition.Extents.Sum(extent => (long)extent.Bytes),
             });
         }

@@ -26,6 +26,9 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The cluster has trimmed the extents that begin before this offset.</summary>
     public ulong TrimmedUntil { get; set; }
 
+    /// <summary>Where the replicas' readers of a compacted topic begin, as far as a source has said it.</summary>
+    public ulong TableFirst { get; set; }
+
     /// <summary>The highest end that a source has reported.</summary>
     public ulong SourceEnd { get; set; }
 

@@ -160,7 +160,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             {
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
-                    Note(Add(topic.Files, number), info.First, info.End);
+                {
+                    ArchivedPartition partition = Add(topic.Files, number);
+                    Note(partition, info.First, info.End);
+                    partition.TableFirst = Math.Max(partition.TableFirst, info.TableFirst);
+                }
             }
             foreach (ExtentInfo last in catalog.Deleted.Where(
                 last => catalog.Deletions is null && last.Partition < TopicLimits.PartitionsMax))

@@ -37,6 +37,7 @@ internal static class TopicCatalogs
             {
                 ulong first = CompactionMutants.CatalogsListReadersFirst ? partition.First : partition.FirstOriginal;
                 info.Partitions[partition.Number].First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
+                info.Partitions[partition.Number].TableFirst = topic.IsCompacted ? partition.First : 0;
             }
             catalog.Topics.Add(info);
         }
