@@ -304,6 +304,11 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
                 if (IsLogShrinking || _store.IsFreeingSpace || !_store.IsShortOfSpace)
                     _hadRoomAtMicros = _clock.MonotonicMicros;
             }
+            else if (!IsPublishWaiting)
+            {
+                // An unused store does not measure the disk, so a shortage counts only from the first publish.
+                _hadRoomAtMicros = _clock.MonotonicMicros;
+            }
             _jobWaits.Work();
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
