@@ -205,7 +205,8 @@ internal sealed class LogClock
         bool isFarBehind = NowMicros < PlausibleFromMicros && lag > DayMicros && !Voters.IsAlone;
         _farSince = isFarBehind ? _farSince ?? now : null;
         bool jumps = now - _farSince >= FarPatienceMicros || (leads && TrustsClocks);
-        TrustsClocks &= !leads;
+        // A follower must not keep the operator's word for a lag that arises weeks later.
+        TrustsClocks &= !leads && lag > DifferenceMaxMicros;
         if (jumps && lag > DifferenceMaxMicros)
             (_anchor, lag) = ((agreed, now), 0);
         LagMicros = lag > DifferenceMaxMicros ? lag : 0;
