@@ -2,6 +2,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
@@ -55,7 +56,8 @@ public static class LoggerWeb
             at, tls, tokens, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
-                routes => routes.MapGetAndHead("/status", context => Json.AnswerAsync(context, Status(view))),
+                routes => routes.MapGetAndHead(
+                    "/status", context => Json.AnswerAsync(context, Status(view, TokenGate.CallerOf(context)))),
                 routes => MetricRoutes.Map(routes, _ => Collect()),
                 routes => PageRoutes.Map(routes, watch, stop),
                 routes => TopicReadRoute.Map(routes, pages, guard ?? new(at, tokens is not null, false), stop),
@@ -69,8 +71,9 @@ public static class LoggerWeb
             .Where(address => address.Length > 0),
     ];
 
-    private static JsonObject Status(LoggerView view) => new()
+    private static JsonObject Status(LoggerView view, Principal? caller) => new()
     {
-        ["loggers"] = StatusJson.Of(view.Statuses),
+        ["loggers"] = StatusJson.Of(
+            [.. view.Statuses.Select(one => one with { Description = VisibleTopics.For(one.Description, caller) })]),
     };
 }

@@ -86,6 +86,24 @@ tests:
       - {expr: *firing, eval_time: 22m, exp_samples: [
           {labels: '{alertname="ChorusMemoryQuotaNear",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusMemoryQuotaReached",severity="critical"}', value: 1}]}
+  - name: large writes are refused below 95 % of the memory quota
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_memory_quota_bytes{job="chorus",instance="a"}', values: '100+0x10'}
+      - {series: 'chorus_state_bytes{job="chorus",instance="a"}', values: '70+0x10'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="memory_quota_reached",severity="critical"}', values: '1x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: [
+          {labels: '{alertname="ChorusMemoryQuotaReached",severity="critical"}', value: 1}]}
+  - name: a consumer loses messages while the time in the log lags by two days
+    interval: 1h
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x60'}
+      - {series: 'chorus_clock_ahead_seconds{job="chorus",instance="a"}', values: '172800x60'}
+      - {series: 'chorus_consumer_loss_time_seconds{job="chorus",instance="a",topic="t",consumer="c"}', values: '0x49 7200x10'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="ChorusUnreadMessagesRemoved"})', eval_time: 50h2m, exp_samples: [{labels: '{}', value: 1}]}
   - name: there is no memory quota
     interval: 1m
     input_series:

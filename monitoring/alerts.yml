@@ -98,7 +98,11 @@ groups:
           summary: "The state of {{ $labels.instance }} takes {{ $value | humanizePercentage }} of the memory quota"
           description: Delete keys, or restart the replicas one by one with more memory or a higher -maxmemory.
       - alert: ChorusMemoryQuotaReached
-        expr: chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.95 unless chorus_is_voter == 0
+        # Large writes are refused well below 95 %, which only the finding shows.
+        expr: |
+          (chorus_state_bytes / (chorus_memory_quota_bytes > 0) > 0.95 unless chorus_is_voter == 0)
+          or (chorus_state_bytes / (chorus_memory_quota_bytes > 0)
+            and on (job, instance) chorus_finding{code="memory_quota_reached"})
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -197,14 +201,21 @@ groups:
           summary: "{{ $labels.observer }} has trouble with its bucket"
           description: Client status names the cause. Until it is fixed, a restore may lack the newest writes, the Logger's disk may fill, and readers of old messages may wait.
       # Every replica reports the consumers. Client doctor and the live page have the same thresholds.
+      # These two times are those of the log, which can lag behind the clock by days.
       - alert: ChorusNewDeadLetters
-        expr: max by (job, topic, consumer) (chorus_consumer_dead_letter_time_seconds > 0) > time() - 24 * 3600
+        expr: |
+          max by (job, topic, consumer) (
+            (chorus_consumer_dead_letter_time_seconds > 0) + on (job, instance) group_left () chorus_clock_ahead_seconds
+            or chorus_consumer_dead_letter_time_seconds > 0) > time() - 24 * 3600
         labels: {severity: warning}
         annotations:
           summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} has new dead letters"
           description: Client consumer jobs with -state dead shows their errors, and Client consumer replay runs them again.
       - alert: ChorusUnreadMessagesRemoved
-        expr: max by (job, topic, consumer) (chorus_consumer_loss_time_seconds > 0) > time() - 24 * 3600
+        expr: |
+          max by (job, topic, consumer) (
+            (chorus_consumer_loss_time_seconds > 0) + on (job, instance) group_left () chorus_clock_ahead_seconds
+            or chorus_consumer_loss_time_seconds > 0) > time() - 24 * 3600
         labels: {severity: critical}
         annotations:
           summary: "Retention has removed messages that consumer {{ $labels.consumer }} of topic {{ $labels.topic }} had not read"

@@ -1,9 +1,11 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>What <c>Client status -o json</c> printed about a group. Reads only fields that 0.2.0 has too.</summary>
+/// <summary>What <c>Client status -o json</c> printed about a group. Needs only fields that 0.2.0 has too.</summary>
 /// <param name="json">Its output; null if there was none.</param>
 /// <param name="failure">Its error, such as no leader or states that differ; null if it succeeded.</param>
 internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
@@ -32,6 +34,9 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 
     public string? VersionOf(string node) => (string?)NodeOf(node)?["version"];
 
+    /// <summary>Whether a node has a finding that holds up <c>wait</c>.</summary>
+    public bool HasFinding(string node) => FindingsAbout(node).Any();
+
     /// <summary>Why the group cannot rely on some nodes; empty if it can.</summary>
     /// <param name="nodes">Their names.</param>
     /// <param name="index">What they must have applied.</param>
@@ -48,9 +53,25 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             var node when (string?)node["leader"] != Leader => $"{name} does not follow {Leader}",
             var node when (ulong?)node["applied_index"] < index =>
                 $"{name} has applied {node["applied_index"]} of {index} entries",
-            _ => null,
-        }).OfType<string>();
+            // A Client before 0.7.0 prints no findings, and a newer one reports a silence only after some seconds.
+            _ when !IsHeard(name) => $"the leader {Leader} does not hear {name}",
+            _ => FindingsAbout(name).FirstOrDefault(),
+        }).OfType<string>().Concat(FindingsAbout(null));
     }
+
+    private bool IsHeard(string node) => node == Leader || !Items(NodeOf(Leader), "members")
+        .Any(member => (string?)member["id"] == node && (bool?)member["recently_active"] == false);
+
+    // The messages of those that hold up wait; null stands for the whole group. Other groups and the shard map do not
+    // affect this group's majority.
+    private IEnumerable<string> FindingsAbout(string? node) =>
+        from finding in Items(json, "findings")
+        where (string?)finding["node"] == node && finding["group"] is null
+        where KindOf(finding) is { HoldsWait: true, Source: not FindingSource.ShardMap }
+        select $"{finding["message"]}";
+
+    private static FindingKind KindOf(JsonNode finding) => FindingCatalogue.Find(
+        $"{finding["code"]}", (string?)finding["severity"] == "notice" ? Severity.Notice : Severity.Warning);
 
     private static IEnumerable<JsonNode> Items(JsonNode? owner, string name) =>
         owner?[name]?.AsArray().OfType<JsonNode>() ?? [];

@@ -137,7 +137,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     private int Rank(ServerProcess process, GroupStatus status) =>
         process.IsLogger ? 1
             : Target.NameOf(process) == status.Leader ? 3
-            : status.Responds(Target.NameOf(process)) ? 2
+            : status.Responds(Target.NameOf(process)) && !status.HasFinding(Target.NameOf(process)) ? 2
             : 0;
 
     private string NotReady(Observation seen) =>

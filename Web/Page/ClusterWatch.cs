@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
-using Chorus.Common.Health;
 using Chorus.Common.Overview;
 using Chorus.Common.Shards;
 using Microsoft.Extensions.Logging;
@@ -73,7 +72,10 @@ internal sealed class ClusterWatch : IAsyncDisposable
         lock (_gate)
         {
             // A thousand pages that open again at once get the same bytes.
-            _past ??= MessageOf(_newest, now => Message("past", new Past(_self, _points, _events, now)), [], []);
+            _past ??= new PageMessage(
+                Message("past", new Past(_self, _points, _events, _newest)),
+                Message("past", new Past(
+                    _self, _points, [.. _events.Select(one => one.WithoutTopics())], _newest?.WithoutTopics())));
             return (_past, _next.Task);
         }
     }
@@ -96,21 +98,6 @@ internal sealed class ClusterWatch : IAsyncDisposable
         [.. "event: "u8, .. System.Text.Encoding.ASCII.GetBytes(name), .. "\ndata: "u8,
             .. JsonSerializer.SerializeToUtf8Bytes(data, typeof(T), PageJson.Default), .. "\n\n"u8];
 
-    private static PageMessage MessageOf(
-        ClusterPicture? picture, Func<ClusterPicture?, byte[]> encode, byte[] groups, byte[] topics)
-    {
-        byte[] whole = encode(picture);
-        byte[] limited = picture is not null && picture.Findings.Any(finding => finding.MayNameTopic)
-            ? encode(picture with { Findings = [.. picture.Findings.Select(WithoutTopic)] })
-            : whole;
-        return new PageMessage([.. whole, .. groups, .. topics], [.. limited, .. groups]);
-    }
-
-    // The headline must not turn green for those who may not know the details.
-    private static Finding WithoutTopic(Finding finding) => finding.MayNameTopic
-        ? finding.Kind.Of("the details may name a topic", "Use a token without a prefix limit to see them")
-        : finding;
-
     private static byte[] Groups(ClusterStatus status, StoreStatus? store) => store?.Overview is { } overview
         ? Message("shards", new Shards(
             status.Shards!.Group, ShardText.Json(overview), ShardText.Progress(overview),
@@ -118,7 +105,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
         : [];
 
     private static byte[] Topics(ClusterStatus status) =>
-        TopicStatus.Of(status) is { } topics ? Message("topics", TopicStatus.Json(topics)) : [];
+        TopicStatus.Json(status) is { } topics ? Message("topics", topics) : [];
 
     private async Task LookAsync()
     {
@@ -175,7 +162,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
             _past = null;
             (turn, _next) = (_next, NewTurn());
         }
-        turn.SetResult(MessageOf(picture, now => Message("now", now), groups, topics));
+        turn.SetResult(new PageMessage(
+            [.. Message("now", picture), .. groups, .. topics],
+            [.. Message("now", picture.WithoutTopics()), .. groups]));
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable

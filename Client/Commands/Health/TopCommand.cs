@@ -73,7 +73,7 @@ internal static class TopCommand
                     if (shards is not null)
                         node["shards"] = ShardText.Json(shards);
                     if (topics is not null)
-                        node["topics"] = TopicStatus.Json(topics);
+                        node["topics"] = TopicStatus.Json(status);
                     return node;
                 });
             }

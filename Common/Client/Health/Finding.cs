@@ -33,7 +33,7 @@ internal sealed record Finding(FindingKind Kind, string Message, string Cure)
     public string Advice => Cure.Length == 0 ? Sentence : $"{Sentence}. {Cure}";
 
     /// <summary>Whether it may name a topic, which a caller with a prefix limit must not see.</summary>
-    public bool MayNameTopic => Topic.Length > 0 || Kind == FindingCatalogue.LimitReached;
+    public bool MayNameTopic => Topic.Length > 0 || VisibleTopics.MayNameAnyTopic(Kind.Code);
 
     /// <summary>The most severe first, and among equals the causes before their effects.</summary>
     public static IReadOnlyList<Finding> Sorted(IEnumerable<Finding> findings) =>
@@ -41,6 +41,17 @@ internal sealed record Finding(FindingKind Kind, string Message, string Cure)
         .. findings.OrderByDescending(finding => finding.Severity)
             .ThenBy(finding => FindingCatalogue.PlaceOf(finding.Kind)),
     ];
+
+    /// <summary>The same for a caller with a prefix limit, whose view must not turn green for that.</summary>
+    public Finding WithoutTopic() => MayNameTopic
+        ? this with
+        {
+            Message = VisibleTopics.HiddenMessage(Node),
+            Cure = VisibleTopics.HiddenCure,
+            Topic = "",
+            Consumer = "",
+        }
+        : this;
 
     /// <summary>Findings for programs.</summary>
     public static JsonArray Json(IEnumerable<Finding> findings) => [.. findings.Select(one => (JsonNode)one.Json())];
@@ -65,8 +76,12 @@ internal sealed record Finding(FindingKind Kind, string Message, string Cure)
             return "shards";
         if (Kind == FindingCatalogue.OldKeyTrusted || Kind == FindingCatalogue.KeyWithoutRole)
             return "keys";
-        return Node.Length > 0 ? Node : "cluster";
+        return Node.Length > 0 && !IsReleasedAsProblemOfCluster(Kind) ? Node : "cluster";
     }
+
+    private static bool IsReleasedAsProblemOfCluster(FindingKind kind) => kind.Code is "voter_down" or "learner_down"
+        or "logger_down" or "server_down" or "disk_full" or "disk_hangs" or "log_under_repair" or "messages_missing"
+        or "no_room_for_messages";
 
     private static string? NullIfEmpty(string text) => text.Length > 0 ? text : null;
 }

@@ -111,7 +111,7 @@ internal static class FindingCatalogue
     public static readonly FindingKind TopicLosingKeys = Add(new(
         "topic_losing_keys", Severity.Critical, FindingSource.Server, "A compacted topic is losing keys.",
         "The newest values in a compacted topic exceed its size limit, which removes the keys that were written "
-            + "longest ago. The 100 largest topics are examined.")
+            + "longest ago.")
     {
         HoldsWait = false,
     });

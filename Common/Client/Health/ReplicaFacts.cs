@@ -34,9 +34,13 @@ internal sealed record ReplicaFacts
     {
         LeaderlessMicros = status.Leader.Length == 0 ? long.MaxValue : 0,
         Members = status.Members.Where(member => !member.RecentlyActive).DistinctBy(member => member.Member.Id)
-            .ToDictionary(member => member.Member.Id, member => new MemberProgress((long)member.SilentMs * 1_000, 0)),
+            .ToDictionary(member => member.Member.Id, member => new MemberProgress(UnheardMicrosOf(member), 0)),
         Process = new ProcessFacts { TlsProblem = status.TlsProblem, TlsCure = status.TlsCure },
     };
+
+    // The length of a silence is reported only for voters.
+    private static long UnheardMicrosOf(MemberStatus inactive) =>
+        inactive.Member.Kind == Member.Types.Kind.Voter ? (long)inactive.SilentMs * 1_000 : long.MaxValue;
 }
 
 /// <summary>How a member replicates, as its leader sees it.</summary>

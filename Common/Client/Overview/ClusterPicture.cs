@@ -101,6 +101,14 @@ public sealed record ClusterPicture
         };
     }
 
+    /// <summary>The same for a caller with a prefix limit.</summary>
+    internal ClusterPicture WithoutTopics() => this with
+    {
+        Findings = [.. Findings.Select(finding => finding.WithoutTopic())],
+        Nodes = [.. Nodes.Select(node => node with { Trouble = node.TroubleWithoutTopics ?? node.Trouble })],
+        Events = [.. Events.Select(one => one.WithoutTopics())],
+    };
+
     // That a member does not answer is its state, and needs no further words.
     private static PictureNode WithTrouble(PictureNode node, IReadOnlyList<Finding> findings)
     {
@@ -112,6 +120,9 @@ public sealed record ClusterPicture
         return node with
         {
             Trouble = string.Join(". ", own.Select(finding => finding.Advice)),
+            TroubleWithoutTopics = own.Any(finding => finding.MayNameTopic)
+                ? string.Join(". ", own.Select(finding => finding.WithoutTopic().Advice))
+                : null,
             TroubleCodes = string.Join(' ', own.Select(finding => finding.Kind.Code)),
         };
     }
@@ -254,6 +265,9 @@ public sealed record PictureNode
 
     /// <summary>The codes of the findings in <see cref="Trouble"/>, whose words change from second to second.</summary>
     internal string TroubleCodes { get; init; } = "";
+
+    /// <summary><see cref="Trouble"/> for a caller with a prefix limit; null if it is the same.</summary>
+    internal string? TroubleWithoutTopics { get; init; }
 }
 
 /// <summary>Something that has happened in a cluster.</summary>
@@ -263,6 +277,12 @@ public sealed record PictureNode
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record PictureEvent(DateTimeOffset At, string Kind, string Text)
 {
+    /// <summary><see cref="Text"/> for a caller with a prefix limit; null if it is the same.</summary>
+    internal string? TextWithoutTopics { get; init; }
+
+    /// <summary>The same event for a caller with a prefix limit.</summary>
+    internal PictureEvent WithoutTopics() => TextWithoutTopics is { } text ? this with { Text = text } : this;
+
     /// <summary>As a line.</summary>
     public override string ToString() =>
         string.Create(CultureInfo.InvariantCulture, $"{At.UtcDateTime:HH:mm:ss} {Text}");

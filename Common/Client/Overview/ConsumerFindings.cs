@@ -12,17 +12,20 @@ internal static class ConsumerFindings
     private static readonly TimeSpan NewLossAge = TimeSpan.FromDays(1);
     private static readonly TimeSpan OngoingLossAge = TimeSpan.FromSeconds(30);
 
-    /// <summary>The findings about the topics and consumers that a replica lists.</summary>
+    /// <summary>The findings about the topics and consumers that a replica lists, at a time of the wall clock.
+    /// </summary>
     public static IEnumerable<Finding> Of(Status replica, DateTimeOffset now)
     {
         if (TopicStatus.Of(replica) is not { } topics)
             return [];
+        DateTimeOffset logTime = TopicStatus.LogTimeOf(replica, now);
         return topics.Largest.Where(topic => topic.LiveExceedsLimit).Select(LosingKeys)
-            .Concat(topics.Lags.SelectMany(consumer => Of(consumer, now)));
+            .Concat(topics.Lags.SelectMany(consumer => Of(consumer, logTime)));
     }
 
-    public static IEnumerable<Finding> Of(ConsumerLag consumer, DateTimeOffset now) =>
-        Examine(consumer, now).Select(finding => finding with { Topic = consumer.Topic, Consumer = consumer.Consumer });
+    public static IEnumerable<Finding> Of(ConsumerLag consumer, DateTimeOffset logTime) =>
+        Examine(consumer, logTime)
+            .Select(finding => finding with { Topic = consumer.Topic, Consumer = consumer.Consumer });
 
     /// <summary>Whether a replica finds this only if it has been running while it happened.</summary>
     public static bool IsSinceStart(FindingKind kind) => kind == FindingCatalogue.ConsumerStalled
@@ -36,7 +39,7 @@ internal static class ConsumerFindings
         Topic = topic.Name,
     };
 
-    private static IEnumerable<Finding> Examine(ConsumerLag consumer, DateTimeOffset now)
+    private static IEnumerable<Finding> Examine(ConsumerLag consumer, DateTimeOffset logTime)
     {
         string name = $"consumer {consumer.Consumer} of topic {consumer.Topic}";
         string words = $"{consumer.Topic} {consumer.Consumer}";
@@ -49,7 +52,7 @@ internal static class ConsumerFindings
                 $"{name} is paused", $"Client consumer resume {words} lets it go on");
         }
 
-        TimeSpan lossAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.LostMicros / 1_000);
+        TimeSpan lossAge = logTime - DateTimeOffset.FromUnixTimeMilliseconds(progress.LostMicros / 1_000);
         if (progress.Lost > 0 && lossAge < NewLossAge)
         {
             // A past loss cannot be cured, so it must not fail the checks for a whole day.
@@ -73,7 +76,7 @@ internal static class ConsumerFindings
                     + $"{words} shows where it stands");
         }
 
-        TimeSpan age = consumer.Jobs?.AgeOfOldest(now) ?? TimeSpan.Zero;
+        TimeSpan age = consumer.Jobs?.AgeOfOldest(logTime) ?? TimeSpan.Zero;
         if (age >= JobAgeMax)
         {
             yield return FindingCatalogue.OldJob.Of(
@@ -82,7 +85,7 @@ internal static class ConsumerFindings
                 $"Run its workers, or delete the consumer. Client consumer jobs {words} shows the retries");
         }
 
-        TimeSpan letterAge = now - DateTimeOffset.FromUnixTimeMilliseconds(progress.DeadMicros / 1_000);
+        TimeSpan letterAge = logTime - DateTimeOffset.FromUnixTimeMilliseconds(progress.DeadMicros / 1_000);
         if (progress.Dead > 0 && letterAge < NewLetterAge)
         {
             if (progress.DeadLetters.Length > 0)

@@ -19,10 +19,17 @@ internal static class PictureEvents
         foreach (PictureNode node in now.Nodes)
         {
             if (!known.Remove(node.Id, out PictureNode? old))
+            {
                 yield return Event("plain", $"{node.Id} has joined: {node.Kind}");
-            else
-                foreach ((string kind, string text) in Between(old, node))
-                    yield return Event(kind, text);
+                continue;
+            }
+            foreach ((string kind, string text) in Between(old, node))
+                yield return Event(kind, text);
+            if (node.TroubleCodes == old.TroubleCodes || !node.Answers)
+                continue;
+            yield return node.Trouble.Length > 0
+                ? Event("bad", node.Trouble) with { TextWithoutTopics = node.TroubleWithoutTopics }
+                : Event("good", $"{node.Id} is healthy again");
         }
         foreach (string gone in known.Keys)
             yield return Event("plain", $"{gone} is no longer a member");
@@ -48,7 +55,5 @@ internal static class PictureEvents
             yield return ("plain", $"{id} has taken a snapshot");
         if (now.Refusals > old.Refusals && old.Answers)
             yield return ("bad", $"{id} has refused messages or connections; its log names the cause");
-        if (now.TroubleCodes != old.TroubleCodes && now.Answers)
-            yield return now.Trouble.Length > 0 ? ("bad", now.Trouble) : ("good", $"{id} is healthy again");
     }
 }

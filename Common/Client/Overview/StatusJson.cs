@@ -58,8 +58,8 @@ public static class StatusJson
         json["state_base"] = state.StateBase;
         if (ShardSummaries.Of(state) is { } shards)
             json["group"] = shards.Group;
-        if (TopicStatus.Of(state) is { } topics)
-            json["topics"] = TopicStatus.Json(topics);
+        if (TopicStatus.Json(state) is { } topics)
+            json["topics"] = topics;
         json["findings"] = Finding.Json(ReplicaFindings.Of(state));
         json["members"] = new JsonArray([.. state.Members.Select(member => Of(state, member))]);
         json["counters"] = new JsonObject(state.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)

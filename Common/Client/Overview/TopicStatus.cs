@@ -12,11 +12,27 @@ internal static class TopicStatus
         status is { Topics.IsEmpty: false } ? TopicSummary.Parser.ParseOrNull(status.Topics.Span) : null;
 
     /// <summary>The summary of the replica that has applied most.</summary>
-    public static TopicSummary? Of(ClusterStatus status) =>
-        Of(status.Answered.MaxBy(node => node.Status!.AppliedIndex)?.Status);
+    public static TopicSummary? Of(ClusterStatus status) => Of(NewestOf(status));
 
-    /// <summary>The summary as JSON.</summary>
-    public static JsonObject Json(TopicSummary summary) => new()
+    /// <summary>
+    /// The time in a replica's log when the wall clock shows <paramref name="now"/>. Jobs, losses and dead letters bear
+    /// that time, which can lag by days.
+    /// </summary>
+    public static DateTimeOffset LogTimeOf(Status replica, DateTimeOffset now) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(Math.Clamp(
+            now.ToUnixTimeMilliseconds() - replica.ClockAheadMs, 0, DateTimeOffset.MaxValue.ToUnixTimeMilliseconds()));
+
+    /// <summary>The summary of the replica that has applied most, as JSON; null if it has none.</summary>
+    public static JsonObject? Json(ClusterStatus status) => NewestOf(status) is { } replica ? Json(replica) : null;
+
+    /// <summary>The summary as JSON; null if the cluster has never had a topic.</summary>
+    public static JsonObject? Json(Status replica) =>
+        Of(replica) is { } summary ? Json(summary, LogTimeOf(replica, DateTimeOffset.UtcNow)) : null;
+
+    private static Status? NewestOf(ClusterStatus status) =>
+        status.Answered.MaxBy(node => node.Status!.AppliedIndex)?.Status;
+
+    private static JsonObject Json(TopicSummary summary, DateTimeOffset logTime) => new()
     {
         ["count"] = summary.Topics,
         ["bytes"] = summary.Bytes,
@@ -37,8 +53,8 @@ internal static class TopicStatus
             ["consumer"] = consumer.Consumer,
             ["lag"] = consumer.Lag,
             ["members"] = consumer.Members,
-            ["troubles"] = new JsonArray([.. ConsumerFindings.Of(consumer, DateTimeOffset.UtcNow)
+            ["troubles"] = new JsonArray([.. ConsumerFindings.Of(consumer, logTime)
                 .Select(finding => (JsonNode)finding.Advice)]),
-        }.WithJobs(consumer.Jobs))]),
+        }.WithJobs(consumer.Jobs, logTime))]),
     };
 }

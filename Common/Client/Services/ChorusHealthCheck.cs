@@ -16,6 +16,9 @@ namespace Chorus.Common.Client;
 /// <param name="options">Lists the servers. The members that the client has learned from them are asked, too.</param>
 public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions options) : IHealthCheck
 {
+    // How long a follower's good report waits for that of the leader, which may be down.
+    private static readonly TimeSpan LeaderGrace = TimeSpan.FromSeconds(1);
+
     /// <summary>The checks of further clusters.</summary>
     internal IReadOnlyList<ChorusHealthCheck> Others { get; init; } = [];
 
@@ -43,6 +46,8 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
         int servers = asked.Count;
         int answers = 0;
         HealthCheckResult? degraded = null;
+        Status? witness = null;
+        HashSet<string> leaders = [];
         while (asked.Count > 0)
         {
             Task<Status?> first = await Task.WhenAny(asked).ConfigureAwait(false);
@@ -57,18 +62,30 @@ public sealed class ChorusHealthCheck(ChorusClient client, ChorusClientOptions o
                 await enough.CancelAsync().ConfigureAwait(false);
                 return HealthCheckResult.Degraded($"{status.Leader} leads, but {writes.Message}");
             }
-            string obstacle = ObstacleOf(status);
-            if (obstacle.Length == 0)
+            if (status.Id == status.Leader)
+                leaders.Add(status.Id);
+            if (ObstacleOf(status) is { Length: > 0 } obstacle)
             {
-                await enough.CancelAsync().ConfigureAwait(false);
-                return !status.Shards.IsEmpty
-                    && await TroubleOfGroupsAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } trouble
-                    ? HealthCheckResult.Degraded($"{status.Leader} leads. {trouble}")
-                    : HealthCheckResult.Healthy($"{status.Leader} leads");
+                degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {obstacle}");
             }
-            degraded = HealthCheckResult.Degraded($"{status.Leader} leads. {obstacle}");
+            else if (witness is null || status.Id == status.Leader)
+            {
+                witness = status;
+                enough.CancelAfter(LeaderGrace);
+            }
+            // Only the leader knows whether writes are refused, so a follower's word is the fallback.
+            if (witness is not null && leaders.Contains(witness.Leader))
+                break;
         }
+        await enough.CancelAsync().ConfigureAwait(false);
         cancellationToken.ThrowIfCancellationRequested();
+        if (witness is not null)
+        {
+            return !witness.Shards.IsEmpty
+                && await TroubleOfGroupsAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } trouble
+                ? HealthCheckResult.Degraded($"{witness.Leader} leads. {trouble}")
+                : HealthCheckResult.Healthy($"{witness.Leader} leads");
+        }
         return degraded ?? new HealthCheckResult(
             context.Registration.FailureStatus,
             answers > 0

@@ -6,18 +6,69 @@ namespace Chorus.Common.Protocol;
 /// <summary>Hides the topics in a status that a caller's prefix limit excludes.</summary>
 internal static class VisibleTopics
 {
-    /// <summary>The status as a caller may see it. Totals stay.</summary>
+    /// <summary>Replaces a text that may name any topic.</summary>
+    public const string HiddenText = "the details may name a topic";
+
+    /// <summary>Replaces the cure that belongs to such a text.</summary>
+    public const string HiddenCure = "Use a token or key without a prefix limit to see them";
+
+    /// <summary>Whether findings with this code quote a text that may name any topic.</summary>
+    public static bool MayNameAnyTopic(string code) => code is "limit_reached" or "bucket_impaired" or "messages_lost";
+
+    /// <summary>Replaces the message of a finding about a node, or about a cluster if the node is empty.</summary>
+    public static string HiddenMessage(string node) => node.Length > 0 ? $"{node}: {HiddenText}" : HiddenText;
+
+    /// <summary>The status as a caller may see it. Totals stay, and so do the codes of findings.</summary>
     /// <param name="status">Not changed.</param>
     /// <param name="caller">Null without authentication.</param>
     public static Status For(Status status, Principal? caller)
     {
-        if (caller is not { IsLimited: true } || status.Topics.IsEmpty)
+        if (caller is not { IsLimited: true })
             return status;
-        TopicSummary all = TopicSummary.Parser.ParseFrom(status.Topics), visible = all.Clone();
-        visible.Largest.Clear();
-        visible.Largest.Add(all.Largest.Where(topic => caller.Covers(Encoding.UTF8.GetBytes(topic.Name))));
-        visible.Lags.Clear();
-        visible.Lags.Add(all.Lags.Where(lag => caller.Covers(Encoding.UTF8.GetBytes(lag.Topic))));
-        return new Status(status) { Topics = visible.ToByteString() };
+        var visible = new Status(status)
+        {
+            Topics = TopicsFor(status.Topics, caller),
+            Findings = FindingsFor(status.Findings, caller),
+        };
+        if (visible.ReachedLimits.Count > 0)
+        {
+            visible.ReachedLimits.Clear();
+            visible.ReachedLimits[$"a limit was reached; {HiddenText}"] = HiddenCure;
+        }
+        return visible;
     }
+
+    /// <summary>The same for what a Logger says about itself.</summary>
+    public static LogDescription? For(LogDescription? description, Principal? caller)
+    {
+        if (caller is not { IsLimited: true } || description?.Following is not { } following)
+            return description;
+        LogDescription visible = description.Clone();
+        visible.Following.Notice = following.Notice.Length > 0 ? HiddenText : "";
+        visible.Following.Findings = FindingsFor(following.Findings, caller);
+        return visible;
+    }
+
+    private static ByteString TopicsFor(ByteString summary, Principal caller)
+    {
+        TopicSummary all = TopicSummary.Parser.ParseFrom(summary), visible = all.Clone();
+        visible.Largest.Clear();
+        visible.Largest.Add(all.Largest.Where(topic => Covers(caller, topic.Name)));
+        visible.Lags.Clear();
+        visible.Lags.Add(all.Lags.Where(lag => Covers(caller, lag.Topic)));
+        return visible.ToByteString();
+    }
+
+    private static ByteString FindingsFor(ByteString findings, Principal caller)
+    {
+        FindingList list = FindingList.Parser.ParseFrom(findings);
+        foreach (ListedFinding finding in list.Findings)
+        {
+            if (MayNameAnyTopic(finding.Code) || (finding.Topic.Length > 0 && !Covers(caller, finding.Topic)))
+                (finding.Message, finding.Cure, finding.Topic) = (HiddenMessage(finding.Node), HiddenCure, "");
+        }
+        return list.ToByteString();
+    }
+
+    private static bool Covers(Principal caller, string topic) => caller.Covers(Encoding.UTF8.GetBytes(topic));
 }

@@ -55,7 +55,7 @@ public static class ReplicaMetrics
         if (ShardSummaries.Of(status) is { } shards)
             AddShards(set, shards);
         if (TopicStatus.Of(status) is { } topics)
-            AddTopics(set, topics);
+            AddTopics(set, topics, TopicStatus.LogTimeOf(status, DateTimeOffset.UtcNow));
         FindingMetrics.AddTo(
             set, [.. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow)]);
         AddCounters(set, status);
@@ -73,7 +73,7 @@ public static class ReplicaMetrics
         set.Add("chorus_shard_moves_obstructed", shards.Obstructed);
     }
 
-    private static void AddTopics(MetricSet set, TopicSummary topics)
+    private static void AddTopics(MetricSet set, TopicSummary topics, DateTimeOffset logTime)
     {
         set.Add("chorus_topics", topics.Topics);
         set.Add("chorus_topics_bytes", topics.Bytes);
@@ -95,7 +95,7 @@ public static class ReplicaMetrics
             set.Add("chorus_consumer_lag_messages", one.Lag, ("topic", one.Topic), ("consumer", one.Consumer));
             set.Add("chorus_consumer_members", one.Members, ("topic", one.Topic), ("consumer", one.Consumer));
             if (one.Jobs is { } jobs)
-                AddJobs(set, jobs, ("topic", one.Topic), ("consumer", one.Consumer));
+                AddJobs(set, jobs, logTime, ("topic", one.Topic), ("consumer", one.Consumer));
             if (one.Progress is not null)
                 AddProgress(set, one, ("topic", one.Topic), ("consumer", one.Consumer));
         }
@@ -116,13 +116,14 @@ public static class ReplicaMetrics
         set.Add("chorus_consumer_at_limit", progress.Limits.Count > 0 ? 1 : 0, topic, consumer);
     }
 
-    private static void AddJobs(MetricSet set, JobCounts jobs, (string, string) topic, (string, string) consumer)
+    private static void AddJobs(
+        MetricSet set, JobCounts jobs, DateTimeOffset logTime, (string, string) topic, (string, string) consumer)
     {
         set.Add("chorus_consumer_jobs", jobs.Waiting, topic, consumer, ("state", "waiting"));
         set.Add("chorus_consumer_jobs", jobs.Running, topic, consumer, ("state", "running"));
         set.Add("chorus_consumer_jobs", jobs.Delayed, topic, consumer, ("state", "delayed"));
         set.Add("chorus_consumer_jobs", jobs.Dead, topic, consumer, ("state", "dead"));
-        TimeSpan age = jobs.AgeOfOldest(DateTimeOffset.UtcNow);
+        TimeSpan age = jobs.AgeOfOldest(logTime);
         set.Add("chorus_consumer_oldest_job_seconds", age.TotalSeconds, topic, consumer);
     }
 

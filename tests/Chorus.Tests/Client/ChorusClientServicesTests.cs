@@ -59,6 +59,19 @@ public sealed class ChorusClientServicesTests
         Assert.Contains(cause, health.Description);
     }
 
+    [Fact]
+    public async Task A_follower_vouches_for_a_leader_that_does_not_answer()
+    {
+        using var follower = new FakeServer(FakeServer.Ok, status: new Status { Id = "b", Leader = "a" });
+        string dead = $"127.0.0.1:{FreePorts.Take(1)[0]}";
+        await using ServiceProvider services =
+            Provide(("Servers", $"{dead},{follower.Address}"), ("Timeout", "00:10:00"));
+
+        HealthCheckResult health = await CheckAsync(services).WaitAsync(TimeSpan.FromMinutes(1));
+
+        Assert.Equal(HealthStatus.Healthy, health.Status);
+    }
+
     [Theory]
     [InlineData("Server", "a:1", "Chorus:Server: there is no such setting", "Servers")]
     [InlineData("Timeout", "soon", "Chorus:Timeout: 'soon' is not valid", "00:00:05")]

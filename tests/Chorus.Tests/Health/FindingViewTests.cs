@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
 using Chorus.Common.Health;
 using Chorus.Common.Log;
@@ -17,8 +18,7 @@ public sealed class FindingViewTests : IDisposable
     // The status of a server before 0.7.0 has no trace of these.
     private static readonly string[] OnlyOfNewServers =
     [
-        "certificate_invalid", "learner_not_replicating", "not_heard_by_leader", "replica_starting", "memory_low",
-        "disk_slow",
+        "certificate_invalid", "not_heard_by_leader", "replica_starting", "memory_low", "disk_slow",
     ];
 
     // These depend on the flags or on the keyring of Client, and have tests of their own below.
@@ -182,6 +182,80 @@ public sealed class FindingViewTests : IDisposable
         IEnumerable<Finding> findings = SetupAdvice.Keys(new ClusterStatus { Nodes = [] }, folder.Path);
 
         Assert.Equal(["old_key_trusted", "key_without_role"], findings.Select(finding => finding.Kind.Code));
+    }
+
+    [Theory]
+    [InlineData("voter_down", "cluster")]
+    [InlineData("logger_down", "cluster")]
+    [InlineData("disk_full", "cluster")]
+    [InlineData("messages_missing", "cluster")]
+    [InlineData("clock_differs", "b")]
+    public async Task Doctor_says_what_a_finding_is_about_as_its_releases_did(string code, string about)
+    {
+        await FindingConditions.CauseAsync(code, _scene);
+        _scene.Start();
+
+        Run("doctor", "-o=json");
+
+        JsonNode found = FindingsIn(JsonNode.Parse(_scene.Program.Out)!).First(one => (string?)one["code"] == code);
+        Assert.Equal(about, (string?)found["about"]);
+    }
+
+    [Theory]
+    [InlineData("voter_not_replicating", false, true)]
+    [InlineData("voter_not_replicating", true, true)]
+    [InlineData("reads_stalled", false, true)]
+    [InlineData("commits_hang", false, true)]
+    [InlineData("voter_down", false, false)]
+    [InlineData("memory_quota_reached", false, false)]
+    [InlineData("clock_differs", false, false)]
+    [InlineData("versions_differ", true, false)]
+    [InlineData("logger_not_recording", false, false)]
+    public async Task An_upgrade_restarts_c_only_if_the_other_voters_can_go_on(string code, bool isOld, bool waits)
+    {
+        await FindingConditions.CauseAsync(code, _scene);
+        _scene.Start(isReleased: isOld);
+        Run("status", "-o=json");
+        JsonObject json = JsonNode.Parse(_scene.Program.Out)!.AsObject();
+        if (isOld)
+            json.Remove("findings");
+
+        Assert.Equal(waits, new GroupStatus(json, null).Problems(["a", "b"], 10).Any());
+    }
+
+    [Fact]
+    public void Ages_are_measured_in_the_time_of_the_log()
+    {
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        TimeSpan lag = TimeSpan.FromDays(3);
+        long logMicros = (now - lag).ToUnixTimeMilliseconds() * 1_000;
+        _scene.AddConsumer(new() { Lost = 3, LostMicros = logMicros }, new JobCounts { OldestMicros = logMicros });
+        _scene.Leader.ClockAheadMs = (long)lag.TotalMilliseconds;
+
+        Assert.Equal("consumer_losing_messages", Assert.Single(ConsumerFindings.Of(_scene.Leader, now)).Kind.Code);
+        Assert.InRange((long)TopicStatus.Json(_scene.Leader)!["lags"]![0]!["jobs"]!["oldest_seconds"]!, 0, 3_600);
+    }
+
+    [Fact]
+    public void A_caller_with_a_prefix_limit_gets_the_codes_of_findings_but_no_names_of_topics()
+    {
+        var caller = new Principal("shop", "reader", ["orders"], hasToken: true);
+        _scene.Leader.ReachedLimits["it could not compact topic payroll"] = "Trim payroll";
+        _scene.Start();
+        var losing = new Following { Notice = "of payroll", Counters = { [LoggerStatus.MissingMessages] = 1 } };
+        var log = new LogDescription { Id = "log", Following = losing };
+        losing.Findings = LoggerFindings.Encode(log, _scene.Logger!, new ProcessFacts(), null, hasDeleted: false);
+
+        Status replica = VisibleTopics.For(_scene.Leader, caller);
+        string json = StatusJson.Of(new ClusterStatus
+        {
+            Nodes = [new NodeStatus("a", "a:1", replica)],
+            Loggers = [new LoggerStatus("log", "log:1", VisibleTopics.For(log, caller))],
+        }).ToJsonString();
+
+        Assert.Contains("limit_reached", json);
+        Assert.Contains("messages_lost", json);
+        Assert.DoesNotContain("payroll", $"{json}{replica.ReachedLimits}");
     }
 
     private int Run(params string[] command) => _scene.Program.Run([.. command, "-servers", ":11000"]);

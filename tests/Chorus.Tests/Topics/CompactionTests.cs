@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
 using Chorus.Raft;
@@ -194,10 +195,14 @@ public sealed class CompactionTests : IDisposable
 
         Assert.InRange((long)Describe().Partitions[0].Bytes, Limit, Limit * 9 / 8);
         Assert.True(Describe().LiveExceedsLimit);
-        Assert.Equal(CompactionSettings.ExceededText(Topic), Assert.Single(Leader.Status().ReachedLimits).Key);
+        _world.RunUntil(IsReported);
+        Assert.Empty(Leader.Status().ReachedLimits);
         _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = 2 * Limit } });
         Assert.False(Describe().LiveExceedsLimit);
-        Assert.Empty(Leader.Status().ReachedLimits);
+        _world.RunUntil(() => !IsReported());
+
+        bool IsReported() => ConsumerFindings.Of(Leader.Status(), DateTimeOffset.UtcNow)
+            .Any(finding => finding is { Kind.Code: "topic_losing_keys", Topic: Topic });
     }
 
     [Fact]

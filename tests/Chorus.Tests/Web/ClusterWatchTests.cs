@@ -76,6 +76,35 @@ public sealed class ClusterWatchTests
         }
     }
 
+    [Fact]
+    public async Task Such_a_caller_finds_no_topic_in_the_trouble_of_a_Logger_or_in_events()
+    {
+        var losing = new Following { Notice = "of payroll", Counters = { [LoggerStatus.MissingMessages] = 1 } };
+        var observer = new MemberStatus
+        {
+            Member = new Member { Id = "log", Kind = Member.Types.Kind.Observer },
+            RecentlyActive = true,
+        };
+        async Task<ClusterStatus> AskWithLoggerAsync()
+        {
+            ClusterStatus status = await AskAsync();
+            status.Nodes[0].Status!.Members.Add(observer);
+            var log = new LogDescription { Id = "log", Following = _questions > 1 ? losing : new Following() };
+            return status with { Loggers = [new LoggerStatus("log", "log:1", log)] };
+        }
+        await using var watch = new ClusterWatch("a", AskWithLoggerAsync, NullLogger.Instance);
+        using IDisposable watching = watch.Enter();
+        Waiting.Until(() => _questions > 1, "the second look");
+
+        foreach (PageMessage message in new[] { await watch.Next, watch.Begin().Past })
+        {
+            string limited = Encoding.UTF8.GetString(message.WithoutTopics);
+            Assert.Contains("payroll", Encoding.UTF8.GetString(message.Whole));
+            Assert.Contains("messages_lost", limited);
+            Assert.DoesNotContain("payroll", limited);
+        }
+    }
+
     private Task<ClusterStatus> AskAsync()
     {
         // Read first: a test changes the leader as soon as the question is counted.

@@ -7,7 +7,10 @@ namespace Chorus.Common.Client;
 internal static class JobCountsJson
 {
     /// <summary>Adds the field <c>jobs</c> to a consumer, if it is a shared one.</summary>
-    public static JsonObject WithJobs(this JsonObject consumer, JobCounts? jobs)
+    /// <param name="consumer">Gets the field.</param>
+    /// <param name="jobs">Null for an ordered consumer.</param>
+    /// <param name="logTime">The time in the log; null if it is unknown, so that the wall clock must do.</param>
+    public static JsonObject WithJobs(this JsonObject consumer, JobCounts? jobs, DateTimeOffset? logTime = null)
     {
         if (jobs is null)
             return consumer;
@@ -17,7 +20,7 @@ internal static class JobCountsJson
             ["running"] = jobs.Running,
             ["delayed"] = jobs.Delayed,
             ["dead"] = jobs.Dead,
-            ["oldest_seconds"] = (long)jobs.AgeOfOldest(DateTimeOffset.UtcNow).TotalSeconds,
+            ["oldest_seconds"] = (long)jobs.AgeOfOldest(logTime ?? DateTimeOffset.UtcNow).TotalSeconds,
         };
         return consumer;
     }

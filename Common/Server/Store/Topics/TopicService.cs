@@ -30,6 +30,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly PeerLink _link;
     private readonly Responder _responder;
     private readonly IClock _clock;
+    private readonly LogClock _time;
     private readonly TopicDisk _disk;
     private readonly TrimmedFiles _trimmed;
     private readonly BacklogFile _backlog;
@@ -61,6 +62,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         (_options, _port, _state, _node, _log, _link, _responder, _clock) =
             (options, port, state, node, replica.Log, replica.Link, replica.Responder, clock);
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
+        _time = replica.Time;
         _trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
         _trimmed.Recover(state, node.Commit);
         _backlog = new BacklogFile(port.Storage, _trimmed, _disk, clock);
@@ -379,8 +381,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     {
         long logBytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
-        var now = DateTimeOffset.FromUnixTimeMilliseconds(_clock.UnixMicros / 1_000);
-        IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), now);
+        var logTime = DateTimeOffset.FromUnixTimeMilliseconds((_clock.UnixMicros - _time.WallAheadMicros) / 1_000);
+        IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), logTime);
         return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
     }
 

@@ -31,7 +31,9 @@ internal static class TopicSummaries
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
             Largest =
             {
-                state.Topics.OrderByDescending(topic => topic.Bytes).Take(ListedMax)
+                // A large topic must not displace one that is losing keys.
+                state.Topics.OrderByDescending(topic => IsLosingKeys(topic, state))
+                    .ThenByDescending(topic => topic.Bytes).Take(ListedMax).OrderByDescending(topic => topic.Bytes)
                     .Select(topic => UsageOf(topic, state)),
             },
             Lags = { consumers },
@@ -56,9 +58,12 @@ internal static class TopicSummaries
             return usage;
         usage.UncompactedBytes = (ulong)topic.Partitions.Sum(partition => partition.Bytes - partition.BlockBytes);
         usage.CompactedMicros = topic.Partitions.Max(partition => partition.Compaction?.EndedMicros ?? 0);
-        usage.LiveExceedsLimit = SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(state));
+        usage.LiveExceedsLimit = IsLosingKeys(topic, state);
         return usage;
     }
+
+    private static bool IsLosingKeys(Topic topic, TopicState state) =>
+        topic.Settings.Compact && SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(state));
 
     private static int UrgencyOf(ConsumerLag consumer, DateTimeOffset now)
     {

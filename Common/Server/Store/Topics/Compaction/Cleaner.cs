@@ -69,12 +69,11 @@ internal sealed class Cleaner
         _side.NoteApplied();
     }
 
-    /// <summary>Adds what keeps it from compacting, and what a limit removes, for <c>Client doctor</c>.</summary>
+    /// <summary>Adds what keeps it from compacting, for <c>Client doctor</c>.</summary>
     public void AddTo(Status status)
     {
         if (!Leads)
             return;
-        Rounds.AddTo(status);
         if (_schedule.FirstBlocked() is not ({ } partition, { } obstacle))
             return;
         string what = $"partition {partition.Number} of topic {partition.Topic.Name}";

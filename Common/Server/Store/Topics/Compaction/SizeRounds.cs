@@ -37,7 +37,6 @@ internal sealed class SizeRounds(
     ReplicaContext replica, TopicState state, CompactionOptions options, CleanerRoute route)
 {
     private const long WarningMicros = 600_000_000;
-    private const int ReportedTopicsMax = 10;
 
     private readonly Dictionary<SizeLimit, SizeRound> _rounds = [];
     private readonly Dictionary<Topic, long> _warnedAtMicros = [];
@@ -73,14 +72,6 @@ internal sealed class SizeRounds(
 
     /// <summary>Forgets the rounds, since another leader may have changed their partitions.</summary>
     public void Clear() => _rounds.Clear();
-
-    /// <summary>Adds the topics whose live data exceeds their limit, for <c>Client doctor</c>.</summary>
-    public void AddTo(Status status)
-    {
-        IEnumerable<Topic> full = state.Topics.Where(topic => SizeLimit.AllOf(topic).Any(one => one.IsExceeded(state)));
-        foreach (Topic topic in full.Take(ReportedTopicsMax))
-            status.ReachedLimits[CompactionSettings.ExceededText(topic.Name)] = CompactionSettings.CureOf(topic.Name);
-    }
 
     /// <summary>Once a round of the loop, while this node leads.</summary>
     public void Work()
