@@ -61,6 +61,8 @@ internal sealed class ClientRequestHandler(
     {
         if (response.Code == Code.Ok)
             _responder.Reply(target, Code.Ok, response.Payload.Span, 0);
+        else if (!response.Payload.IsEmpty)
+            _responder.Refuse(target, response.Code, response.Payload.Span, response.Message, response.Cure);
         else
             _responder.Fail(target, response.Code, response.Message, response.Cure, response.Leader);
     }
