@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
 
@@ -10,6 +9,13 @@ namespace Chorus.Client.Cluster;
 /// <param name="failure">Its error, such as no leader or states that differ; null if it succeeded.</param>
 internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 {
+    // Only these weaken the majority. Others, such as a disk at its reserve, must not keep an operator from upgrading.
+    private static readonly FindingKind[] VoterTroubles =
+    [
+        FindingCatalogue.VoterNotReplicating, FindingCatalogue.NotHeardByLeader, FindingCatalogue.ReplicaStarting,
+        FindingCatalogue.ReadsStalled,
+    ];
+
     public string? Leader => (string?)json?["leader"];
 
     public string? ClusterId => (string?)NodeOf(Leader)?["cluster_id"];
@@ -34,7 +40,7 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 
     public string? VersionOf(string node) => (string?)NodeOf(node)?["version"];
 
-    /// <summary>Whether a node has a finding that holds up <c>wait</c>.</summary>
+    /// <summary>Whether a node has a finding by which the group cannot rely on it.</summary>
     public bool HasFinding(string node) => FindingsAbout(node).Any();
 
     /// <summary>Why the group cannot rely on some nodes; empty if it can.</summary>
@@ -56,22 +62,40 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             // A Client before 0.7.0 prints no findings, and a newer one reports a silence only after some seconds.
             _ when !IsHeard(name) => $"the leader {Leader} does not hear {name}",
             _ => FindingsAbout(name).FirstOrDefault(),
-        }).OfType<string>().Concat(FindingsAbout(null));
+        }).OfType<string>().Concat(GroupProblems([.. nodes]));
     }
 
     private bool IsHeard(string node) => node == Leader || !Items(NodeOf(Leader), "members")
         .Any(member => (string?)member["id"] == node && (bool?)member["recently_active"] == false);
 
-    // The messages of those that hold up wait; null stands for the whole group. Other groups and the shard map do not
-    // affect this group's majority.
-    private IEnumerable<string> FindingsAbout(string? node) =>
-        from finding in Items(json, "findings")
-        where (string?)finding["node"] == node && finding["group"] is null
-        where KindOf(finding) is { HoldsWait: true, Source: not FindingSource.ShardMap }
-        select $"{finding["message"]}";
+    private IEnumerable<string> FindingsAbout(string node) =>
+        VoterTroubles.SelectMany(kind => MessagesOf(kind, node));
 
-    private static FindingKind KindOf(JsonNode finding) => FindingCatalogue.Find(
-        $"{finding["code"]}", (string?)finding["severity"] == "notice" ? Severity.Notice : Severity.Warning);
+    // The node that restarts next may be the cause, and its restart the cure. So only what concerns the others counts.
+    private IEnumerable<string> GroupProblems(string[] nodes)
+    {
+        if (nodes.Any(name => name == Leader))
+        {
+            foreach (string message in MessagesOf(FindingCatalogue.CommitsHang, node: null))
+                yield return message;
+        }
+        if (!MessagesOf(FindingCatalogue.LinkBroken, node: null).Any())
+            yield break;
+        foreach (string name in nodes)
+        {
+            foreach (JsonNode member in Items(NodeOf(name), "members"))
+            {
+                if ((ulong?)member["silent_ms"] > 0 && nodes.Contains($"{member["id"]}"))
+                    yield return $"{name} does not hear from {member["id"]}";
+            }
+        }
+    }
+
+    // Null stands for the whole group. Other groups do not affect this group's majority.
+    private IEnumerable<string> MessagesOf(FindingKind kind, string? node) =>
+        from finding in Items(json, "findings")
+        where (string?)finding["code"] == kind.Code && (string?)finding["node"] == node && finding["group"] is null
+        select $"{finding["message"]}";
 
     private static IEnumerable<JsonNode> Items(JsonNode? owner, string name) =>
         owner?[name]?.AsArray().OfType<JsonNode>() ?? [];

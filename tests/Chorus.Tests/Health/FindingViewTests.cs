@@ -207,6 +207,10 @@ public sealed class FindingViewTests : IDisposable
     [InlineData("reads_stalled", false, true)]
     [InlineData("commits_hang", false, true)]
     [InlineData("voter_down", false, false)]
+    [InlineData("link_broken", false, false)]
+    [InlineData("publishes_refused", false, false)]
+    [InlineData("messages_missing", false, false)]
+    [InlineData("no_room_for_messages", false, false)]
     [InlineData("memory_quota_reached", false, false)]
     [InlineData("clock_differs", false, false)]
     [InlineData("versions_differ", true, false)]
@@ -221,6 +225,17 @@ public sealed class FindingViewTests : IDisposable
             json.Remove("findings");
 
         Assert.Equal(waits, new GroupStatus(json, null).Problems(["a", "b"], 10).Any());
+    }
+
+    [Fact]
+    public async Task An_upgrade_does_not_restart_the_leader_while_the_others_cannot_hear_each_other()
+    {
+        await FindingConditions.CauseAsync("link_broken", _scene);
+        _scene.Start();
+        Run("status", "-o=json");
+        var status = new GroupStatus(JsonNode.Parse(_scene.Program.Out)!.AsObject(), null);
+
+        Assert.Equal(["b does not hear from c"], status.Problems(["b", "c"], 10));
     }
 
     [Fact]
