@@ -75,7 +75,10 @@ public sealed class HostileReceiverTests : IDisposable
             });
         AssertServed();
         Waiting.Until(() => _server.RefusedTotal > 0, "a refusal");
-        Assert.InRange(_server.StreamCount, 0, new TransferServerOptions().StreamsPerConnectionMax);
+        int streamsMax = new TransferServerOptions().StreamsPerConnectionMax;
+        // The server may not have ended the stream of the other receiver yet.
+        Assert.InRange(_server.StreamCount, 0, streamsMax + 1);
+        Waiting.Until(() => _server.StreamCount <= streamsMax, "the end of the other receiver's stream");
     }
 
     [Fact]
