@@ -229,8 +229,12 @@ public sealed class StoredFormatsTests : IDisposable
         string data = StoredFormats.Copy(number, "replica", _folder.Path);
         using (var replica = new RunningReplica(FormatsWriter.Founder, data))
         {
-            await using var client = new ChorusClient(
-                new ChorusClientOptions { Servers = [replica.ClientAddress], UseSession = false });
+            await using var client = new ChorusClient(new ChorusClientOptions
+            {
+                Servers = [replica.ClientAddress],
+                UseSession = false,
+                Timeout = Waiting.Patience,
+            });
             var store = new KvClient(client);
             Assert.Equal("two", await TextAsync(store, "a"));
             Assert.Equal("5", await TextAsync(store, "count"));
