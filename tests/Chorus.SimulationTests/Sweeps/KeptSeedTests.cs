@@ -45,6 +45,8 @@ public sealed class KeptSeedTests
     [InlineData(2_300_589)]
     // Uncommitted entries left the leader's cache. They trickled to both followers, and retries kept the backlog up.
     [InlineData(2_543_974)]
+    // A replica read a file, learnt meanwhile that the topic is compacted, and served a value that a pass had removed.
+    [InlineData(2_963_618)]
     // The mover asked a follower that never finished its index of slots, because the leader had finished its own.
     [InlineData(4_330_766)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);

@@ -228,6 +228,7 @@ internal sealed class TopicReads(
         (_diskPage.Next, _isReading) = (_page.Next, true);
         bool isSound = false;
         bool isExpanded = false;
+        bool wasCompacted = partition.Topic.IsCompacted;
         void Fill()
         {
             isSound = _reader.TryFill(extent.Key, bytes, _diskPage);
@@ -236,6 +237,8 @@ internal sealed class TopicReads(
         disk.Run(Fill, _ =>
         {
             _isReading = false;
+            if (IsServedAgain(read, partition, wasCompacted))
+                return;
             if (!isSound && TopicMutants.DamageSkipped)
                 (_diskPage.Next, isSound) = (extent.End, true);
             if (!isSound)
@@ -255,11 +258,23 @@ internal sealed class TopicReads(
         }
         (_page, _diskPage) = (_diskPage, _page);
         _isReading = true;
+        bool wasCompacted = partition.Topic.IsCompacted;
         disk.Run(() => _diskPage.TryExpand(), _ =>
         {
             _isReading = false;
-            Reply(read, _diskPage, Describe(partition, _diskPage.IsEmpty ? PageState.Unavailable : PageState.Ok));
+            if (!IsServedAgain(read, partition, wasCompacted))
+                Reply(read, _diskPage, Describe(partition, _diskPage.IsEmpty ? PageState.Unavailable : PageState.Ok));
         });
+    }
+
+    // A replica that catches up can learn during a read that the topic is compacted. The page was chosen without a
+    // proof of freshness, so it may hold values that a pass has long removed.
+    private bool IsServedAgain(Read read, Partition partition, bool wasCompacted)
+    {
+        if (wasCompacted || !partition.Topic.IsCompacted)
+            return false;
+        _ready.Enqueue(read);
+        return true;
     }
 
     /// <summary>All of a page but its batches and its next offset.</summary>
