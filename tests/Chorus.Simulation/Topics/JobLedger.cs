@@ -83,7 +83,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         {
             JobReceipt receipt = taken.Receipt;
             if (store.Topics.HasVersion6)
-                CheckTurn(queue, receipt);
+                CheckTurn(queue, receipt, taken.Attempt);
             ModelJob job = queue.JobOf(receipt);
             if (queue.IsFinished(receipt))
                 throw new Violation("a finished job never comes again", $"{taken} at {command.Index}");
@@ -106,13 +106,16 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             CheckRestore(step, result, command);
     }
 
-    // So the nth new job begins within 2n jobs, however many others keep failing.
-    private void CheckTurn(ModelQueue queue, JobReceipt receipt)
+    // So the nth new job begins within 2n jobs, however many others keep failing. From version 7 on, that count leaves
+    // out the first repetition of a job that was given back untried.
+    private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt)
     {
         bool isRetry = queue.Knows(receipt);
         bool overtakes = isRetry && queue.HasNewJob;
         seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
-        queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
+        bool isUntried = store.Topics.HasVersion7 && isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
+        if (!isUntried)
+            queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
         queue.NewJobsInRow = isRetry ? 0 : queue.NewJobsInRow + 1;
         queue.JobOf(receipt).IsRetry = isRetry;
         if (queue.RetriesInRow > 1)

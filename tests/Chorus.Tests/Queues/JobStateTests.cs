@@ -243,6 +243,25 @@ public sealed class JobStateTests
         Assert.False(_store.Topics.HasVersion6);
     }
 
+    [Theory]
+    [InlineData(6, new ulong[] { 0, 0, 1, 0, 2 })]
+    [InlineData(7, new ulong[] { 0, 0, 0, 1, 0 })]
+    public void A_job_that_is_given_back_untried_keeps_the_turn_of_retries_once(byte version, ulong[] expected)
+    {
+        Apply(CommandVersions.Enable(version), new());
+        Publish(10);
+        Write(Step(Kind.Share));
+        List<ulong> order = [];
+        for (int i = 0; i < 5; i++)
+        {
+            TakenJob job = Take(1)[0];
+            order.Add(job.Receipt.Offset);
+            Settle(job, job.Receipt.Offset == 0 ? JobAction.Refund : JobAction.Ack);
+        }
+
+        Assert.Equal(expected, order);
+    }
+
     [Fact]
     public void A_leader_keeps_the_letters_of_an_older_worker_from_their_other_readers()
     {

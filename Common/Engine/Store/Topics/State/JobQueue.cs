@@ -311,8 +311,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         job.Info.Excused = false;
         if (state.HasVersion6)
         {
+            // A job that was given back untried has not failed, so it leaves the turn to one that has. That holds only
+            // once, or a worker that always gives a job back would keep the new jobs waiting.
+            bool keepsTurn = state.HasVersion7 && isRetry && job.Info is { Attempts: 1, Repeated: false };
             job.Info.Repeated = isRetry;
-            consumer.Info.Shared.TookRetry = isRetry;
+            if (!keepsTurn)
+                consumer.Info.Shared.TookRetry = isRetry;
             state.Digest.Change(consumer);
         }
         return Lease(job, index, dueMicros);
