@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.Globalization;
 
 namespace Chorus.Bucket;
@@ -9,6 +10,8 @@ internal static class ObjectKey
 {
     private const int Digits = 16;
 
+    private static readonly SearchValues<char> HexDigits = SearchValues.Create("0123456789abcdef");
+
     public static string Of(string folder, params ulong[] numbers) =>
         folder + string.Join('-', numbers.Select(number => number.ToString("x16", CultureInfo.InvariantCulture)));
 
@@ -17,13 +20,15 @@ internal static class ObjectKey
     {
         if (!key.StartsWith(folder, StringComparison.Ordinal))
             return [];
-        string[] words = key[folder.Length..].Split('-');
-        ulong[] numbers = new ulong[words.Length];
-        for (int i = 0; i < words.Length; i++)
+        ReadOnlySpan<char> rest = key.AsSpan(folder.Length);
+        ulong[] numbers = new ulong[rest.Count('-') + 1];
+        int count = 0;
+        foreach (Range range in rest.Split('-'))
         {
-            if (words[i].Length != Digits || !words[i].All(char.IsAsciiHexDigitLower))
+            ReadOnlySpan<char> word = rest[range];
+            if (word.Length != Digits || word.ContainsAnyExcept(HexDigits))
                 return [];
-            numbers[i] = ulong.Parse(words[i], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
+            numbers[count++] = ulong.Parse(word, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture);
         }
         return numbers;
     }

@@ -119,7 +119,7 @@ public sealed class MemoryStorage(long capacityBytes = long.MaxValue) : IStorage
 /// <summary>Contents of a file in memory, in pages; a page of zeros is not kept. Safe for two threads.</summary>
 internal sealed class MemoryContents
 {
-    private const int PageBytes = 64 << 10;
+    private const int PageBytes = 8 << 10;
 
     private readonly Lock _gate = new();
     private byte[]?[] _pages = [];

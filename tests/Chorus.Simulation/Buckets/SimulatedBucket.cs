@@ -9,8 +9,8 @@ namespace Chorus.Simulation.Buckets;
 /// </summary>
 internal sealed class SimulatedBucket : IBucket
 {
-    private readonly SortedDictionary<string, byte[]> _objects = new(StringComparer.Ordinal);
-    private readonly SortedDictionary<string, byte[]> _damaged = new(StringComparer.Ordinal);
+    private readonly SortedList<string, byte[]> _objects = new(StringComparer.Ordinal);
+    private readonly SortedList<string, byte[]> _damaged = new(StringComparer.Ordinal);
 
     public string Location => "s3://simulated/";
 
@@ -54,10 +54,13 @@ internal sealed class SimulatedBucket : IBucket
     /// <summary>An object, whether it is sound or not.</summary>
     public byte[]? GetAny(string key) => Get(key) ?? _damaged.GetValueOrDefault(key);
 
-    /// <summary>Lists the objects in order, whether they are sound or not.</summary>
-    public IEnumerable<ListedObject> ListAny(string prefix, string? after = null) => _damaged.Count == 0
-        ? List(prefix, after)
-        : List(prefix, after).Concat(ListIn(_damaged, prefix, after)).OrderBy(one => one.Key, StringComparer.Ordinal);
+    /// <summary>Lists the first objects in order, whether they are sound or not.</summary>
+    public ListedObject[] ListAny(string prefix, string? after, int count)
+    {
+        IEnumerable<ListedObject> listed = ListIn(_objects, prefix, after).Take(count)
+            .Concat(ListIn(_damaged, prefix, after));
+        return [.. (_damaged.Count == 0 ? listed : listed.OrderBy(one => one.Key, StringComparer.Ordinal)).Take(count)];
+    }
 
     public void Put(string key, ReadOnlyMemory<byte> bytes)
     {
@@ -70,7 +73,7 @@ internal sealed class SimulatedBucket : IBucket
 
     public long? LengthOf(string key) => Get(key)?.Length;
 
-    public IEnumerable<ListedObject> List(string prefix, string? after = null) => ListIn(_objects, prefix, after);
+    public IEnumerable<ListedObject> List(string prefix, string? after = null) => [.. ListIn(_objects, prefix, after)];
 
     public void Delete(string key)
     {
@@ -78,12 +81,25 @@ internal sealed class SimulatedBucket : IBucket
             Deleted(key);
     }
 
-    private static List<ListedObject> ListIn(SortedDictionary<string, byte[]> objects, string prefix, string? after) =>
-    [
-        .. from one in objects
-           where one.Key.StartsWith(prefix, StringComparison.Ordinal) && string.CompareOrdinal(one.Key, after) > 0
-           select new ListedObject(one.Key, one.Value.Length),
-    ];
+    // Audits list the bucket page by page, so a scan of all keys for each page would dominate a run.
+    private static IEnumerable<ListedObject> ListIn(SortedList<string, byte[]> objects, string prefix, string? after)
+    {
+        (int first, int end) = (0, objects.Count);
+        while (first < end)
+        {
+            int middle = (first + end) / 2;
+            string key = objects.GetKeyAtIndex(middle);
+            bool isBefore = string.CompareOrdinal(key, prefix) < 0 || string.CompareOrdinal(key, after) <= 0;
+            (first, end) = isBefore ? (middle + 1, end) : (first, middle);
+        }
+        for (int at = first; at < objects.Count; at++)
+        {
+            string key = objects.GetKeyAtIndex(at);
+            if (!key.StartsWith(prefix, StringComparison.Ordinal))
+                yield break;
+            yield return new ListedObject(key, objects.GetValueAtIndex(at).Length);
+        }
+    }
 }
 
 /// <summary>
@@ -129,8 +145,7 @@ internal sealed class FaultyBucket(BucketRun run, Func<bool> isAlive, SeededRand
     {
         for (bool hasMore = true; hasMore;)
         {
-            ListedObject[] page =
-                Call(() => run.Bucket.ListAny(prefix, after).Take(PageKeys).ToArray(), faultShare: 0.1);
+            ListedObject[] page = Call(() => run.Bucket.ListAny(prefix, after, PageKeys), faultShare: 0.1);
             hasMore = page.Length == PageKeys;
             after = page.LastOrDefault().Key;
             foreach (ListedObject listed in page.Reverse())
