@@ -9,6 +9,9 @@ namespace Chorus.Client.Cluster;
 /// <param name="failure">Its error, such as no leader or states that differ; null if it succeeded.</param>
 internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 {
+    // A node reports a member as silent only after 2.5 seconds, so until then it seems to hear everyone.
+    private const ulong SecondsUntilLinksShow = 3;
+
     // Only these weaken the majority. Others, such as a disk at its reserve, must not keep an operator from upgrading.
     private static readonly FindingKind[] VoterTroubles =
     [
@@ -33,15 +36,17 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
     /// <summary>The error if the nodes and this process disagree about CURVE keys.</summary>
     public ChorusException? KeyRefusal => failure is { Code: "key_refused" } ? failure : null;
 
-    public bool Responds(string node) => NodeOf(node) is not null;
-
     public bool LoggerResponds(string logger) =>
         Items(json, "loggers").Any(one => (string?)one["id"] == logger && (bool?)one["answers"] == true);
 
     public string? VersionOf(string node) => (string?)NodeOf(node)?["version"];
 
-    /// <summary>Whether a node has a finding by which the group cannot rely on it.</summary>
-    public bool HasFinding(string node) => FindingsAbout(node).Any();
+    /// <summary>Whether a node does not respond, or has a finding by which the group cannot rely on it.</summary>
+    public bool IsInTrouble(string node) => NodeOf(node) is null || FindingsAbout(node).Any();
+
+    /// <summary>Whether a node is at either end of a link between voters that carries nothing.</summary>
+    public bool HasBrokenLink(string node) =>
+        BrokenLinks([.. Voters]).Any(link => link.Listener == node || link.Speaker == node);
 
     /// <summary>Why the group cannot rely on some nodes; empty if it can.</summary>
     /// <param name="nodes">Their names.</param>
@@ -79,17 +84,22 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             foreach (string message in MessagesOf(FindingCatalogue.CommitsHang, node: null))
                 yield return message;
         }
-        if (!MessagesOf(FindingCatalogue.LinkBroken, node: null).Any())
-            yield break;
-        foreach (string name in nodes)
+        else if (nodes.FirstOrDefault(name => (ulong?)NodeOf(name)?["uptime_s"] < SecondsUntilLinksShow) is { } started)
         {
-            foreach (JsonNode member in Items(NodeOf(name), "members"))
-            {
-                if ((ulong?)member["silent_ms"] > 0 && nodes.Contains($"{member["id"]}"))
-                    yield return $"{name} does not hear from {member["id"]}";
-            }
+            yield return $"{started} has just started";
         }
+        foreach ((string listener, string speaker) in BrokenLinks(nodes))
+            yield return $"{listener} does not hear from {speaker}";
     }
+
+    // It does not use the finding, which a Client before 0.7.0 lacks. Followers of 0.1.0 speak only to their leader.
+    private IEnumerable<(string Listener, string Speaker)> BrokenLinks(string[] nodes) =>
+        from listener in nodes
+        from member in Items(NodeOf(listener), "members")
+        let speaker = $"{member["id"]}"
+        where (ulong?)member["silent_ms"] > 0 && nodes.Contains(speaker)
+        where VersionOf(speaker) != "0.1.0" || listener == Leader || speaker == Leader
+        select (listener, speaker);
 
     // Null stands for the whole group. Other groups do not affect this group's majority.
     private IEnumerable<string> MessagesOf(FindingKind kind, string? node) =>

@@ -134,11 +134,14 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     }
 
     // An unhealthy node would hold up all others. A Logger tries the new programs without risk to the majority.
-    private int Rank(ServerProcess process, GroupStatus status) =>
-        process.IsLogger ? 1
-            : Target.NameOf(process) == status.Leader ? 3
-            : status.Responds(Target.NameOf(process)) && !status.HasFinding(Target.NameOf(process)) ? 2
-            : 0;
+    private int Rank(ServerProcess process, GroupStatus status) => Target.NameOf(process) switch
+    {
+        _ when process.IsLogger => 2,
+        var name when name == status.Leader => 4,
+        var name when status.IsInTrouble(name) => 0,
+        var name when status.HasBrokenLink(name) => 1,
+        _ => 3,
+    };
 
     private string NotReady(Observation seen) =>
         $"{Target.NameOf(seen.Process)} is not ready{(seen.Reason.Length > 0 ? $" ({seen.Reason})" : "")}";

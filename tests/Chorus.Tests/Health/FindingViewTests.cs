@@ -227,15 +227,25 @@ public sealed class FindingViewTests : IDisposable
         Assert.Equal(waits, new GroupStatus(json, null).Problems(["a", "b"], 10).Any());
     }
 
-    [Fact]
-    public async Task An_upgrade_does_not_restart_the_leader_while_the_others_cannot_hear_each_other()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_upgrade_does_not_restart_the_leader_while_the_others_cannot_hear_each_other(bool isOld)
     {
         await FindingConditions.CauseAsync("link_broken", _scene);
         _scene.Start();
         Run("status", "-o=json");
-        var status = new GroupStatus(JsonNode.Parse(_scene.Program.Out)!.AsObject(), null);
+        JsonObject json = JsonNode.Parse(_scene.Program.Out)!.AsObject();
+        if (isOld)
+            json.Remove("findings");
+        var status = new GroupStatus(json, null);
+        Assert.Equal(["b has just started", "b does not hear from c"], status.Problems(["b", "c"], 10));
+
+        foreach (JsonNode? node in json["nodes"]!.AsArray())
+            node!["uptime_s"] = 3ul;
 
         Assert.Equal(["b does not hear from c"], status.Problems(["b", "c"], 10));
+        Assert.Equal(["b", "c"], status.Voters.Where(status.HasBrokenLink));
     }
 
     [Fact]
