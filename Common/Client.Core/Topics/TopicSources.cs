@@ -19,6 +19,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     private (string[] Followers, string[] Loggers, long AtMs) _known = ([], [], long.MinValue / 2);
     private int _failures;
     private bool _servesHistory;
+    private bool _isCompacted;
 
     /// <summary>Whether this process is a replica with <c>-history</c>, whatever the others say.</summary>
     public bool AwaitsLogger { get; init; }
@@ -44,7 +45,10 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
         ClientResult result =
             await client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
-        return ReadResult.Of(fetch, result);
+        var read = ReadResult.Of(fetch, result);
+        if (read.Page is { TopicId: not 0, IsLagging: false })
+            _isCompacted = read.Page.IsCompacted;
+        return read;
     }
 
     public async ValueTask FindLeaderAsync(CancellationToken cancellation) =>
@@ -63,6 +67,9 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
             read = ReadResult.Of(fetch, result);
         else
             cancellation.ThrowIfCancellationRequested();
+        // A follower that has missed the change of the policy needs no proof of freshness, and may have any old value.
+        if (_isCompacted && read.Page is { HasMessages: true, IsCompacted: false })
+            read = ReadResult.Silence(fetch).WaitFor(WaitCause.Behind, "the server is cut off from the cluster");
         // Either would delay each page of a backlog.
         if (read.Cause is WaitCause.Silent or WaitCause.Behind)
             _avoidedUntil[address] = NowMs + RefreshMs;
