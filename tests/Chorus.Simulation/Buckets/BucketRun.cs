@@ -126,6 +126,44 @@ internal sealed class BucketRun : IClock
         }
     }
 
+    /// <summary>
+    /// Runs a Logger, without faults, that has message files of an abandoned history, while another one writes the
+    /// first base of the new history. Their chains then match, so only a comparison of the files can stop the upload.
+    /// </summary>
+    public void RunWithAbandonedFiles()
+    {
+        _isCalm = true;
+        var stale = new UploadingLogger(this, null, _random.Fork());
+        var fresh = new UploadingLogger(this, null, _random.Fork());
+        stale.Start();
+        for (int written = 0; written < 36; written++)
+        {
+            MonotonicMicros += Second / 4;
+            Cluster.Write(_random, UnixMicros);
+            stale.Record();
+            stale.Archive();
+        }
+        Cluster = new ModelCluster(Cluster.Records.Take(12));
+        MonotonicMicros += Second;
+        for (int written = 0; written < 4; written++)
+            Cluster.Write(_random, UnixMicros);
+        foreach (UploadingLogger logger in (UploadingLogger[])[fresh, stale])
+        {
+            logger.BeginRecord(after: Cluster.Last.Index.Value);
+            logger.Start();
+            for (int round = 0; round < 60; round++)
+            {
+                MonotonicMicros += Second / 4;
+                if (logger == fresh)
+                    logger.Archive();
+                logger.UploadLog();
+                logger.Keep();
+            }
+        }
+        if (!stale.Uploader!.HasOtherHistory)
+            throw new Violation("two histories are never mixed", "a Logger has uploaded abandoned messages");
+    }
+
     /// <summary>Runs a Logger, without faults, while the cluster commits ten commands a second.</summary>
     public void RunCalmly(int seconds)
     {

@@ -31,8 +31,14 @@ public sealed class BucketRunTests
     }
 
     [Fact]
-    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another() =>
-        Assert.Contains("other history", Run(seed: 68).Watch.Counts.Keys);
+    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another()
+    {
+        var run = new BucketRun(seed: 1);
+
+        run.RunWithAbandonedFiles();
+
+        Assert.Contains("other history", run.Watch.Counts.Keys);
+    }
 
     [Fact]
     public void A_Logger_that_fills_a_hole_does_not_claim_objects_that_were_lost_since_its_listing() =>
@@ -239,7 +245,11 @@ public sealed class BucketRunTests
         typeof(BucketMutants).GetField(mutant)!.SetValue(null, true);
         try
         {
-            Assert.Contains(Enumerable.Range(1, MutantSeeds), seed => Record.Exception(() => Run(seed)) is Violation);
+            // Few seeds leave a Logger with abandoned files that it has yet to upload.
+            if (mutant == nameof(BucketMutants.UploadsNotCompared))
+                Assert.Throws<Violation>(new BucketRun(seed: 1).RunWithAbandonedFiles);
+            else
+                Assert.Contains(Enumerable.Range(1, MutantSeeds), one => Record.Exception(() => Run(one)) is Violation);
         }
         finally
         {
