@@ -34,9 +34,13 @@ internal static class Waiting
 
     private static async Task UntilAsync(Func<Task<bool>> condition, Func<string> what)
     {
-        for (var waited = Stopwatch.StartNew(); !await condition(); await Task.Delay(PauseMs(waited)))
+        for (var waited = Stopwatch.StartNew(); ; await Task.Delay(PauseMs(waited)))
         {
-            if (waited.Elapsed > Patience)
+            // A result from before a stall of this process must not decide.
+            bool isLast = waited.Elapsed > Patience;
+            if (await condition())
+                return;
+            if (isLast)
                 Assert.Fail($"waited in vain for: {what()}");
         }
     }

@@ -290,7 +290,8 @@ public sealed class FailingJobTests : ConsumerTestBase
         await Jobs.PublishAsync(value);
         await StartAsync((_, _, _) => throw new RejectMessageException("large"), Patient);
         await UntilAsync(consumer => consumer.Lag == 0);
-        Assert.True(await ListAsync(null) is [{ Letter: 0, Attempt: 1 }]);
+        ListedJob letter = Assert.Single(await ListAsync(null));
+        Assert.True(letter is { Letter: 0, Attempt: 1 }, $"letter {letter.Letter}, attempt {letter.Attempt}");
 
         await Admin.ReplayAsync(null, 0, Dead, "again");
 
