@@ -449,8 +449,10 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         TopicClient orders = new KeyValueStore(replica.Caller).Topic("orders");
         foreach (int[] numbers in Enumerable.Range(from, until - from).Chunk(40))
         {
+            // A fetch of old messages would bring their object into the Logger's cache.
+            var atEnd = new TopicFetch { Offset = (ulong)numbers[0], BytesMax = 1 };
             await Waiting.UntilAsync(
-                () => Task.FromResult(logger.View.FetchTopic("orders", new TopicFetch { BytesMax = 1 }) is
+                () => Task.FromResult(logger.View.FetchTopic("orders", atEnd) is
                 { TopicId: > 0 } page && page.End == (ulong)numbers[0]),
                 "the Logger has all messages");
             foreach (int number in numbers)

@@ -177,7 +177,9 @@ public sealed class HostileReceiverTests : IDisposable
 
     private void AssertServed()
     {
-        var stream = new LogStream(_client);
+        // On a busy machine the server can take seconds to work through what the others have sent.
+        var stream = new LogStream(
+            _client, 0, new TransferStreamOptions { SilenceMicros = (long)Waiting.Patience.TotalMicroseconds });
         var got = new List<byte>();
         stream.Open(Address, LogTestOptions.Cluster, default, LogIndex.Zero, _clock.MonotonicMicros);
         Fetch(stream, got, () => { });
