@@ -43,7 +43,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         if (ExtentObject.Parse(key) is { } extent)
             _storedBytes[extent.Extent] = Math.Max(_storedBytes.GetValueOrDefault(extent.Extent), extent.Bytes);
         if (BaseObject.Parse(key) is not null)
-            _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder)[0].Index);
+            NoteOldestBase();
         Count($"put {key.Split('/')[0]}");
     }
 
@@ -71,7 +71,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         if (LogObject.Parse(key) is { } records && IsInWindow(records.TimeMicros))
             throw new Violation("retention keeps its window", $"{key} is deleted");
         if (BaseObject.Parse(key) is not null)
-            _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);
+            NoteOldestBase();
         if (ExtentObject.Parse(key) is { } extent && _lost.Count == 0 && !PartitionStarts.Read(Folder).Hides(extent)
             && !FolderListing.ListExtents(Folder, extent.KeyPrefix).Any(other => other.Bytes > extent.Bytes))
             throw new Violation("retention only moves the start of a partition", $"{key} is deleted");
@@ -291,7 +291,17 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     {
         _lost.Add(path);
         _lostAtMicros = run.MonotonicMicros;
-        _oldestBase = Math.Max(_oldestBase, BaseObject.List(Folder).FirstOrDefault().Index);
+        NoteOldestBase();
+    }
+
+    // A Logger cannot tell from a listing that a base is damaged, and does not upload the log before the oldest one.
+    private void NoteOldestBase()
+    {
+        string folder = $"{ModelCluster.Id}/";
+        ulong listed = run.Bucket.ListAny($"{folder}bases/", after: null, count: 1) is [var first]
+            ? BaseObject.Parse(first.Key[folder.Length..])?.Index ?? 0
+            : 0;
+        _oldestBase = Math.Max(_oldestBase, Math.Max(listed, BaseObject.List(Folder).FirstOrDefault().Index));
     }
 
     private bool IsInWindow(long timeMicros) => !(timeMicros < run.UnixMicros - run.Options.KeepMicros);

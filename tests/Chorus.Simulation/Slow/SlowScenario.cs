@@ -21,6 +21,7 @@ internal sealed class SlowScenario
     private const int RecoveryUnits = 30;
     private const int CommitUnits = 4;
     private const int SteadyUnits = 8;
+    private const int SlowReadUnits = 3;
     private const long StepMicros = 20_000;
 
     private readonly Cluster _cluster;
@@ -128,7 +129,7 @@ internal sealed class SlowScenario
         Require(writes >= SteadyUnits / 2, "time goes into writes", $"only {writes} in {SteadyUnits} units");
     }
 
-    private void KeepCommitting(Func<bool> isDone)
+    private void KeepCommitting(Func<bool> isDone, int units = CommitUnits)
     {
         SimulatedNode? leader = _cluster.Leader;
         bool mayLeave = !_condition.IsEverywhere && leader?.Pace.SteadyFlushMicros > 0;
@@ -136,7 +137,7 @@ internal sealed class SlowScenario
         while (!isDone())
         {
             ulong committed = Committed;
-            Await("the next commit", CommitUnits, () => Committed > committed);
+            Await("the next commit", units, () => Committed > committed);
             Require(Elections == before || mayLeave, "the leader stays", "a settled cluster has elected");
         }
     }
@@ -193,10 +194,11 @@ internal sealed class SlowScenario
 
         _context.Trace.Add(absent.Name, "returns to slow reads");
         foreach (SimulatedNode node in _cluster.Nodes.Where(node => node != absent))
-            node.Pace.ReadMicros = 3 * _context.Plan.ElectionMicros;
+            node.Pace.ReadMicros = SlowReadUnits * _context.Plan.ElectionMicros;
         absent.Start();
         long end = Now + (SteadyUnits * _context.Plan.ElectionMicros);
-        KeepCommitting(() => Now >= end);
+        // A state on the disk is read from that disk too, for each of the two callers, before they get their responses.
+        KeepCommitting(() => Now >= end, CommitUnits + (_context.Plan.State.IsAppliedOnThread ? 2 * SlowReadUnits : 0));
         _callers.IsRunning = false;
         Heal();
     }

@@ -29,6 +29,8 @@ public sealed class KeptSeedTests
     [InlineData(25_955)]
     // A paused node obeyed the leader of term 10 and dropped entries that others had committed in term 11.
     [InlineData(29_136)]
+    // The check did not allow for the time that a state on a slow disk needs for its own reads.
+    [InlineData(976_996)]
     // The saves that record new segments counted as saves of the commit index.
     [InlineData(990_755)]
     // A consumer first joined after the run had waited for all consumers.
@@ -49,5 +51,7 @@ public sealed class KeptSeedTests
     [InlineData(2_963_618)]
     // The mover asked a follower that never finished its index of slots, because the leader had finished its own.
     [InlineData(4_330_766)]
+    // The check overlooked a damaged base, which the Logger took for the oldest one.
+    [InlineData(1_752_066_898)]
     public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
 }
