@@ -52,6 +52,7 @@ public static class LoggerWeb
         };
         var meter = new ChorusMeter(Collect, [new("id", name)]);
         var pages = new ArchivePages(view);
+        DataGuard data = guard ?? new(at, tokens is not null, false);
         return OwnedWebServer.Start(
             at, tls, tokens, loggers,
             [
@@ -60,7 +61,9 @@ public static class LoggerWeb
                     "/status", context => Json.AnswerAsync(context, Status(view, TokenGate.CallerOf(context)))),
                 routes => MetricRoutes.Map(routes, _ => Collect()),
                 routes => PageRoutes.Map(routes, watch, stop),
-                routes => TopicReadRoute.Map(routes, pages, guard ?? new(at, tokens is not null, false), stop),
+                routes => TopicReadRoute.Map(routes, pages, data, stop),
+                routes => ArchiveRoutes.Map(routes, pages, data),
+                routes => AccessRoute.Map(routes, data, AccessRoute.Archive, () => false),
             ],
             watch, probe, meter, pages);
     }

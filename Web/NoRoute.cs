@@ -24,8 +24,8 @@ internal static class NoRoute
             : new(
                 StatusCodes.Status404NotFound, "no_route", "Route not found", "this server has no such path",
                 isTopic
-                    ? "Write a slash in a name as %2F, as in /topic/shop%2Forders/messages. Of the routes of topics, a "
-                        + "Logger has only that one"
+                    ? "Write a slash in a name as %2F or ~, as in /topic/shop%2Forders/messages. A Logger only "
+                        + "lists topics and reads messages"
                     : "Kvstore lists its routes at /openapi.json");
         await problem.AnswerAsync(context).ConfigureAwait(false);
     }

@@ -18,7 +18,7 @@ internal static class TokenGate
 
     private const string Bearer = "Bearer realm=\"Chorus\"";
 
-    // Makes a browser ask for the token, and send it with the page's own requests.
+    // Makes a browser ask for the token with a dialog of its own.
     private const string Basic = "Basic realm=\"Chorus\"";
 
     /// <summary>The middleware; it must follow routing.</summary>
@@ -39,8 +39,10 @@ internal static class TokenGate
         string header = context.Request.Headers.Authorization.ToString();
         if (Find(header, tokens) is not { } token)
         {
-            context.Response.Headers.WWWAuthenticate =
-                new([Basic, header.Length == 0 ? Bearer : Bearer + ", error=\"invalid_token\""]);
+            string bearer = header.Length == 0 ? Bearer : Bearer + ", error=\"invalid_token\"";
+            // The console asks for the token itself, because a browser would keep it for all its tabs.
+            bool isConsole = OpensConsole(context) || context.Request.IsFromOwnScript();
+            context.Response.Headers.WWWAuthenticate = isConsole ? new(bearer) : new([Basic, bearer]);
             return RefuseAsync(context, tokens, null, StatusCodes.Status401Unauthorized, "unauthorized", new Denial(
                 header.Length == 0 ? "the request has no token" : "the token is unknown or revoked",
                 "Send Authorization: Bearer TOKEN, or the token as the password of Basic authentication"));
@@ -70,6 +72,9 @@ internal static class TokenGate
 
     private static string? PatternOf(HttpContext context) =>
         (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
+
+    private static bool OpensConsole(HttpContext context) => PatternOf(context) == "/"
+        && context.Request.Headers.Accept.ToString().Contains("text/html", StringComparison.OrdinalIgnoreCase);
 
     private static async Task ServeAsync(
         HttpContext context, RequestDelegate next, TokenCaller caller, CancellationToken revoked)
@@ -101,6 +106,11 @@ internal static class TokenGate
         HttpContext context, TrustedTokens tokens, Principal? caller, int status, string code, Denial denial)
     {
         Log(context, tokens, caller, denial);
+        if (OpensConsole(context))
+        {
+            context.Response.StatusCode = status;
+            return ConsoleFiles.AnswerPageAsync(context);
+        }
         var problem = new JsonObject
         {
             ["type"] = $"urn:chorus:{code}",

@@ -10,7 +10,7 @@ internal enum Rights
     /// <summary>Open to everyone.</summary>
     None = 0,
 
-    /// <summary>Status, metrics and the live page: no keys or values.</summary>
+    /// <summary>Status, metrics and the overview of the console: no keys or values.</summary>
     Status = 1,
 
     /// <summary>Reads the keys that the caller's prefixes cover.</summary>
@@ -94,13 +94,17 @@ internal static class Permissions
     public static Rights OfRoute(string method, string pattern) => (method, pattern) switch
     {
         ("GET" or "HEAD", "/livez" or "/readyz") => Rights.None,
-        ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json") => Rights.Status,
+        // The code of the console holds no data, and must run before it can ask for a token.
+        ("GET" or "HEAD", "/console/{**file}") => Rights.None,
+        ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json" or "/access"
+            or "/trend") => Rights.Status,
         ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
         ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
-        ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages"
-            or "/topic/{topic}/consumer/{consumer}" or "/topic/{topic}/consumer/{consumer}/jobs") => Rights.Read,
+        ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages" or "/topic/{topic}/offsets"
+            or "/consumers" or "/topic/{topic}/consumer/{consumer}"
+            or "/topic/{topic}/consumer/{consumer}/jobs") => Rights.Read,
         ("PUT" or "DELETE", "/topic/{topic}" or "/topic/{topic}/consumer/{consumer}")
-            or ("POST", "/topic/{topic}/messages") => Rights.Write,
+            or ("POST", "/topic/{topic}/messages" or "/topic/{topic}/trim") => Rights.Write,
         ("POST", "/topic/{topic}/consumer/{consumer}/take" or "/topic/{topic}/consumer/{consumer}/ack"
             or "/topic/{topic}/consumer/{consumer}/release" or "/topic/{topic}/consumer/{consumer}/extend"
             or "/topic/{topic}/consumer/{consumer}/reject") => Rights.Write,

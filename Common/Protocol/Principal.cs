@@ -7,7 +7,6 @@ internal sealed class Principal
 {
     private readonly Rights _rights;
     private readonly byte[][] _prefixes;
-    private readonly string _role;
     private readonly string _limit;
     private readonly bool _hasToken;
 
@@ -18,12 +17,21 @@ internal sealed class Principal
     /// <param name="hasToken">Whether it came with a token and not with a CURVE key.</param>
     public Principal(string name, string role, IReadOnlyList<string> prefixes, bool hasToken)
     {
-        (_role, _hasToken) = (role, hasToken);
+        (Name, Role, Prefixes, _hasToken) = (name, role, prefixes, hasToken);
         Description = $"the {(hasToken ? "token" : "CURVE key")} of {name}";
         _prefixes = [.. prefixes.Select(Encoding.UTF8.GetBytes)];
         _limit = string.Join(" or ", prefixes.Select(prefix => $"'{prefix}'"));
         _rights = prefixes.Count == 0 ? RightsOf(role) : RightsOf(role) & (Rights.Status | Rights.Read | Rights.Write);
     }
+
+    /// <summary>The owner.</summary>
+    public string Name { get; }
+
+    /// <summary>The name of its role.</summary>
+    public string Role { get; }
+
+    /// <summary>The keys that it may use; none: all.</summary>
+    public IReadOnlyList<string> Prefixes { get; }
 
     /// <summary>For messages: "the token of alice".</summary>
     public string Description { get; }
@@ -55,7 +63,7 @@ internal sealed class Principal
     {
         if (Has(needed))
             return null;
-        Rights missing = needed & ~RightsOf(_role);
+        Rights missing = needed & ~RightsOf(Role);
         if (missing == Rights.None)
         {
             return new Denial(

@@ -1,4 +1,4 @@
-using System.Text.Json;
+using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
@@ -12,17 +12,50 @@ namespace Chorus.Doors;
 internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, BodyBudget budget)
 {
     /// <summary>A consumer without its partitions.</summary>
-    public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer) => new JsonObject
+    public static JsonObject Summarize(TopicInfo topic, ConsumerInfo consumer)
     {
-        ["consumer"] = consumer.Name,
-        ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
-        ["members"] = TopicDescription.MembersOf(consumer),
-        ["paused"] = consumer.Paused,
-    }.WithJobs(consumer.Shared?.Jobs);
+        var json = new JsonObject
+        {
+            ["consumer"] = consumer.Name,
+            ["lag"] = consumer.Positions.Sum(position => TopicDescription.LagOf(topic, position)),
+            ["members"] = TopicDescription.MembersOf(consumer),
+            ["paused"] = consumer.Paused,
+            ["kind"] = KindOf(consumer),
+        };
+        if (consumer.Kafka is not null)
+            json["group"] = KafkaGroupNames.IdOf(consumer.Name);
+        return json.WithJobs(consumer.Shared?.Jobs);
+    }
+
+    /// <summary><c>GET /consumers</c>: those of all topics with a prefix.</summary>
+    public async Task ListAsync(HttpContext context)
+    {
+        string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
+        TopicRequest.AllowOnly(context, "prefix");
+        IReadOnlyList<TopicInfo> topics =
+            await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);
+        (TopicInfo Topic, ConsumerInfo Consumer)[] all =
+            [.. topics.SelectMany(topic => topic.Consumers.Select(consumer => (topic, consumer)))];
+        // What a replayer has not committed are the dead letters of the consumer that it is named after.
+        var letters = all.Where(one => JobRules.IsReplayer(one.Consumer.Name))
+            .ToLookup(one => one.Consumer.Name, one => (one.Topic.Name, Count: LettersOf(one.Topic, one.Consumer)));
+        JsonArray list = [];
+        foreach ((TopicInfo topic, ConsumerInfo consumer) in all)
+        {
+            JsonObject json = Summarize(topic, consumer);
+            json["topic"] = topic.Name;
+            (string? name, long count) = letters[JobRules.ReplayerOf(topic.Name, consumer.Name)]
+                .OrderByDescending(one => one.Count).FirstOrDefault();
+            if (name is not null)
+                json["dead_letters"] = new JsonObject { ["topic"] = name, ["count"] = count };
+            list.Add((JsonNode)json);
+        }
+        await TopicRoutes.RespondAsync(context, budget, list).ConfigureAwait(false);
+    }
 
     public async Task GetAsync(HttpContext context)
     {
-        JsonObject json = await DescribeAsync(context).ConfigureAwait(false);
+        JsonObject json = await DescribeAsync(context, context.Request.IsOn("members")).ConfigureAwait(false);
         if (!TopicConditions.Of(context).IsNotModified(context))
             await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
     }
@@ -33,7 +66,8 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
         var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition");
-        (TopicPlace? from, TopicPlace? to) = (PlaceOf(fields, "from"), PlaceOf(fields, "to"));
+        (TopicPlace? from, TopicPlace? to) =
+            (OffsetRoutes.PlaceOf(fields, "from"), OffsetRoutes.PlaceOf(fields, "to"));
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1)
             ?? to?.Cursor?.Only ?? from?.Cursor?.Only;
         if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
@@ -78,12 +112,20 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         Consumer = TopicRequest.NameOf(context, "consumer"),
     });
 
-    private static TopicPlace? PlaceOf(JsonFields fields, string name) => fields[name] switch
+    private static string KindOf(ConsumerInfo consumer) => consumer switch
     {
-        null => null,
-        { ValueKind: JsonValueKind.Number } number => TopicPlace.Parse(number.GetRawText()),
-        _ => TopicPlace.Parse(fields.Text(name)!),
+        _ when JobRules.IsReplayer(consumer.Name) => "internal",
+        { Shared: not null } => "shared",
+        { Kafka: not null } => "kafka",
+        _ => "ordered",
     };
+
+    // Trimmed letters cannot be replayed, even if a Logger has them.
+    private static long LettersOf(TopicInfo topic, ConsumerInfo replayer) => replayer.Positions.Sum(position =>
+    {
+        PartitionInfo range = topic.Partitions[(int)position.Partition];
+        return (long)KafkaGroupRules.LagOf(topic.Settings, position, range.First, range.End);
+    });
 
     private static TopicStep[] StepsTo(TopicCursor cursor, TopicStep template) =>
     [
@@ -91,7 +133,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
 
-    private async Task<JsonObject> DescribeAsync(HttpContext context)
+    private async Task<JsonObject> DescribeAsync(HttpContext context, bool withMembers = false)
     {
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"));
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
@@ -108,8 +150,33 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             ["end"] = topic.Partitions[(int)position.Partition].End,
             ["lag"] = TopicDescription.LagOf(topic, position),
             ["owner"] = position.Owner.Length > 0 ? position.Owner : null,
+            ["uncommitted"] = position.Kafka is { Uncommitted: true },
         })]);
+        if (withMembers)
+            json["member_list"] = await ListMembersAsync(context, found).ConfigureAwait(false);
         return json;
+    }
+
+    private async Task<JsonArray> ListMembersAsync(HttpContext context, ConsumerInfo consumer)
+    {
+        JsonArray list = new([.. consumer.Members.Select(member => new JsonObject { ["member"] = member.Name })]);
+        // As at Kafka's port, a prefix limit also applies to the names of groups.
+        if (consumer.Kafka is not { Members: > 0 }
+            || TokenGate.CallerOf(context)?.Covers(Encoding.ASCII.GetBytes(consumer.Name)) == false)
+            return list;
+        byte[] query = KafkaGroupCommand.Query(consumer.Name, withMembers: true);
+        ClientResult result = await requests.Client.ReadAsync(query, context.RequestAborted).ConfigureAwait(false);
+        KafkaGroupReply reply = KafkaGroupReply.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
+        foreach (KafkaMember member in reply.Groups.SelectMany(group => group.Members))
+        {
+            list.Add((JsonNode)new JsonObject
+            {
+                ["member"] = member.Id,
+                ["client"] = member.ClientId,
+                ["host"] = member.ClientHost,
+            });
+        }
+        return list;
     }
 
     // A transaction has fewer steps than a topic may have partitions. So only those that move are compared, and a

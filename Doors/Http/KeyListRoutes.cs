@@ -30,6 +30,10 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
     {
         bool keysOnly = context.Request.IsOn("keys");
         bool withDetails = context.Request.IsOn("details");
+        int? shorten = TopicRequest.ShortenOf(context);
+        // Only that form can say that a value is incomplete.
+        if (shorten is not null && !withDetails)
+            throw new ProblemException(Problem.BadRequest("shorten needs details", "Add &details"));
         var listing = new KeyListing
         {
             Prefix = KeyRequest.PrefixOf(context),
@@ -53,7 +57,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             if (keysOnly)
                 WriteArray(json, page.Entries, entry => json.WriteStringValue(entry.Key.Span));
             else if (withDetails)
-                WriteArray(json, page.Entries, entry => KeyJson.WriteEntry(json, entry));
+                WriteArray(json, page.Entries, entry => KeyJson.WriteEntry(json, entry, shorten ?? int.MaxValue));
             else
                 WriteObject(json, page.Entries.Select(entry => (entry.Key, (KeyEntry?)entry)));
         });

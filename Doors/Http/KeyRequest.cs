@@ -1,11 +1,9 @@
 using System.Globalization;
 using System.Text;
-using System.Web;
 using Chorus.Common.Protocol;
 using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
-using Microsoft.AspNetCore.WebUtilities;
 
 namespace Chorus.Doors;
 
@@ -47,17 +45,7 @@ internal static class KeyRequest
         AllBytesOf(context, name) is [var first, ..] ? first : [];
 
     /// <summary>The same for a parameter that may be repeated.</summary>
-    public static List<byte[]> AllBytesOf(HttpContext context, string name)
-    {
-        List<byte[]> values = [];
-        var query = new QueryStringEnumerable(context.Request.QueryString.Value);
-        foreach (QueryStringEnumerable.EncodedNameValuePair pair in query)
-        {
-            if (pair.DecodeName().Span.Equals(name, StringComparison.OrdinalIgnoreCase))
-                values.Add(HttpUtility.UrlDecodeToBytes(pair.EncodedValue.ToString()));
-        }
-        return values;
-    }
+    public static List<byte[]> AllBytesOf(HttpContext context, string name) => context.Request.AllBytesOf(name);
 
     /// <summary>Bytes as they stand in a parameter.</summary>
     public static string Escape(ReadOnlyMemory<byte> bytes) => string.Concat(bytes.ToArray().Select(

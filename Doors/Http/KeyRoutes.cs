@@ -55,6 +55,7 @@ public sealed class KeyRoutes
         routes.MapPost("/join", guard.Wrap(own.JoinAsync));
         routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
         TopicRoutes.Map(routes, door, guard, replica);
+        AccessRoute.Map(routes, guard, AccessRoute.Store, () => door.Pages.ServesHistory);
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
 

@@ -31,6 +31,10 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapDelete(Topic, guard.Wrap(topics.DeleteAsync));
         routes.MapPost(TopicReadRoute.Pattern, guard.Wrap(new PublishRoute(requests, guard.Budget).AnswerAsync));
         TopicReadRoute.Map(routes, pages, guard, replica.Stop, replica.LocalPages);
+        var offsets = new OffsetRoutes(requests, pages, guard.Budget);
+        routes.MapMethods(Topic + "/offsets", reads, guard.Wrap(offsets.FindAsync));
+        routes.MapPost(Topic + "/trim", guard.Wrap(offsets.TrimAsync));
+        routes.MapMethods("/consumers", reads, guard.Wrap(consumers.ListAsync));
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
         routes.MapDelete(Consumer, guard.Wrap(consumers.DeleteAsync));
@@ -95,18 +99,17 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         return context.Response.Body.WriteAsync(body, context.RequestAborted).AsTask();
     }
 
-    private static JsonObject Summarize(TopicInfo topic) => new()
+    private static JsonObject Summarize(TopicInfo topic)
     {
-        ["topic"] = topic.Name,
-        ["id"] = topic.Id,
-        ["age_ms"] = topic.Settings.AgeMs,
-        ["limit_bytes"] = topic.Settings.Bytes,
-        ["until_consumed"] = topic.Settings.UntilConsumed,
-        ["compression"] = CompressionNames.Of(topic.Settings.Compression),
-        ["compact"] = topic.Settings.Compact,
-        ["messages"] = topic.Partitions.Sum(range => (long)(range.End - range.First - range.Holes)),
-        ["bytes"] = topic.Partitions.Sum(range => (long)range.Bytes),
-    };
+        JsonObject json = TopicJson.Summarize(topic);
+        json["age_ms"] = topic.Settings.AgeMs;
+        json["limit_bytes"] = topic.Settings.Bytes;
+        json["until_consumed"] = topic.Settings.UntilConsumed;
+        json["compression"] = CompressionNames.Of(topic.Settings.Compression);
+        json["compact"] = topic.Settings.Compact;
+        json["consumer_count"] = topic.Consumers.Count(one => !JobRules.IsReplayer(one.Name));
+        return json;
+    }
 
     private static JsonObject Describe(TopicInfo topic)
     {
@@ -118,13 +121,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
             json["tombstone_age_ms"] = CompactionSettings.ShownTombstoneMs(topic.Settings) ?? times.TombstoneMs;
             json["live_exceeds_limit"] = topic.LiveExceedsLimit;
         }
-        json["partitions"] = new JsonArray([.. topic.Partitions.Select((range, number) => new JsonObject
-        {
-            ["partition"] = number,
-            ["first"] = range.First,
-            ["end"] = range.End,
-            ["bytes"] = range.Bytes,
-        })]);
+        json["partitions"] = TopicJson.PartitionsOf(topic);
         json["consumers"] = new JsonArray([.. topic.Consumers.Select(one => ConsumerRoutes.Summarize(topic, one))]);
         return json;
     }

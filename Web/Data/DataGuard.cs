@@ -81,9 +81,10 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
         }
     }
 
-    // Pages of other sites must not read or write here through a user's browser.
-    private Problem? Objection(HttpRequest request)
+    /// <summary>Why a request gets no data, whatever its token allows; null if it may have some.</summary>
+    public Problem? Objection(HttpRequest request)
     {
+        // Pages of other sites must not read or write here through a user's browser.
         // Also with a token: a browser adds Basic credentials to the requests of any page.
         if (IsOfOtherSite(request))
         {
@@ -117,7 +118,8 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
         bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
         if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
             return site == "cross-site" || (site == "same-site" && !isRead);
-        return request.Headers.Origin.Count > 0
+        // Behind a proxy, Origin and Host differ even for this server's own page.
+        return request.Headers.Origin.Count > 0 && !request.IsFromOwnScript()
             && !(Uri.TryCreate(request.Headers.Origin, UriKind.Absolute, out Uri? origin)
                 && string.Equals(origin.Host, request.Host.Host, StringComparison.OrdinalIgnoreCase)
                 && (isRead || origin.Port == (request.Host.Port ?? origin.Port)));

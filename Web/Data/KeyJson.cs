@@ -42,6 +42,15 @@ internal static class KeyJson
         EndEntry(json, entry);
     }
 
+    /// <summary>The same with the beginning of its value, and the whole length if that is longer.</summary>
+    public static void WriteEntry(Utf8JsonWriter json, KeyEntry entry, int bytesMax)
+    {
+        json.WriteStartObject();
+        Write(json, "key", entry.Key.Span);
+        WriteShortened(json, "value", entry.Value.Span, bytesMax);
+        EndEntry(json, entry);
+    }
+
     /// <summary>Begins an entry whose value follows in segments, as text or in base 64.</summary>
     public static void BeginEntry(Utf8JsonWriter json, KeyEntry entry, bool isText)
     {
@@ -68,6 +77,28 @@ internal static class KeyJson
             json.WriteString(name, bytes);
         else
             json.WriteBase64String(name + BinarySuffix, bytes);
+    }
+
+    /// <summary>Writes the first bytes under a name. If there are more, <c>NAME_bytes</c> counts all.</summary>
+    public static void WriteShortened(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes, int bytesMax)
+    {
+        if (bytes.Length <= bytesMax)
+        {
+            Write(json, name, bytes);
+            return;
+        }
+        if (Utf8.IsValid(bytes))
+        {
+            // Text must not end within a character.
+            while ((bytes[bytesMax] & 0xC0) == 0x80)
+                bytesMax--;
+            json.WriteString(name, bytes[..bytesMax]);
+        }
+        else
+        {
+            json.WriteBase64String(name + BinarySuffix, bytes[..bytesMax]);
+        }
+        json.WriteNumber(name + "_bytes", bytes.Length);
     }
 
     /// <summary>A time as text.</summary>

@@ -33,6 +33,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private readonly Task _looking;
     private volatile TaskCompletionSource<PageMessage> _next = NewTurn();
     private ClusterPicture? _newest;
+    private StoreUsage? _usage;
     private PageMessage? _past;
     private int _watching;
     private bool _hasFailed;
@@ -48,15 +49,20 @@ internal sealed class ClusterWatch : IAsyncDisposable
     }
 
     internal sealed record Point(
-        long At, double? Rate, double? Median, double? P99, string Leader, Dictionary<string, double?> Lags);
+        long At, double? Rate, double? Median, double? P99, string Leader, Dictionary<string, double?> Lags,
+        double? Messages, double? Bytes);
 
-    internal sealed record Past(string Self, List<Point> Points, List<PictureEvent> Events, ClusterPicture? Now);
+    internal sealed record Past(
+        string Self, List<Point> Points, List<PictureEvent> Events, ClusterPicture? Now, StoreUsage? Usage);
 
     internal sealed record Shards(string Own, JsonObject Store, string Progress, IEnumerable<string> Problems);
 
     /// <summary>Asks all groups of a sharded store. That takes a connection to each, so only for an open page.
     /// </summary>
     public Func<StoreProbe?>? Store { get; init; }
+
+    /// <summary>How the consumers have fared lately.</summary>
+    public ConsumerTrends Trends { get; } = new();
 
     /// <summary>Somebody watches until the result is disposed.</summary>
     public IDisposable Enter()
@@ -73,9 +79,10 @@ internal sealed class ClusterWatch : IAsyncDisposable
         {
             // A thousand pages that open again at once get the same bytes.
             _past ??= new PageMessage(
-                Message("past", new Past(_self, _points, _events, _newest)),
+                Message("past", new Past(_self, _points, _events, _newest, _usage)),
                 Message("past", new Past(
-                    _self, _points, [.. _events.Select(one => one.WithoutTopics())], _newest?.WithoutTopics())));
+                    _self, _points, [.. _events.Select(one => one.WithoutTopics())], _newest?.WithoutTopics(),
+                    _usage?.WithoutTopics())));
             return (_past, _next.Task);
         }
     }
@@ -116,7 +123,9 @@ internal sealed class ClusterWatch : IAsyncDisposable
                 ClusterStatus status = await _ask().ConfigureAwait(false);
                 StoreStatus? store = await AskStoreAsync(status).ConfigureAwait(false);
                 var picture = ClusterPicture.Of(status, store, _newest, DateTimeOffset.UtcNow);
-                Take(picture, Groups(status, store), Topics(status));
+                WatchedGroup[] groups = WatchedGroup.AllOf(status, store);
+                Trends.Take(groups, picture.At);
+                Take(picture, StoreUsage.Of(groups, _usage, picture.At), Groups(status, store), Topics(status));
                 _hasFailed = false;
                 await _arrival.WaitAsync(Volatile.Read(ref _watching) > 0 ? Watched : Unwatched, _stop.Token)
                     .ConfigureAwait(false);
@@ -145,17 +154,18 @@ internal sealed class ClusterWatch : IAsyncDisposable
         return null;
     }
 
-    private void Take(ClusterPicture picture, byte[] groups, byte[] topics)
+    private void Take(ClusterPicture picture, StoreUsage usage, byte[] groups, byte[] topics)
     {
         TaskCompletionSource<PageMessage> turn;
         lock (_gate)
         {
-            _newest = picture;
+            (_newest, _usage) = (picture, usage);
             _points.Add(new Point(
                 picture.At.ToUnixTimeMilliseconds(), picture.EntriesPerSecond, picture.CommitSecondsMedian,
                 picture.CommitSecondsP99, picture.Leader,
                 picture.Nodes.Where(node => node.Id != picture.Leader)
-                    .DistinctBy(node => node.Id).ToDictionary(node => node.Id, node => node.LagSeconds)));
+                    .DistinctBy(node => node.Id).ToDictionary(node => node.Id, node => node.LagSeconds),
+                usage.MessagesPerSecond, usage.BytesPerSecond));
             _events.AddRange(picture.Events);
             _points.RemoveRange(0, Math.Max(0, _points.Count - PointsMax));
             _events.RemoveRange(0, Math.Max(0, _events.Count - EventsMax));
@@ -163,8 +173,8 @@ internal sealed class ClusterWatch : IAsyncDisposable
             (turn, _next) = (_next, NewTurn());
         }
         turn.SetResult(new PageMessage(
-            [.. Message("now", picture), .. groups, .. topics],
-            [.. Message("now", picture.WithoutTopics()), .. groups]));
+            [.. Message("now", picture), .. groups, .. topics, .. Message("usage", usage)],
+            [.. Message("now", picture.WithoutTopics()), .. groups, .. Message("usage", usage.WithoutTopics())]));
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable

@@ -1,25 +1,21 @@
-using System.Reflection;
-using System.Security.Cryptography;
 using System.Text;
-using System.Text.RegularExpressions;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
 namespace Chorus.Web;
 
-/// <summary>The live page at <c>/</c>, and the events that it shows.</summary>
-internal static partial class PageRoutes
+/// <summary>The console at <c>/</c>, and the events and trends that it shows.</summary>
+internal static class PageRoutes
 {
     /// <summary>Most pages that are open at the same time.</summary>
     public const int StreamsMax = 2_000;
 
-    private static readonly byte[] Page = Read();
-    private static readonly string Policy = PolicyOf(Encoding.UTF8.GetString(Page));
-
     public static void Map(IEndpointRouteBuilder routes, ClusterWatch watch, CancellationToken stop)
     {
         int open = 0;
-        routes.MapGetAndHead("/", AnswerPageAsync);
+        routes.MapGetAndHead("/", ConsoleFiles.AnswerPageAsync);
+        routes.MapGetAndHead(ConsoleFiles.Pattern, ConsoleFiles.AnswerAsync);
+        routes.MapGetAndHead("/trend", context => AnswerTrendAsync(context, watch.Trends));
         routes.MapGetAndHead("/events", async context =>
         {
             if (Interlocked.Increment(ref open) > StreamsMax)
@@ -39,13 +35,24 @@ internal static partial class PageRoutes
         });
     }
 
-    private static async Task AnswerPageAsync(HttpContext context)
+    private static Task AnswerTrendAsync(HttpContext context, ConsumerTrends trends)
     {
-        context.Response.ContentType = "text/html; charset=utf-8";
-        context.Response.Headers.CacheControl = "no-cache";
-        context.Response.Headers.ContentSecurityPolicy = Policy;
-        context.Response.Headers.XContentTypeOptions = "nosniff";
-        await context.Response.BodyWriter.WriteAsync(Page).ConfigureAwait(false);
+        string topic = context.Request.Query["topic"].ToString();
+        string consumer = context.Request.Query["consumer"].ToString();
+        try
+        {
+            DataGuard.Permit(context, Encoding.UTF8.GetBytes(topic));
+            if (topic.Length == 0 || consumer.Length == 0)
+            {
+                throw new ProblemException(
+                    Problem.BadRequest("the request names no consumer", "Write /trend?topic=NAME&consumer=NAME"));
+            }
+        }
+        catch (ProblemException refused)
+        {
+            return refused.Problem.AnswerAsync(context);
+        }
+        return Json.AnswerAsync(context, trends.Describe(topic, consumer));
     }
 
     // Who reads slowly misses what came meanwhile, and holds up nobody. Who does not read at all is sent away by the
@@ -68,27 +75,4 @@ internal static partial class PageRoutes
             next = watch.Next;
         }
     }
-
-    private static byte[] Read()
-    {
-        using Stream page = Assembly.GetExecutingAssembly().GetManifestResourceStream("page.html")!;
-        using var bytes = new MemoryStream();
-        page.CopyTo(bytes);
-        return bytes.ToArray();
-    }
-
-    // The browser runs the script of this page and no other, whatever names and texts it shows.
-    private static string PolicyOf(string page)
-    {
-        string HashOf(Regex part) => "'sha256-" + Convert.ToBase64String(
-            SHA256.HashData(Encoding.UTF8.GetBytes(part.Match(page).Groups[1].Value))) + "'";
-        return $"default-src 'none'; script-src {HashOf(Script())}; style-src {HashOf(Style())}; connect-src 'self'; "
-            + "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
-    }
-
-    [GeneratedRegex("<script>(.*?)</script>", RegexOptions.Singleline)]
-    private static partial Regex Script();
-
-    [GeneratedRegex("<style>(.*?)</style>", RegexOptions.Singleline)]
-    private static partial Regex Style();
 }

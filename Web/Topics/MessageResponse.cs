@@ -30,6 +30,12 @@ internal sealed class MessageResponse(
 
     public int? Partition { get; init; }
 
+    /// <summary>Leaves messages out. They still count towards the limits, which thus bound a search.</summary>
+    public MessageFilter? Filter { get; init; }
+
+    /// <summary>See <see cref="MessageJson.Of"/>.</summary>
+    public int? Shorten { get; init; }
+
     /// <summary>Whether a part of the body is written, so that the status cannot change.</summary>
     public bool HasBegun { get; private set; }
 
@@ -59,12 +65,15 @@ internal sealed class MessageResponse(
                     break;
             }
         }
-        catch (Exception error) when (HasBegun && Problem.Of(error) is not null)
+        catch (Exception error) when ((HasBegun || _count > 0) && Problem.Of(error) is not null)
         {
             // The cursor ends before the problem, so the next request meets it.
         }
         _writer.Write(HasBegun ? "" : "{\"messages\":[");
-        _writer.Write($"],\"cursor\":\"{reader.Cursor}\",\"more\":{(reader.HasMore ? "true" : "false")}}}\n");
+        _writer.Write($"],\"cursor\":\"{reader.Cursor}\",");
+        if (reader.Cursor.Only is not null)
+            _writer.Write($"\"next_offset\":{reader.Cursor.Offsets[0]},");
+        _writer.Write($"\"more\":{(reader.HasMore ? "true" : "false")}}}\n");
     }
 
     /// <summary>Sends events until the limit is reached, the client goes, or an event has said why it ends.</summary>
@@ -132,21 +141,37 @@ internal sealed class MessageResponse(
         }
         foreach (StoredMessage message in read.Messages())
         {
-            // The pages of a Logger do not say whether their topic is compacted.
-            byte[] json = MessageJson.Of(_table.IsCompacted ? message with { IsCompacted = true } : message);
-            budget.Hold(context, read.Page.Bytes + json.Length);
-            cursor.Offsets[index] = (ulong)message.Offset + 1;
-            _table.Mark(cursor);
-            _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
-            HasBegun = true;
-            await _writer.WriteAsync(json).ConfigureAwait(false);
-            _writer.Write(_isStream ? "\n" : "");
-            _bytes += json.Length;
+            int sentBytes = 0;
+            if (Filter is null || Filter.Matches(message))
+                sentBytes = await WriteAsync(message, cursor, index, read.Page.Bytes).ConfigureAwait(false);
+            else
+                Pass(message, cursor, index);
+            _bytes += Math.Max(sentBytes, message.Bytes.Length);
             if (++_count >= limit || (!_isStream && _bytes >= JsonBytesMax))
                 break;
         }
         budget.Hold(context, 0);
         return true;
+    }
+
+    // Returns the length of its JSON.
+    private async ValueTask<int> WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
+    {
+        // The pages of a Logger do not say whether their topic is compacted.
+        byte[] json = MessageJson.Of(_table!.IsCompacted ? message with { IsCompacted = true } : message, Shorten);
+        budget.Hold(context, pageBytes + json.Length);
+        Pass(message, cursor, index);
+        _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
+        HasBegun = true;
+        await _writer.WriteAsync(json).ConfigureAwait(false);
+        _writer.Write(_isStream ? "\n" : "");
+        return json.Length;
+    }
+
+    private void Pass(StoredMessage message, TopicCursor cursor, int index)
+    {
+        cursor.Offsets[index] = (ulong)message.Offset + 1;
+        _table!.Mark(cursor);
     }
 
     private void SkipGap(CursorReader reader, int index, ulong until)

@@ -42,7 +42,7 @@ internal sealed class TopicReadRoute(
     {
         HttpRequest request = context.Request;
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "from", "partition", "limit", "wait", "stream");
+        TopicRequest.AllowOnly(context, "from", "partition", "limit", "wait", "stream", "key", "contains", "shorten");
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
         string from = request.Headers["Last-Event-ID"].FirstOrDefault() is { Length: > 0 } last
             ? last
@@ -55,6 +55,8 @@ internal sealed class TopicReadRoute(
         {
             From = TopicPlace.Parse(from),
             Partition = TopicRequest.PartitionOf(context),
+            Filter = MessageFilter.Of(request),
+            Shorten = TopicRequest.ShortenOf(context),
         };
         try
         {

@@ -25,8 +25,10 @@ internal static class TopicRequest
         string name = (string)context.Request.RouteValues[what]!;
         if (!raw.Contains("%25", StringComparison.Ordinal))
             name = name.Replace("%2F", "/", StringComparison.OrdinalIgnoreCase);
+        // Proxies decode or refuse %2F, so a character that no name has stands for the slash as well.
+        name = name.Replace('~', '/');
         return TopicRules.CheckName(what, name) is { } error
-            ? throw new ProblemException(Problem.BadRequest(error, "Write a slash in a name as %2F"))
+            ? throw new ProblemException(Problem.BadRequest(error, "Write a slash in a name as %2F or ~"))
             : name;
     }
 
@@ -45,6 +47,9 @@ internal static class TopicRequest
     /// <summary>The parameter <c>partition</c>; null if it is not given.</summary>
     public static int? PartitionOf(HttpContext context) =>
         (int?)IntegerOf(context, "partition", 0, TopicLimits.PartitionsMax - 1);
+
+    /// <summary>The parameter <c>shorten</c>: how many bytes of a value are sent; null for all.</summary>
+    public static int? ShortenOf(HttpContext context) => (int?)IntegerOf(context, "shorten", 0, int.MaxValue);
 
     /// <summary>An integer parameter; null if it is not given.</summary>
     public static long? IntegerOf(HttpContext context, string name, long least, long most) =>

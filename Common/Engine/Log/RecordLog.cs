@@ -162,6 +162,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>Bytes of records that are not durable yet.</summary>
     public long PendingBytes => _queue.Bytes + (_underWay ? _batch.Bytes : 0);
 
+    /// <summary>The bytes of all batches that were handed to the disk since the log was opened.</summary>
+    internal long WrittenBytes { get; private set; }
+
     /// <summary>Has flushes measured from the next one on.</summary>
     /// <param name="clock">Monotonic time in microseconds; called by the disk's thread.</param>
     public void MeasureBy(Func<long> clock) => _batch.Clock = clock;
@@ -335,6 +338,7 @@ public sealed class RecordLog : ILogSizes, IDisposable
             return;
         }
         _underWay = true;
+        WrittenBytes += _batch.Bytes;
         _executor.Post(_batch);
         _preparer.Work(_planner.IsBlocked);
     }

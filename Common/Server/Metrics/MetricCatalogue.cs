@@ -160,6 +160,7 @@ public static class MetricCatalogue
             "chorus_leader_changes_total", MetricKind.Counter, "",
             "Leader changes seen by the node."),
         new("chorus_disk_batches_total", MetricKind.Counter, "", "Log batches flushed to disk."),
+        new("chorus_log_written_bytes_total", MetricKind.Counter, "", "Bytes of the records written to the log."),
         new("chorus_log_cuts_total", MetricKind.Counter, "", "Log compactions, which remove the oldest entries."),
         new("chorus_snapshots_total", MetricKind.Counter, "", "Snapshots taken."),
         new(

@@ -30,11 +30,14 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
             : "";
         List<ListedJob> jobs = await admin.ListAsync(state, letters).Skip(skip).Take(limit + 1)
             .ToListAsync(context.RequestAborted).ConfigureAwait(false);
-        return new JsonObject
+        var json = new JsonObject
         {
             ["jobs"] = new JsonArray([.. jobs.Take(limit).Select(job => job.ToJson())]),
             ["more"] = jobs.Count > limit,
         };
+        if (letters.Length > 0)
+            json["dead_letters"] = letters;
+        return json;
     });
 
     public Task PauseAsync(HttpContext context) => PauseAsync(context, pauses: true);

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Http.Headers;
 using System.Text;
+using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -46,6 +47,19 @@ public sealed class GuardedServerTests(GuardedServer server)
             await File.WriteAllTextAsync(path, key);
         }
         (await server.Store.SetAsync("own/k", "1")).EnsureAnswered();
+    }
+
+    [Theory]
+    [InlineData("monitor", false, false, "[]")]
+    [InlineData("reader", true, false, "[]")]
+    [InlineData("limited-writer", true, true, """["also/","own/"]""")]
+    public async Task A_caller_can_ask_what_its_token_allows(string name, bool reads, bool writes, string prefixes)
+    {
+        using HttpResponseMessage response = await server[name].SendAsync("GET", "/access");
+        JsonNode access = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
+        Assert.Equal((reads, writes), ((bool)access["read"]!, (bool)access["write"]!));
+        Assert.Equal(prefixes, access["prefixes"]!.ToJsonString());
+        Assert.Equal(reads, access["refusal"] is null);
     }
 
     [Fact]

@@ -201,6 +201,64 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         await RefusedAsync("GET billed/consumer/a%2Fb", null, 404, "no_consumer");
     }
 
+    [Fact]
+    public async Task A_filter_leaves_messages_out_and_the_limit_counts_those_too()
+    {
+        await AskAsync(
+            "POST a~searched/messages?batch",
+            """
+            [{"key":"a","value":"tea"}, {"key":"ab","value":"jam"}, {"value":"oil","headers":{"h":"steam"}},
+             {"key_base64":"/w==","value":"rye"}]
+            """);
+        Assert.Equal(["tea"], ValuesOf(await AskAsync("GET a%2Fsearched/messages?key=a")));
+        Assert.Equal(["rye"], ValuesOf(await AskAsync("GET a~searched/messages?key=%FF")));
+        Assert.Equal(["tea", "oil"], ValuesOf(await AskAsync("GET a~searched/messages?contains=tea")));
+        // These bytes are the tag and the length of each stored value.
+        Assert.Empty(ValuesOf(await AskAsync("GET a~searched/messages?contains=%12%03")));
+        JsonNode page = await AskAsync("GET a~searched/messages?contains=rye&limit=3&partition=0");
+        Assert.Equal((0, 3, true), (ValuesOf(page).Length, (int)page["next_offset"]!, (bool)page["more"]!));
+        await RefusedAsync($"GET a~searched/messages?contains={new string('x', 257)}", null, 400, "bad_request");
+    }
+
+    [Fact]
+    public async Task A_shortened_value_ends_between_characters_and_names_its_length()
+    {
+        await AskAsync("POST shortened/messages?key=k", "aéé");
+        JsonNode message = (await AskAsync("GET shortened/messages?shorten=4"))["messages"]![0]!;
+        Assert.Equal(("aé", 5), ((string)message["value"]!, (int)message["value_bytes"]!));
+        Assert.Null(message["key_bytes"]);
+        (await servers.Http.PutAsync("key/shortened", new ByteArrayContent([1, 2, 3, 255]), _stop.Token)).Dispose();
+        JsonNode entry = JsonNode.Parse(await servers.Http.GetStringAsync("key?prefix=shortened&details&shorten=3"))!;
+        Assert.Equal(("AQID", 4), ((string)entry[0]!["value_base64"]!, (int)entry[0]!["value_bytes"]!));
+    }
+
+    [Fact]
+    public async Task A_trim_ends_at_the_offsets_that_were_looked_up()
+    {
+        await AskAsync("PUT cut", """{"partitions":2}""", 201);
+        await AskAsync("POST cut/messages?batch", """[{"partition":0},{"partition":1},{"partition":1}]""");
+        JsonNode found = await AskAsync("GET cut/offsets?at=end");
+        Assert.Equal([1, 2], found["partitions"]!.AsArray().Select(one => (int)one!["offset"]!));
+        await AskAsync("POST cut/messages?partition=1", "later");
+        await RefusedAsync("POST cut/trim", "{}", 400, "bad_request");
+        await RefusedAsync("POST cut/trim?partition=1", """{"before":"end"}""", 400, "bad_request");
+        await AskAsync("POST cut/trim", """{"before":1,"partition":1}""");
+        Assert.Equal(3, (int)(await AskAsync("GET cut"))["messages"]!);
+        await AskAsync("POST cut/trim", $$"""{"before":"{{found["cursor"]}}"}""");
+        Assert.Equal(["later"], ValuesOf(await AskAsync("GET cut/messages")));
+    }
+
+    [Fact]
+    public async Task The_list_of_consumers_names_their_kinds_and_dead_letters()
+    {
+        await AskAsync("POST %7Blisted%7D/messages", "job");
+        await AskAsync("PUT %7Blisted%7D/consumer/c", null, 201);
+        await AskAsync("POST %7Blisted%7D/consumer/c/give-up", """{"offset":0}""");
+        JsonArray all = JsonNode.Parse(await servers.Http.GetStringAsync("consumers?prefix=%7Blisted"))!.AsArray();
+        Assert.Equal(["ordered", "internal"], all.Select(one => (string)one!["kind"]!));
+        Assert.Equal("""{"topic":"{listed}.c.dead","count":1}""", all[0]!["dead_letters"]!.ToJsonString());
+    }
+
     private static bool IsMessage(SseItem<string> one) => one.EventType == "message";
 
     private static string[] ValuesOf(JsonNode page) =>

@@ -105,6 +105,39 @@ public sealed class ClusterWatchTests
         }
     }
 
+    [Fact]
+    public void Rates_add_up_over_the_groups_and_are_unknown_across_a_change_of_the_leader()
+    {
+        static WatchedGroup GroupOf(string leader, ulong total)
+        {
+            var consumer = new ConsumerLag { Topic = leader[..1], Consumer = "c", Progress = new() { Failed = total } };
+            var replayer = new ConsumerLag { Topic = "dead", Consumer = JobRules.ReplayerOf("a", "c"), Lag = 9 };
+            var topics = new TopicSummary { Published = total, Lags = { consumer, replayer } };
+            var status = new Status { Id = leader, Role = "leader", Topics = topics.ToByteString() };
+            return new WatchedGroup(leader[..1], new ClusterStatus { Nodes = [new(leader, "host:1", status)] });
+        }
+        WatchedGroup[][] looks =
+        [
+            [GroupOf("a0", 0), GroupOf("b0", 0)],
+            [GroupOf("a0", 50), GroupOf("b0", 20)],
+            [GroupOf("a1", 900), GroupOf("b1", 900)],
+        ];
+        var trends = new ConsumerTrends();
+        List<StoreUsage> usages = [];
+        foreach (WatchedGroup[] groups in looks)
+        {
+            DateTimeOffset at = DateTimeOffset.UnixEpoch.AddSeconds(10 * usages.Count);
+            trends.Take(groups, at);
+            usages.Add(StoreUsage.Of(groups, usages.LastOrDefault(), at));
+        }
+
+        Assert.Equal([null, 7, null], usages.Select(usage => usage.MessagesPerSecond));
+        Assert.Equal(["a", "b"], usages[0].Consumers.Select(consumer => consumer.Topic));
+        Assert.Equal([null, 5, null], trends.Describe("a", "c").Select(one => (double?)one!["failed_per_second"]));
+        trends.Take([], DateTimeOffset.UnixEpoch + (2 * ConsumerTrends.Span));
+        Assert.Empty(trends.Describe("a", "c"));
+    }
+
     private Task<ClusterStatus> AskAsync()
     {
         // Read first: a test changes the leader as soon as the question is counted.

@@ -1,25 +1,43 @@
+using System.Net;
 using System.Net.Http.Headers;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Tests.House;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Tests.Web;
 
 public sealed class PageTests
 {
+    private const string Folder = "Web/Console/";
+
+    private static IEnumerable<string> Files => Repository.Files
+        .Where(file => file.StartsWith(Folder, StringComparison.Ordinal) && Path.GetExtension(file) != ".json");
+
+    [Theory]
+    [InlineData(@"@import|url\(|https?://(?!www\.w3\.org/2000/svg)", "The console needs nothing from elsewhere.")]
+    [InlineData(@"innerHTML|outerHTML|insertAdjacentHTML|document\.write|eval\(", "Users' texts are never markup.")]
+    public void The_console_keeps_its_rules(string pattern, string rule) => Repository.Expect(
+        rule,
+        from file in Files
+        from Match found in Regex.Matches(Repository.Read(file), pattern)
+        select $"{file}: {found.Value}");
+
     [Fact]
-    public void The_page_needs_nothing_from_elsewhere()
+    public void A_port_without_authentication_tells_other_machines_which_flag_gives_them_data()
     {
-        string page = Repository.Read("Web/Page/page.html");
-        Repository.Expect(
-            "One file, without outside assets.",
-            Regex.Matches(page, """(?:src|href)="(?!data:)[^"]*"|@import|url\(|https?://(?!www\.w3\.org/2000/svg)""")
-                .Select(found => found.Value));
-        Repository.Expect(
-            "Names and texts of users are never markup.",
-            Regex.Matches(page, "innerHTML|outerHTML|insertAdjacentHTML|document.write|eval\\(")
-                .Select(found => found.Value));
+        var context = new DefaultHttpContext();
+        context.Connection.RemoteIpAddress = IPAddress.Parse("192.0.2.1");
+        JsonObject Describe(bool isInsecure) => AccessRoute.Describe(
+            context, new DataGuard(new HostEndpoint("*", 18000), false, isInsecure), AccessRoute.Store, false);
+
+        Assert.False((bool)Describe(isInsecure: false)["read"]!);
+        Assert.False((bool)Describe(isInsecure: false)["write"]!);
+        Assert.Contains("-insecure", (string)Describe(isInsecure: false)["refusal"]!["cure"]!);
+        Assert.True((bool)Describe(isInsecure: true)["write"]!);
     }
 
     [Fact]
@@ -30,7 +48,10 @@ public sealed class PageTests
         using HttpResponseMessage page = await server.Http.GetAsync("/");
         Assert.Equal("text/html", page.Content.Headers.ContentType!.MediaType);
         string policy = Header(page.Headers, "Content-Security-Policy");
-        Assert.Contains("script-src 'sha256-", policy, StringComparison.Ordinal);
+        Assert.Contains("script-src 'self';", policy, StringComparison.Ordinal);
+        Assert.Contains("Web/Console/main.js", Files);
+        foreach (string file in Files.Where(file => Path.GetExtension(file) != ".html"))
+            Assert.Equal(Repository.Read(file), await server.Http.GetStringAsync($"console/{file[Folder.Length..]}"));
         await using (var client = new KvClient(server.ClientAddress))
             await client.SetAsync("key", "value");
 
@@ -50,6 +71,9 @@ public sealed class PageTests
             Assert.Equal("event: now", await reader.ReadLineAsync(patience.Token));
             data = await reader.ReadLineAsync(patience.Token);
             now = JsonNode.Parse(data!["data: ".Length..])!;
+            await reader.ReadLineAsync(patience.Token);
+            Assert.Equal("event: usage", await reader.ReadLineAsync(patience.Token));
+            Assert.Contains("\"memory_bytes\":", await reader.ReadLineAsync(patience.Token));
             await reader.ReadLineAsync(patience.Token);
         }
         while ((string?)now["leader"] != "a");

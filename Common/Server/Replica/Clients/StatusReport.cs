@@ -93,6 +93,7 @@ internal sealed class StatusReport(
         status.Durations.Add("chorus_flush_duration_seconds", counters.FlushDuration.Describe());
         status.Durations.Add("chorus_commit_duration_seconds", counters.CommitDuration.Describe());
         status.Durations.Add("chorus_request_duration_seconds", counters.RequestDuration.Describe());
+        status.Counters.Add("chorus_log_written_bytes_total", (ulong)_log.WrittenBytes);
         status.Counters.Add("chorus_peer_messages_refused_total", (ulong)_node.RefusedMessagesTotal);
         status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
         status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);

@@ -26,6 +26,7 @@ internal static class TopicSummaries
             FetchedFiles = (ulong)fetchedFiles,
             Topics = (uint)state.Topics.Count,
             Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),
+            Published = (ulong)state.Topics.Sum(topic => topic.Partitions.Sum(partition => (long)partition.End)),
             MissingBytes = store.MissingBytes,
             LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),

@@ -1,12 +1,11 @@
 using System.Globalization;
 using System.Text.RegularExpressions;
-using Chorus.Common.Protocol;
 
-namespace Chorus.Kafka.Groups;
+namespace Chorus.Common.Protocol;
 
 /// <summary>
 /// Kafka allows any text as the id of a group, but here it also names consumers. So other characters are escaped as in
-/// XML's names: the group "a b" is the consumer "a_x0020_b". The rest of the door knows only that name.
+/// XML's names: the group "a b" is the consumer "a_x0020_b". The rest of the store knows only that name.
 /// </summary>
 internal static partial class KafkaGroupNames
 {

@@ -1,0 +1,44 @@
+// The address of a view is the fragment of the URL, as in #/topics/orders/messages?from=start. The server and any
+// proxy therefore see only the root of the console.
+
+/** The segments and the parameters of the current address. */
+export function currentAddress() {
+  const [path, ...query] = location.hash.replace(/^#\/?/, "").split("?");
+  const segments = path.split("/").filter(Boolean).map(decodeSegment);
+  return { segments, params: Object.fromEntries(new URLSearchParams(query.join("?"))) };
+}
+
+function decodeSegment(segment) {
+  try {
+    return decodeURIComponent(segment);
+  } catch {
+    return segment;
+  }
+}
+
+/** A query string with its question mark. Parameters that are empty, null or undefined are left out. */
+export function queryOf(params) {
+  const given = Object.entries(params).filter(([, value]) => value !== null && value !== undefined && value !== "");
+  return given.length > 0 ? `?${new URLSearchParams(given)}` : "";
+}
+
+export function addressOf(segments, params = {}) {
+  return `#/${segments.map(encodeURIComponent).join("/")}${queryOf(params)}`;
+}
+
+/** The current address with other values for some parameters. */
+export function addressWith(changes) {
+  const { segments, params } = currentAddress();
+  return addressOf(segments, { ...params, ...changes });
+}
+
+/** Records a change that the view has made itself, without showing the view anew. */
+export function remember(changes) {
+  history.replaceState(null, "", addressWith(changes));
+}
+
+/** Shows a view, even if it is the current one. */
+export function go(address) {
+  if (address === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
+  else location.hash = address;
+}

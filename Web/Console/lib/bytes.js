@@ -1,0 +1,47 @@
+// Keys, values and headers. The API sends each as NAME if it is UTF-8, and otherwise as NAME_base64.
+
+const hex = (byte) => byte.toString(16).padStart(2, "0");
+
+/** A field as { text, bytes, length }, where text is null for binary data; null if the field is absent. */
+export function fieldOf(object, name) {
+  const text = object[name] ?? null;
+  const base64 = object[`${name}_base64`] ?? null;
+  if (text === null && base64 === null) return null;
+  const bytes = text === null ? decode(base64) : new TextEncoder().encode(text);
+  return { text, bytes, length: object[`${name}_bytes`] ?? bytes.length };
+}
+
+function decode(base64) {
+  const characters = atob(base64);
+  const bytes = new Uint8Array(characters.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = characters.charCodeAt(i);
+  return bytes;
+}
+
+/** The text of a field; of binary data, the printable ASCII with escapes for the other bytes. */
+export function textOf(field, bytesMax = field.bytes.length) {
+  if (field.text !== null) return field.text.slice(0, bytesMax);
+  const isPrintable = (byte) => byte >= 0x20 && byte < 0x7f;
+  const characterOf = (byte) => (isPrintable(byte) ? String.fromCharCode(byte) : `\\x${hex(byte)}`);
+  return Array.from(field.bytes.subarray(0, bytesMax), characterOf).join("");
+}
+
+/** Sixteen bytes in each line, between their position and their ASCII. */
+export function hexDump(bytes) {
+  const lines = [];
+  for (let at = 0; at < bytes.length; at += 16) {
+    const line = [...bytes.subarray(at, at + 16)];
+    const ascii = line.map((byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".")).join("");
+    lines.push(`${at.toString(16).padStart(6, "0")}  ${line.map(hex).join(" ").padEnd(47)}  ${ascii}`);
+  }
+  return lines.join("\n");
+}
+
+/** Bytes as the value of a parameter in a URL. */
+export function escapeBytes(bytes) {
+  const escapeByte = (byte) => {
+    const character = String.fromCharCode(byte);
+    return /[\w.~-]/.test(character) ? character : `%${hex(byte)}`;
+  };
+  return Array.from(bytes, escapeByte).join("");
+}

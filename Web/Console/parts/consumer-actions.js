@@ -1,0 +1,94 @@
+// The dialogs that reset, pause, resume and delete a consumer.
+
+import { addressOf, go } from "../lib/address.js";
+import { change, consumerPath, get, Problem, topicPath } from "../lib/api.js";
+import { count } from "../lib/format.js";
+import { labelOf } from "./consumers.js";
+import { ask } from "./dialog.js";
+import { button } from "./page.js";
+import { findOffsets, placeFields } from "./place.js";
+
+const pathOf = (consumer) => consumerPath(consumer.topic, consumer.consumer);
+
+// The server would refuse, too, but only after the user has confirmed.
+async function loadStopped(consumer, signal) {
+  const now = await get(pathOf(consumer), {}, signal);
+  if (now.members === 0) return now;
+  const detail = `${labelOf(now)} has ${count(now.members, "running member")}`;
+  throw new Problem({ detail, cure: "Stop its processes first" });
+}
+
+// A work queue has finished some of the jobs after its offset, so a reset can both skip and repeat.
+function effectOf(consumer, position, target) {
+  const next = consumer.jobs ? position.offset : position.end - position.lag;
+  const skipped = Math.min(position.lag, Math.max(0, target - next));
+  return { skipped, repeated: Math.max(0, position.end - target - (position.lag - skipped)) };
+}
+
+export function resetConsumer(page, consumer, onDone) {
+  const labels = { start: "The oldest message", end: "The end" };
+  let planned = null;
+  ask(page, {
+    title: `Reset ${labelOf(consumer)}`,
+    fields: placeFields(consumer, { title: "Continue at", labels, place: "start" }),
+    action: "Reset",
+    async preview(values, signal) {
+      const found = await findOffsets(consumer, values, signal);
+      const [now, topic] = await Promise.all([
+        loadStopped(consumer, signal),
+        get(topicPath(consumer.topic), {}, signal),
+      ]);
+      const effects = found.partitions.map(({ partition, offset }) => {
+        const oldest = page.access.history ? 0 : topic.partitions[partition].first;
+        return effectOf(now, now.partitions[partition], Math.max(oldest, offset));
+      });
+      const total = (name) => effects.reduce((sum, effect) => sum + effect[name], 0);
+      const amount = (name) => `${now.jobs || topic.compact ? "up to " : ""}${count(total(name), "message")}`;
+      const sentences = [
+        total("skipped") > 0 && `It skips ${amount("skipped")}, which this consumer will never handle.`,
+        total("repeated") > 0 && `It repeats ${amount("repeated")}.`,
+      ];
+      planned = { to: found.cursor };
+      const text = sentences.filter(Boolean).join(" ") || "It neither skips nor repeats a message.";
+      return { text, losesData: total("skipped") > 0 };
+    },
+    async run() {
+      const now = await change("PUT", pathOf(consumer), planned, { "If-Match": "*" });
+      onDone();
+      return `Reset ${labelOf(consumer)}. Its lag is now ${count(now.lag, "message")}.`;
+    },
+  });
+}
+
+export function deleteConsumer(page, consumer) {
+  ask(page, {
+    title: `Delete ${labelOf(consumer)}`,
+    action: "Delete consumer",
+    async preview(_, signal) {
+      const now = await loadStopped(consumer, signal);
+      const backlog = count(now.lag, now.jobs ? "unfinished job" : "unread message");
+      const text = `This forgets how far it has read in ${consumer.topic}, and the topic no longer waits for its ${backlog}.`;
+      return { text, losesData: true };
+    },
+    async run() {
+      await change("DELETE", pathOf(consumer));
+      go(addressOf(["consumers"]));
+      return `Deleted consumer ${labelOf(consumer)}.`;
+    },
+  });
+}
+
+/** Pauses or resumes. Kafka's protocol has no way to pause a group. */
+export function pauseButton(page, consumer, onDone) {
+  if (consumer.kind === "kafka" && !consumer.paused) return null;
+  const [action, route, done, text] = consumer.paused
+    ? ["Resume", "resume", "Resumed", "It gets messages again."]
+    : ["Pause", "pause", "Paused", "It gets no further messages until you resume it. Nothing is lost by that."];
+  const run = async () => {
+    await change("POST", `${pathOf(consumer)}/${route}`);
+    onDone();
+    return `${done} ${labelOf(consumer)}.`;
+  };
+  const title = `${action} ${labelOf(consumer)}`;
+  return button(action, () => ask(page, { title, action, preview: () => ({ text }), run }));
+}

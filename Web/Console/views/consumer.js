@@ -1,0 +1,76 @@
+// One consumer: its lag over time and for each partition, and its members.
+
+import { addressOf } from "../lib/address.js";
+import { consumerPath, get } from "../lib/api.js";
+import { h, update } from "../lib/dom.js";
+import { whole } from "../lib/format.js";
+import { deleteConsumer, pauseButton, resetConsumer } from "../parts/consumer-actions.js";
+import { kindOf, labelOf, Trend, topicLink } from "../parts/consumers.js";
+import { badge, button, card, heading, link, meter, poll, soft } from "../parts/page.js";
+import { rowLink, table } from "../parts/table.js";
+
+export function show(page) {
+  const [, topic, name] = page.segments;
+  const above = () => [link(addressOf(["consumers"]), "Consumers"), " of topic ", topicLink(topic)];
+  const trend = new Trend();
+  update(page.root, heading(name, { above: above() }));
+  const refresh = poll(page, async (signal) => {
+    const consumer = { ...(await get(consumerPath(topic, name), { members: 1 }, signal)), topic };
+    await trend.load(consumer, signal);
+    const badges = [badge(kindOf(consumer)), consumer.paused && badge("paused", "warn")];
+    update(
+      page.root,
+      heading(labelOf(consumer), { above: above(), badges, actions: actionsOf(page, consumer, refresh) }),
+      h("div", { class: "charts" }, trend.lagChart(consumer), trend.finishedChart("Consumed")),
+      partitionsCard(consumer),
+      !consumer.jobs && membersCard(consumer),
+    );
+  });
+}
+
+function actionsOf(page, consumer, refresh) {
+  const jobs = addressOf(["jobs", consumer.topic, consumer.consumer]);
+  return [
+    consumer.kind !== "kafka" && h("a", { class: "button", href: jobs }, "Jobs"),
+    page.access.write && [
+      pauseButton(page, consumer, refresh),
+      button("Reset", () => resetConsumer(page, consumer, refresh)),
+      button("Delete", () => deleteConsumer(page, consumer)),
+    ],
+  ];
+}
+
+function partitionsCard({ topic, partitions }) {
+  const most = Math.max(1, ...partitions.map((position) => position.lag));
+  const nameOf = ({ partition, offset }) =>
+    rowLink(addressOf(["topics", topic, "messages"], { partition, from: offset }), partition);
+  const lagOf = ({ lag, uncommitted }) =>
+    lag > 0 ? [whole(lag), meter(lag / most, "warn")] : soft(uncommitted ? "no commit yet" : "up to date");
+  const hasOwners = partitions.some((position) => position.owner);
+  const columns = [
+    { title: "Partition", cell: nameOf },
+    hasOwners && { title: "Owner", kind: "key-cell long minor", cell: (position) => position.owner },
+    { title: "Next offset", kind: "number", cell: (position) => whole(position.offset) },
+    { title: "End", kind: "number minor", cell: (position) => whole(position.end) },
+    { title: "Lag", kind: "number", cell: lagOf },
+  ];
+  return card(
+    "Partitions",
+    h("p", { class: "hint" }, "Open a partition to see the messages that this consumer gets next."),
+    table({ label: "Partitions", columns, rows: partitions, keyOf: (position) => position.partition }),
+  );
+}
+
+function membersCard({ member_list: rows, members, kind }) {
+  if (rows.length === 0) {
+    const text =
+      members > 0 ? "Your token may not see the members of this group." : "No process has joined this consumer.";
+    return card("Members", h("p", { class: "hint" }, text));
+  }
+  const columns = [
+    { title: "Member", kind: "grow", cell: (member) => member.member },
+    kind === "kafka" && { title: "Client", kind: "key-cell minor", cell: (member) => member.client },
+    kind === "kafka" && { title: "Host", cell: (member) => member.host?.replace(/^\//, "") },
+  ];
+  return card("Members", table({ label: "Members", columns, rows, keyOf: (member) => member.member }));
+}

@@ -1,0 +1,99 @@
+// The keys with a prefix, a page at a time.
+
+import { addressOf, addressWith, go, queryOf } from "../lib/address.js";
+import { Problem, send } from "../lib/api.js";
+import { escapeBytes, fieldOf } from "../lib/bytes.js";
+import { h, update } from "../lib/dom.js";
+import { count, relative, size } from "../lib/format.js";
+import { PREVIEW_BYTES } from "../lib/scan.js";
+import { openPanel } from "../parts/dialog.js";
+import { empty, facts, heading, link, poll, soft } from "../parts/page.js";
+import { pager, rowLink, table } from "../parts/table.js";
+import { exactTime, preview, valueViewer, wholeText } from "../parts/value.js";
+
+const PAGE_ROWS = 50;
+
+// Keys need not be text, so the address has them as the API takes them: with each other byte escaped.
+const escaped = (text) => (/^[\w.~%-]+$/.test(text ?? "") ? text : "");
+const nameOf = (entry) => escapeBytes(fieldOf(entry, "key").bytes);
+
+export function show(page) {
+  const prefix = page.params.prefix ?? page.access.prefixes[0] ?? "";
+  const after = escaped(page.params.after);
+  const body = h("div", { class: "card flush" }, empty("Loading…"));
+  page.root.append(heading("Keys"), toolbar(prefix, page.access.prefixes), body);
+  poll(page, async (signal) => {
+    const query = queryOf({ prefix, details: 1, limit: PAGE_ROWS, shorten: PREVIEW_BYTES });
+    const response = await send("GET", `key${query}&after=${after}`, { signal });
+    const entries = await response.json();
+    const next = response.headers.get("X-Chorus-More");
+    const turnTo = (key) => () => go(addressWith({ after: key }));
+    const buttons =
+      after || next
+        ? [
+            ["First", after && turnTo(null)],
+            ["Next", next && turnTo(next)],
+          ]
+        : [];
+    const none = empty(prefix ? "No key begins with that prefix." : "There are no keys yet.");
+    const foot = (entries.length > 0 || after) && pager(count(entries.length, "key"), ...buttons);
+    update(body, entries.length > 0 ? keyTable(page, entries) : none, foot);
+  });
+  if (escaped(page.params.open)) openKey(page, page.params.open);
+}
+
+function toolbar(prefix, allowed) {
+  const input = h("input", {
+    type: "search",
+    value: prefix,
+    placeholder: "Prefix, such as user/",
+    "aria-label": "Prefix",
+  });
+  const onsubmit = (event) => {
+    event.preventDefault();
+    go(addressOf(["keys"], { prefix: input.value }));
+  };
+  const links = allowed.map((one) => [" ", link(addressOf(["keys"], { prefix: one }), one)]);
+  const limit = allowed.length > 0 && h("p", { class: "soft" }, "Your token may read", links);
+  return h(
+    "form",
+    { class: "toolbar", role: "search", onsubmit },
+    input,
+    h("button", { type: "submit" }, "Show"),
+    limit,
+  );
+}
+
+function keyTable(page, rows) {
+  const linkOf = (entry) => {
+    const name = nameOf(entry);
+    return rowLink(addressWith({ open: name }), preview(fieldOf(entry, "key")), () => openKey(page, name));
+  };
+  const columns = [
+    { title: "Key", kind: "key-cell long", cell: linkOf },
+    { title: "Value", kind: "grow", cell: (entry) => preview(fieldOf(entry, "value")) },
+    { title: "Size", kind: "number minor", cell: (entry) => soft(size(fieldOf(entry, "value").length)) },
+    { title: "Version", kind: "number minor", cell: (entry) => soft(entry.version) },
+    {
+      title: "Expires",
+      kind: "number minor",
+      cell: (entry) => (entry.expires ? relative(entry.expires) : soft("never")),
+    },
+  ];
+  return table({ label: "Keys", columns, rows, keyOf: nameOf, isStacked: true });
+}
+
+function openKey(page, name) {
+  async function load(signal) {
+    const [entry] = await (await send("GET", `keys?details&key=${name}`, { signal })).json();
+    if (!entry) throw new Problem({ detail: "this key does not exist" });
+    const summary = facts(
+      ["Key", wholeText(fieldOf(entry, "key"))],
+      ["Version", entry.version],
+      ["Expires", entry.expires ? exactTime(entry.expires) : "never"],
+      ["Flags", entry.flags],
+    );
+    return [summary, valueViewer("Value", fieldOf(entry, "value"))];
+  }
+  openPanel(page, { name, title: "Key", load });
+}

@@ -1,0 +1,232 @@
+// What is wrong and what to do about it; then how busy, how far replicated and how full the store is.
+
+import { addressOf } from "../lib/address.js";
+import { cluster, watchCluster } from "../lib/cluster.js";
+import { h, update } from "../lib/dom.js";
+import { clock, count, DASH, duration, sentence, short, size, whole } from "../lib/format.js";
+import { chart } from "../parts/chart.js";
+import { badge, card, empty, link, meter, soft } from "../parts/page.js";
+import { groupsCard, lackOf, replicationCard } from "../parts/replication.js";
+import { rowLink, table } from "../parts/table.js";
+
+const SPAN_MS = 300_000;
+const FINDINGS_MAX = 20;
+const TONES = { critical: "bad", warning: "warn", notice: "plain" };
+
+export function show(page) {
+  const draw = () => update(page.root, cluster.now ? content(page) : empty("Loading the status of the cluster…"));
+  watchCluster(draw, page.signal);
+}
+
+function content(page) {
+  const { now, usage, shards } = cluster;
+  const isStale = cluster.link !== "live";
+  return h(
+    "div",
+    { class: isStale ? "overview stale" : "overview" },
+    verdict(now, isStale),
+    now.findings.length > 0 && findings(now.findings, page),
+    h("div", { class: "charts", "data-key": "charts" }, charts(now, usage)),
+    h(
+      "div",
+      { class: "columns", "data-key": "columns" },
+      h(
+        "div",
+        null,
+        shards && groupsCard(shards),
+        replicationCard(now, shards?.own),
+        capacityCard(usage),
+        eventsCard(),
+      ),
+      h("div", null, consumersCard(usage, page), topicsCard(usage, page), backupCard(usage)),
+    ),
+  );
+}
+
+// Unless all is well, the detail repeats the first finding, which stands right below.
+function verdict({ summary }, isStale) {
+  const silent = { kind: "bad", text: "This server is not responding." };
+  const { kind, text } = isStale ? silent : summary;
+  const detail = isStale
+    ? "The figures below are out of date. Open the console of another server, or restart this one."
+    : kind === "good" && summary.detail;
+  const attributes = { id: "sum", class: `verdict ${kind}`, "aria-live": "polite", "data-key": "verdict" };
+  return h("div", attributes, h("h1", null, text), detail && h("p", null, detail));
+}
+
+// Where the console can show or cure what a finding is about.
+function placeOf({ code, topic, consumer }, page) {
+  if (!topic) return null;
+  if (!consumer) return page.offers("topics") && ["Open topic", addressOf(["topics", topic])];
+  if (!page.offers("consumers")) return null;
+  if (code === "dead_letters") return ["See why", addressOf(["jobs", topic, consumer], { state: "dead" })];
+  if (code === "old_job") return ["Open jobs", addressOf(["jobs", topic, consumer])];
+  return ["Open consumer", addressOf(["consumers", topic, consumer])];
+}
+
+// The name of a consumer escapes the characters of a Kafka group's id that it cannot have. Commands need that name.
+function messageOf({ message, consumer }) {
+  const characterOf = (_, code) => String.fromCharCode(Number.parseInt(code, 16));
+  return consumer ? message.replace(consumer, () => consumer.replace(/_x([0-9A-F]{4})_/g, characterOf)) : message;
+}
+
+function findings(all, page) {
+  function item(finding) {
+    const place = placeOf(finding, page);
+    const cure = h("p", null, sentence(finding.cure), " ", h("code", { class: "code" }, finding.code));
+    return h(
+      "li",
+      { "data-key": [finding.code, finding.group, finding.node, finding.topic, finding.consumer].join(" ") },
+      badge(finding.severity, TONES[finding.severity]),
+      h("div", null, h("b", null, sentence(messageOf(finding))), cure),
+      place && h("a", { class: "button", href: place[1] }, place[0]),
+    );
+  }
+  const rest =
+    all.length > FINDINGS_MAX && h("li", null, soft(`Client doctor shows ${all.length - FINDINGS_MAX} more.`));
+  const attributes = { id: "findings", class: "card flush findings", "aria-label": "Findings", "data-key": "findings" };
+  return h("ul", attributes, all.slice(0, FINDINGS_MAX).map(item), rest);
+}
+
+function charts(now, usage) {
+  const series = (pick) => cluster.points.map((point) => [point.at, pick(point)]);
+  return [
+    usage.topic_count > 0 &&
+      chart({
+        title: "Messages",
+        value: short(usage.messages_per_second),
+        note: "a second",
+        lines: [{ hue: "teal", values: series((point) => point.messages) }],
+        format: short,
+        spanMsMax: SPAN_MS,
+      }),
+    chart({
+      title: "Written to the log",
+      value: `${size(usage.bytes_per_second)}/s`,
+      note: cluster.shards ? "" : `in ${short(now.entries_per_second)} writes`,
+      lines: [{ hue: "teal", values: series((point) => point.bytes) }],
+      format: (bytes) => `${size(bytes)}/s`,
+      spanMsMax: SPAN_MS,
+    }),
+    chart({
+      title: "Time to commit",
+      value: duration(now.commit_seconds_median),
+      note: now.commit_seconds_median === null ? "no writes" : "median",
+      lines: [
+        { name: "99 %", hue: "blue", values: series((point) => point.p99) },
+        { name: "median", hue: "teal", values: series((point) => point.median) },
+      ],
+      format: duration,
+      spanMsMax: SPAN_MS,
+    }),
+    lagChart(now, series),
+  ];
+}
+
+function lagChart(now, series) {
+  const followers = now.nodes.filter((node) => node.id !== now.leader);
+  const lineOf = (name, hue, nodes) => {
+    const worstOf = (point) => {
+      const known = nodes.map((node) => point.lags[node.id]).filter((lag) => typeof lag === "number");
+      return known.length > 0 ? Math.max(...known) : null;
+    };
+    return nodes.length > 0 && { name, hue, values: series(worstOf) };
+  };
+  const observers = followers.filter((node) => node.kind === "observer");
+  const replicas = followers.filter((node) => node.kind !== "observer");
+  const lines = [lineOf("observers", "violet", observers), lineOf("replicas", "blue", replicas)].filter(Boolean);
+  return chart({ title: "Replication lag", ...worstLag(followers, now), lines, format: duration, spanMsMax: SPAN_MS });
+}
+
+function worstLag(followers, now) {
+  const [worst] = followers.filter((node) => node.lag_seconds > 0).sort((a, b) => b.lag_seconds - a.lag_seconds);
+  if (worst) return { value: duration(worst.lag_seconds), note: `at ${worst.id}` };
+  const away = followers.find((node) => lackOf(node, now) > 0 || !node.answers);
+  if (away) return { value: DASH, note: `unknown for ${away.id}` };
+  return followers.length > 0 ? { value: duration(0), note: "all up to date" } : { value: DASH, note: "one member" };
+}
+
+function consumersCard({ consumers }, page) {
+  if (consumers.length === 0) return null;
+  const nameOf = (one) => {
+    const address = addressOf([one.dead > 0 ? "jobs" : "consumers", one.topic, one.consumer]);
+    return [page.offers("consumers") ? rowLink(address, one.label) : one.label, h("small", null, one.topic)];
+  };
+  const lagOf = (one) => [
+    one.dead > 0 && [badge(`${whole(one.dead)} dead`, "bad"), " "],
+    one.lag > 0 ? whole(one.lag) : soft("0"),
+  ];
+  const columns = [
+    { title: "Consumer", kind: "grow", cell: nameOf },
+    { title: "Lag", kind: "number", cell: lagOf },
+  ];
+  const keyOf = (one) => `${one.topic} ${one.consumer}`;
+  return card(
+    "Furthest behind",
+    table({ label: "Consumers that are furthest behind", columns, rows: consumers, keyOf }),
+  );
+}
+
+function topicsCard({ topics, topic_count: total, topic_bytes: bytes }, page) {
+  if (topics.length === 0) return null;
+  const nameOf = ({ topic }) => (page.offers("topics") ? rowLink(addressOf(["topics", topic]), topic) : topic);
+  const columns = [
+    { title: "Topic", kind: "grow", cell: nameOf },
+    { title: "Messages", kind: "number", cell: (topic) => short(topic.messages) },
+    { title: "Size", kind: "number", cell: (topic) => size(topic.bytes) },
+  ];
+  const all = `${count(total, "topic")} with ${size(bytes)}`;
+  return card(
+    "Largest topics",
+    table({ label: "Largest topics", columns, rows: topics, keyOf: (topic) => topic.topic }),
+    h("p", { class: "hint foot" }, page.offers("topics") ? link(addressOf(["topics"]), all) : all),
+  );
+}
+
+function memoryCell({ memory_bytes: used, quota_bytes: quota }) {
+  if (!quota) return used ? size(used) : DASH;
+  return [size(used), " ", soft(`of ${size(quota)}`), meter(used / quota, used / quota >= 0.8 ? "warn" : "good")];
+}
+
+function capacityCard({ replicas }) {
+  const hasDisks = replicas.some((replica) => replica.disk_free_bytes);
+  if (!hasDisks && !replicas.some((replica) => replica.memory_bytes)) return null;
+  const nameOf = ({ id, group, role }) => [
+    id,
+    " ",
+    role ? soft(group && `${role} in ${group}`) : badge("no answer", "bad"),
+  ];
+  const columns = [
+    { title: "Replica", kind: "grow", cell: nameOf },
+    { title: "Memory and quota", kind: "number", cell: memoryCell },
+    hasDisks && { title: "Free disk", kind: "number", cell: (replica) => size(replica.disk_free_bytes) },
+  ];
+  return card("Capacity", table({ label: "Capacity", columns, rows: replicas, keyOf: (replica) => replica.id }));
+}
+
+function backupCard({ backups }) {
+  if (backups.length === 0) {
+    return card("Backup", h("p", { class: "hint" }, "No Logger follows this store, so it has no continuous backup."));
+  }
+  const ageOf = (seconds) => (seconds === null || seconds >= 1 ? duration(seconds) : "current");
+  const loggerOf = (one) => (one.answers ? ageOf(one.lag_seconds) : badge("no answer", "bad"));
+  const hasBucket = backups.some((one) => one.bucket_lag_seconds !== null);
+  const columns = [
+    { title: "Logger", kind: "grow", cell: (one) => [one.id, " ", soft(one.group && `of ${one.group}`)] },
+    { title: "Age of its copy", kind: "number", cell: loggerOf },
+    hasBucket && { title: "In the bucket", kind: "number", cell: (one) => ageOf(one.bucket_lag_seconds) },
+  ];
+  return card("Backup", table({ label: "Backup", columns, rows: backups, keyOf: (one) => `${one.group} ${one.id}` }));
+}
+
+function eventsCard() {
+  const item = ({ at, kind, text }) =>
+    h("li", { class: kind, "data-key": at + text }, h("time", { datetime: at }, clock(at)), h("span", null, text));
+  const list = h(
+    "ul",
+    { id: "events", class: "events", tabindex: 0, "aria-label": "Recent events" },
+    cluster.events.map(item).reverse(),
+  );
+  const none = h("p", { class: "hint" }, "Nothing has happened since this server started.");
+  return card("Recent events", cluster.events.length > 0 ? list : none);
+}

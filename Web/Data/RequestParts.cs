@@ -1,0 +1,33 @@
+using System.Web;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.WebUtilities;
+
+namespace Chorus.Web;
+
+/// <summary>Reads parameters and headers that many routes share.</summary>
+internal static class RequestParts
+{
+    /// <summary>Whether a Boolean parameter is given, and is neither <c>false</c> nor <c>0</c>.</summary>
+    public static bool IsOn(this HttpRequest request, string name) =>
+        request.Query[name].FirstOrDefault() is { } text
+        && text != "0" && !text.Equals("false", StringComparison.OrdinalIgnoreCase);
+
+    /// <summary>The bytes of each occurrence of a parameter, which need not be text.</summary>
+    public static List<byte[]> AllBytesOf(this HttpRequest request, string name)
+    {
+        List<byte[]> values = [];
+        var query = new QueryStringEnumerable(request.QueryString.Value);
+        foreach (QueryStringEnumerable.EncodedNameValuePair pair in query)
+        {
+            if (pair.DecodeName().Span.Equals(name, StringComparison.OrdinalIgnoreCase))
+                values.Add(HttpUtility.UrlDecodeToBytes(pair.EncodedValue.ToString()));
+        }
+        return values;
+    }
+
+    /// <summary>
+    /// Whether it has the header with which scripts mark their requests. A browser lets a page of another origin set
+    /// it only with the server's consent (CORS), which this server never gives.
+    /// </summary>
+    public static bool IsFromOwnScript(this HttpRequest request) => request.Headers.XRequestedWith == "XMLHttpRequest";
+}

@@ -1,0 +1,38 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
+
+namespace Chorus.Web;
+
+/// <summary><c>GET /topics</c> and <c>GET /topic/NAME</c> at a Logger, without settings and consumers.</summary>
+internal static class ArchiveRoutes
+{
+    /// <summary>Adds the routes.</summary>
+    public static void Map(IEndpointRouteBuilder routes, ArchivePages pages, DataGuard guard)
+    {
+        routes.MapGetAndHead("/topics", guard.Wrap(context => ListAsync(context, pages)));
+        routes.MapGetAndHead("/topic/{topic}", guard.Wrap(context => DescribeAsync(context, pages)));
+    }
+
+    private static async Task ListAsync(HttpContext context, ArchivePages pages)
+    {
+        string prefix = context.Request.Query["prefix"].FirstOrDefault() ?? "";
+        DataGuard.Permit(context, Encoding.UTF8.GetBytes(prefix));
+        TopicInfo[] topics = await pages.ListAsync(context.RequestAborted).ConfigureAwait(false);
+        IEnumerable<JsonObject> listed = topics
+            .Where(topic => topic.Name.StartsWith(prefix, StringComparison.Ordinal)).Select(TopicJson.Summarize);
+        await Json.AnswerAsync(context, new JsonArray([.. listed])).ConfigureAwait(false);
+    }
+
+    private static async Task DescribeAsync(HttpContext context, ArchivePages pages)
+    {
+        string name = TopicRequest.TopicOf(context);
+        TopicInfo topic = await pages.FindAsync(name, context.RequestAborted).ConfigureAwait(false)
+            ?? throw TopicProblems.NoTopic(name);
+        JsonObject json = TopicJson.Summarize(topic);
+        json["partitions"] = TopicJson.PartitionsOf(topic);
+        await Json.AnswerAsync(context, json).ConfigureAwait(false);
+    }
+}
