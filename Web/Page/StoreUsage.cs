@@ -11,10 +11,13 @@ internal sealed record StoreUsage
 
     private const string WrittenBytes = "chorus_log_written_bytes_total";
 
-    /// <summary>Messages published since the previous look; null if that is not known.</summary>
+    // A replica renews its summary of topics only now and then, so a rate over one second would jump up and down.
+    private static readonly TimeSpan MessageSpan = TimeSpan.FromSeconds(4.5);
+
+    /// <summary>The rate of publishes in the last few seconds; null if that is not known.</summary>
     public double? MessagesPerSecond { get; init; }
 
-    /// <summary>Bytes written to the log since then, for keys and messages; null if that is not known.</summary>
+    /// <summary>The rate at which the log has grown since the previous look; null if that is not known.</summary>
     public double? BytesPerSecond { get; init; }
 
     public long TopicCount { get; init; }
@@ -32,10 +35,8 @@ internal sealed record StoreUsage
     /// <summary>The consumers with most dead letters and lag.</summary>
     public required IReadOnlyList<Backlog> Consumers { get; init; }
 
-    private DateTimeOffset At { get; init; }
-
-    // By the name of the replica, because only the counters of one process can be compared.
-    private Dictionary<string, Totals> Counted { get; init; } = [];
+    // The recent ones, the oldest first.
+    private Look[] Looks { get; init; } = [];
 
     /// <summary>Sums up what the groups say.</summary>
     /// <param name="groups">All that were asked.</param>
@@ -49,12 +50,14 @@ internal sealed record StoreUsage
             if (group.Source is { } source)
                 counted[source.Id] = new(group.Topics.Published, source.Counters.GetValueOrDefault(WrittenBytes));
         }
+        var look = new Look(at, counted);
+        Look[] earlier = before?.Looks ?? [];
+        earlier = earlier[Math.Max(0, Array.FindLastIndex(earlier, one => (at - one.At).Duration() >= MessageSpan))..];
         return new StoreUsage
         {
-            At = at,
-            Counted = counted,
-            MessagesPerSecond = before?.RateUntil(at, counted, totals => totals.Messages),
-            BytesPerSecond = before?.RateUntil(at, counted, totals => totals.Bytes),
+            Looks = [.. earlier, look],
+            MessagesPerSecond = earlier.FirstOrDefault()?.RateUntil(look, totals => totals.Messages),
+            BytesPerSecond = earlier.LastOrDefault()?.RateUntil(look, totals => totals.Bytes),
             TopicCount = groups.Sum(group => group.Topics.Topics),
             TopicBytes = groups.Sum(group => (long)group.Topics.Bytes),
             Replicas = [.. groups.SelectMany(ReplicasOf)],
@@ -98,16 +101,6 @@ internal sealed record StoreUsage
         one.Topic, one.Consumer, KafkaGroupNames.IdOf(one.Consumer), one.Jobs is not null, one.Lag,
         one.Progress?.Dead ?? 0);
 
-    // A counter falls when its process restarts, or a topic is deleted.
-    private double? RateUntil(DateTimeOffset at, Dictionary<string, Totals> later, Func<Totals, ulong> counter)
-    {
-        string[] sources = [.. later.Keys.Where(Counted.ContainsKey)];
-        if (sources.Length == 0 || at <= At)
-            return null;
-        double growth = sources.Sum(id => Math.Max(0, (double)counter(later[id]) - counter(Counted[id])));
-        return growth / (at - At).TotalSeconds;
-    }
-
     /// <summary>A replica. Its figures are null if it is silent, and that of its disk also without topics.</summary>
     internal sealed record ReplicaUsage(
         string Group, string Id, string? Role, ulong? MemoryBytes, ulong? QuotaBytes, ulong? DiskFreeBytes);
@@ -121,4 +114,18 @@ internal sealed record StoreUsage
     internal sealed record Backlog(string Topic, string Consumer, string Label, bool Shared, ulong Lag, ulong Dead);
 
     private sealed record Totals(ulong Messages, ulong Bytes);
+
+    // The totals are by the name of the replica, because only the counters of one process can be compared.
+    private sealed record Look(DateTimeOffset At, Dictionary<string, Totals> Counted)
+    {
+        // A counter falls when its process restarts, or a topic is deleted.
+        public double? RateUntil(Look later, Func<Totals, ulong> counter)
+        {
+            string[] sources = [.. later.Counted.Keys.Where(Counted.ContainsKey)];
+            if (sources.Length == 0 || later.At <= At)
+                return null;
+            double growth = sources.Sum(id => Math.Max(0, (double)counter(later.Counted[id]) - counter(Counted[id])));
+            return growth / (later.At - At).TotalSeconds;
+        }
+    }
 }

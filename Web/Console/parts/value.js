@@ -126,5 +126,5 @@ export function exactTime(time) {
   const date = new Date(time);
   // A producer may give any number as its time.
   if (Number.isNaN(date.getTime())) return String(time);
-  return [dateAndClock(date), " ", soft(date.toISOString())];
+  return [dateAndClock(date), " ", h("small", { class: "unbroken" }, date.toISOString())];
 }

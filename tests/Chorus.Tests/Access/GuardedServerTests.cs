@@ -52,7 +52,7 @@ public sealed class GuardedServerTests(GuardedServer server)
     [Theory]
     [InlineData("monitor", false, false, "[]")]
     [InlineData("reader", true, false, "[]")]
-    [InlineData("limited-writer", true, true, """["also/","own/"]""")]
+    [InlineData("limited-writer", true, true, """["also/","own/","team_"]""")]
     public async Task A_caller_can_ask_what_its_token_allows(string name, bool reads, bool writes, string prefixes)
     {
         using HttpResponseMessage response = await server[name].SendAsync("GET", "/access");
