@@ -8,7 +8,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 PATIENCE_SECONDS = 90
 FLAGS = [
@@ -59,7 +59,7 @@ class Browser:
         self.unread = b""
         self.errors: list[str] = []
 
-    def __enter__(self) -> "Browser":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -100,9 +100,10 @@ class Browser:
 class Tab:
     """A page in a window of its own, so that it counts as visible."""
 
-    def __init__(self, browser: Browser) -> None:
+    def __init__(self, browser: Browser, context: str | None = None) -> None:
         self.browser = browser
-        self.target = browser.call("Target.createTarget", url="about:blank", newWindow=True)["targetId"]
+        place = {"browserContextId": context} if context else {}
+        self.target = browser.call("Target.createTarget", url="about:blank", newWindow=True, **place)["targetId"]
         self.session = browser.call("Target.attachToTarget", targetId=self.target, flatten=True)["sessionId"]
         for domain in ("Runtime", "Log"):
             self.call(f"{domain}.enable")
@@ -111,9 +112,6 @@ class Tab:
 
     def call(self, method: str, **params: Any) -> Any:
         return self.browser.call(method, self.session, **params)
-
-    def close(self) -> None:
-        self.browser.call("Target.closeTarget", targetId=self.target)
 
     def resize(self, width: int, height: int, scheme: str = "light") -> None:
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)

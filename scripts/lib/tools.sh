@@ -9,6 +9,8 @@ kubernetes=$root/artifacts/kubernetes
 seaweedfs=$root/artifacts/seaweedfs
 minio=$root/artifacts/minio
 kafka_node=$root/artifacts/kafka-node
+biome=$root/artifacts/biome
+biome_version=2.6.9
 
 # has TOOL
 has() {
@@ -19,6 +21,9 @@ has() {
     kafka-python) /usr/bin/python3 -c 'import kafka' ;;
     kafka-node) (cd "$kafka_node" && node -e 'import("kafkajs"); import("@platformatic/kafka")') ;;
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
+    biome) [ "$("$biome/node_modules/.bin/biome" --version)" = "Version: $biome_version" ] ;;
+    nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
+    browser) has chromium && has nginx && has kcat && has openssl && has libzmq ;;
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
@@ -49,6 +54,9 @@ install_tool() {
       command -v npm || apt_install npm
       npm install --prefix "$kafka_node" --ignore-scripts --no-audit --no-fund kafkajs@2.2.4 @platformatic/kafka@1.35.0 ;;
     ruff | mypy) micromamba create -y -p "$linters" --override-channels -c conda-forge ruff mypy ;;
+    biome)
+      command -v npm || apt_install npm
+      npm install --prefix "$biome" --ignore-scripts --no-audit --no-fund "@biomejs/biome@$biome_version" ;;
     seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;
     namespaces) apt_install iproute2 ;;
@@ -58,7 +66,7 @@ install_tool() {
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
-    chromedriver) apt_install chromium chromium-driver ;;
+    browser) apt_install chromium nginx-light kcat openssl ;;
     linker) apt_install gcc libc6-dev ;;
     wine) apt_install wine wine64 ;;
     *) apt_install "$1" ;;
@@ -78,4 +86,4 @@ bring() {
 }
 
 # lint TOOL: the folder of the linters also has a Python, which no other stage may pick up.
-lint() { PATH=$PATH:$linters/bin "$root/scripts/lint" "$1"; }
+lint() { PATH=$biome/node_modules/.bin:$PATH:$linters/bin "$root/scripts/lint" "$1"; }
