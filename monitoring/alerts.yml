@@ -200,7 +200,7 @@ groups:
         annotations:
           summary: "{{ $labels.observer }} has trouble with its bucket"
           description: Client status names the cause. Until it is fixed, a restore may lack the newest writes, the Logger's disk may fill, and readers of old messages may wait.
-      # Every replica reports the consumers. Client doctor and the live page have the same thresholds.
+      # Every replica reports the consumers. Client doctor and the console have the same thresholds.
       # These two times are those of the log, which can lag behind the clock by days.
       - alert: ChorusNewDeadLetters
         expr: |
