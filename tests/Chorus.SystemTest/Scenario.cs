@@ -98,6 +98,12 @@ internal sealed class Scenario(Run run, World world)
     private async Task PlayOrdersAsync(Pipeline pipeline)
     {
         await using var store = new KeyValueStore(world.Kv.Options);
+        // A failure must be recorded before the store is disposed, or the producer's error would take its place.
+        await run.AllAsync(PlayOrdersAsync(pipeline, store));
+    }
+
+    private async Task PlayOrdersAsync(Pipeline pipeline, KeyValueStore store)
+    {
         await world.Kv.ClientAsync("topic", "create", Shop.Orders, "-partitions", "4", "-size", "64M");
         Array.ForEach(pipeline.Billers, pipeline.Start);
         Task placing = run.Spawn("the producer", () => pipeline.PlaceAsync(store));
