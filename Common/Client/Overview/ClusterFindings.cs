@@ -188,8 +188,9 @@ internal static class ClusterFindings
         long ms = status.Leader is { } leader ? -leader.Status!.ClockAheadMs : aheadMs.MinBy(Math.Abs);
         return FindingCatalogue.LogTimeDiffers.Of(
             $"the time in the log is {ShardClocks.Lead(ms)} the clocks of its members",
-            "If their clocks are right, one was wrong earlier, and the log corrects itself in "
-                + $"{ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted");
+            "Check their clocks first. If they are right, one was wrong earlier or a single voter was off for days, "
+                + $"and the log corrects itself in {ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted"
+                + (ms < 0 ? "; docs/operations.md says how to catch up at once with -trust-clock" : ""));
     }
 
     // A replica counts stalls and losses only since its own start, so one that has just restarted must not hide them.

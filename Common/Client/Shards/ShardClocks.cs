@@ -28,8 +28,12 @@ internal static class ShardClocks
     private const int CatchUpFactor = 4;
 
     /// <summary>How long a log needs to reach its leader's clock, in words.</summary>
-    public static string CatchUpTime(long differenceMs) =>
-        $"about {(Math.Abs(differenceMs) * CatchUpFactor / 60_000) + 1} min";
+    public static string CatchUpTime(long differenceMs) => (Math.Abs(differenceMs) * CatchUpFactor / 60_000) switch
+    {
+        < 6 * 60 and var minutes => $"about {minutes + 1} min",
+        < 3 * 24 * 60 and var minutes => $"about {minutes / 60} hours",
+        var minutes => $"about {minutes / (24 * 60)} days",
+    };
 
     /// <summary>A difference of times, as in <c>2.5 s ahead of</c>.</summary>
     public static string Lead(long aheadMs) => string.Create(
