@@ -44,8 +44,14 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         {
             JsonObject json = Summarize(topic, consumer);
             json["topic"] = topic.Name;
+            // Any writer can give a consumer such a name. Only an ordered consumer, whose record does not say where its
+            // letters go, is therefore shown with another topic than its own.
+            string own = consumer.Shared is { DeadLetters.Length: > 0 } shared
+                ? shared.DeadLetters
+                : JobRules.DeadLettersOf(topic.Name, consumer.Name);
             (string? name, long count) = letters[JobRules.ReplayerOf(topic.Name, consumer.Name)]
-                .OrderByDescending(one => one.Count).FirstOrDefault();
+                .Where(one => one.Name == own || consumer.Shared is null)
+                .OrderByDescending(one => (one.Name == own && one.Count > 0, one.Count)).FirstOrDefault();
             if (name is not null)
                 json["dead_letters"] = new JsonObject { ["topic"] = name, ["count"] = count };
             list.Add((JsonNode)json);

@@ -40,10 +40,14 @@ export function resetConsumer(page, consumer, onDone) {
       ]);
       const effects = found.partitions.map(({ partition, offset }) => {
         const oldest = page.access.history ? 0 : topic.partitions[partition].first;
-        return effectOf(now, now.partitions[partition], Math.max(oldest, offset));
+        const position = now.partitions[partition];
+        // Without a commit, a Kafka group may begin at the oldest message, although it reports no lag.
+        const lag = position.uncommitted ? position.end - topic.partitions[partition].first : position.lag;
+        return effectOf(now, { ...position, lag }, Math.max(oldest, offset));
       });
       const total = (name) => effects.reduce((sum, effect) => sum + effect[name], 0);
-      const amount = (name) => `${now.jobs || topic.compact ? "up to " : ""}${count(total(name), "message")}`;
+      const isEstimate = now.jobs || topic.compact || now.partitions.some((position) => position.uncommitted);
+      const amount = (name) => `${isEstimate ? "up to " : ""}${count(total(name), "message")}`;
       const sentences = [
         total("skipped") > 0 && `It skips ${amount("skipped")}, which this consumer will never handle.`,
         total("repeated") > 0 && `It repeats ${amount("repeated")}.`,

@@ -73,6 +73,9 @@ export function ask(page, { title, fields = [], action, preview = () => null, ru
     event.preventDefault();
     if (submit.disabled) return;
     submit.disabled = true;
+    // Typing would start a preview, which enables the button again.
+    const inputs = [...form.elements].filter((input) => input !== cancel);
+    for (const input of inputs) input.inert = true;
     try {
       toast(await run(values(), signal));
       dialog.close();
@@ -80,6 +83,7 @@ export function ask(page, { title, fields = [], action, preview = () => null, ru
       // The dialog may have been closed meanwhile, and a failure must not go unnoticed.
       if (signal.aborted) toast(`${title} has failed: ${error.detail ?? error}`);
       update(failure, problemBox(error));
+      for (const input of inputs) input.inert = false;
       submit.disabled = false;
     }
   }

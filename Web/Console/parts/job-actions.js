@@ -54,7 +54,8 @@ export class JobActions {
       action: "Give up",
       preview: () => ({ text, losesData: running !== "" }),
       run: async () => {
-        await this.#post("give-up", job);
+        // The server chooses the topic. The one that is shown may be a guess, and readable by others.
+        await this.#post("give-up", job, { dead_letters: undefined });
         this.onDone();
         return `Gave up job ${job.offset}.`;
       },
@@ -72,7 +73,8 @@ export class JobActions {
         const { consumers } = await get(topicPath(topic), {}, signal);
         others = consumers.filter((one) => isOrdinary(one) && one.consumer !== consumer).map(labelOf);
         const warning = others.length > 0 ? ` Its other consumers get that a second time: ${others.join(", ")}.` : "";
-        return { text: `This publishes ${what} to ${topic} again.${warning}`, losesData: others.length > 0 };
+        const source = this.deadLetters ? ` from ${this.deadLetters}` : "";
+        return { text: `This publishes ${what}${source} to ${topic} again.${warning}`, losesData: others.length > 0 };
       },
       run: (_, signal) => run({ all: others.length > 0 }, signal).finally(this.onDone),
     });

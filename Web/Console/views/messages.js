@@ -15,6 +15,7 @@ import { exactTime, messageContent, preview, wholeText } from "../parts/value.js
 
 const PAGE_ROWS = 50;
 const ROWS_MAX = 500;
+const TAIL_SEARCH_MESSAGES = 1000;
 const TAIL_MS = 1_000;
 
 export function messagesTab(page, element, topic) {
@@ -154,7 +155,9 @@ async function follow(page, { topic: name }, options, list) {
     try {
       const topic = await get(topicPath(name), {}, signal);
       const isSame = seen?.id === topic.id;
-      const floors = isSame ? seen.partitions.map((range) => range.end) : undefined;
+      // A search for something rare would otherwise read the whole topic before the tail begins.
+      const recent = topic.partitions.map((range) => Math.max(range.first, range.end - TAIL_SEARCH_MESSAGES));
+      const floors = isSame ? seen.partitions.map((range) => range.end) : options.filter ? recent : undefined;
       const scan = new Scan(topic, { ...options, floors });
       const fresh = [];
       await scan.take(PAGE_ROWS, fresh, signal);
