@@ -128,7 +128,8 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             await replica.SetAsync(0, 5);
             Waiting.Poll(() => Listing() is { Bases.Count: 2 }, "the replica has taken a snapshot on request");
             early = await SetAndUploadAsync(replica, 5);
-            between = DateTimeOffset.UtcNow;
+            // The time in the log may be a little behind this clock.
+            between = DateTimeOffset.UnixEpoch.AddMicroseconds(Listing()!.Log[^1].TimeMicros);
             await SetAndUploadAsync(replica, 10);
             await SetAndUploadAsync(replica, 15);
         }
@@ -236,7 +237,11 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         using var root = new S3Bucket(_address, Key, default);
         root.List("").ToList().ForEach(listed => root.Delete(listed.Key));
 
-        Waiting.Poll(() => Listing() is { Bases.Count: > 0, Log.Count: > 0 }, "the bucket is filled again");
+        // An audit in the middle of the deletions may lead to a new base, which makes the log before it needless.
+        Waiting.Poll(
+            () => Listing() is { Bases: [.., var newest] } listing
+                && (listing.Log.Count > 0 || newest.Index >= status.AppliedIndex),
+            "the bucket is filled again");
         await ClaimedAsync(moved, logger);
         Assert.Contains($"at index {status.AppliedIndex}", Restore(0, ["-to", $"{status.AppliedIndex}"]).Out);
     }

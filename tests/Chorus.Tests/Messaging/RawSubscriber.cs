@@ -115,6 +115,8 @@ internal sealed class RawSubscriber : IDisposable
         byte[] pings = new byte[count * pingBytes];
         for (int i = 0; i < pings.Length; i += pingBytes)
             ping.CopyTo(pings, i);
+        // The other end works through a million pings slowly on a busy machine.
+        _stream.WriteTimeout = (int)Waiting.Patience.TotalMilliseconds;
         _stream.Write(pings);
         _stream.ReadTimeout = 10_000;
         byte[] buffer = new byte[1 << 16];
