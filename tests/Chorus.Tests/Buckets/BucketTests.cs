@@ -129,7 +129,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             Waiting.Poll(() => Listing() is { Bases.Count: 2 }, "the replica has taken a snapshot on request");
             early = await SetAndUploadAsync(replica, 5);
             // The time in the log may be a little behind this clock.
-            between = DateTimeOffset.UnixEpoch.AddMicroseconds(Listing()!.Log[^1].TimeMicros);
+            between = DateTimeOffset.UnixEpoch.AddMicroseconds(Listing()!.Log[^1].TimeMicros + 1_000);
             await SetAndUploadAsync(replica, 10);
             await SetAndUploadAsync(replica, 15);
         }
