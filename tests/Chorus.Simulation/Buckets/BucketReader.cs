@@ -57,7 +57,8 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
         [
             .. loggers.SelectMany(logger => logger.RunningArchive?.Find(Target.Files, Target.Partition)?.Extents ?? [])
                 .Select(extent => extent.Content),
-            .. run.Watch.Folder.List(prefix).Select(listed => ExtentObject.Parse(listed.Key)!.Value)
+            .. run.Watch.Folder.List(prefix).Where(listed => !run.HasJustAppeared(listed.Key))
+                .Select(listed => ExtentObject.Parse(listed.Key)!.Value)
                 .Where(stored => !starts.Hides(stored)).Select(stored => stored.Content),
         ];
     }

@@ -17,10 +17,14 @@ internal sealed class BucketRun : IClock
     private const int NestingMax = 3;
     private const long Second = 1_000_000;
 
+    // A Logger relies on a listing for two seconds, or for twice as long as the listing took.
+    private const long ListingValidMicros = 10 * Second;
+
     private readonly SeededRandom _random;
     private readonly UploadingLogger[] _loggers;
     private readonly double _faultRate;
     private readonly bool _losesObjects;
+    private readonly Dictionary<string, long> _appearedMicros = [];
     private long _downUntilMicros;
     private bool _isCalm;
     private bool _damagesObjects;
@@ -203,6 +207,10 @@ internal sealed class BucketRun : IClock
         return reader;
     }
 
+    /// <summary>Whether a delayed put has just brought an object of which no running Logger may know.</summary>
+    public bool HasJustAppeared(string key) =>
+        _appearedMicros.TryGetValue(key, out long micros) && MonotonicMicros < micros + ListingValidMicros;
+
     /// <summary>Prints an event, if that is wanted.</summary>
     public void Trace(string what) => Live?.WriteLine($"{MonotonicMicros / 1_000,8} ms  {what}");
 
@@ -262,6 +270,9 @@ internal sealed class BucketRun : IClock
     {
         (string key, byte[] bytes) = DelayedPuts[number];
         DelayedPuts.RemoveAt(number);
+        Trace("a delayed put takes effect");
+        if (Bucket.Get(key) is null)
+            _appearedMicros[key[(key.IndexOf('/') + 1)..]] = MonotonicMicros;
         Bucket.Put(key, bytes);
     }
 

@@ -53,5 +53,7 @@ public sealed class KeptSeedTests
     [InlineData(4_330_766)]
     // The check overlooked a damaged base, which the Logger took for the oldest one.
     [InlineData(1_752_066_898)]
-    public void A_seed_that_has_failed_stays_clean(int seed) => Seeds.AssertClean(seed, seed);
+    // A put that had timed out a minute earlier brought a lost object back, just after a Logger had listed the gap.
+    [InlineData(2_626_673_340)]
+    public void A_seed_that_has_failed_stays_clean(long seed) => Seeds.AssertClean(seed, seed);
 }

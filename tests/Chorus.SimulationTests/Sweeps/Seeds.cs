@@ -8,7 +8,7 @@ public static class Seeds
 {
     private const int PerTest = 25;
 
-    private static readonly ConcurrentDictionary<int, Lazy<SimulationResult>> Results = [];
+    private static readonly ConcurrentDictionary<long, Lazy<SimulationResult>> Results = [];
 
     public static TheoryData<int, int> First => Ranges(1, 50);
 
@@ -18,12 +18,12 @@ public static class Seeds
     public static TheoryData<int, int> Newest => Ranges(60_001, 60_025);
 
     /// <summary>Runs a seed once, however many tests look at it.</summary>
-    internal static SimulationResult ResultOf(int seed) =>
+    internal static SimulationResult ResultOf(long seed) =>
         Results.GetOrAdd(seed, _ => new(() => SimulatedRun.Run((ulong)seed, new SimulationOptions()))).Value;
 
-    public static void AssertClean(int first, int last)
+    public static void AssertClean(long first, long last)
     {
-        for (int seed = first; seed <= last; seed++)
+        for (long seed = first; seed <= last; seed++)
         {
             SimulationResult result = ResultOf(seed);
             Assert.True(
