@@ -15,8 +15,11 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Exit codes: something did not work; a write is lost, or an answer, a state or a log is wrong.</summary>
     public const int Failed = 1, Wrong = 4;
 
-    /// <summary>Limit of every wait. It is long so that a loaded machine fails no run.</summary>
+    /// <summary>Limit of every request. It is long so that a loaded machine fails no run.</summary>
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
+
+    // Reaching a state may take several requests and the start of a process.
+    private static readonly TimeSpan WaitMax = 3 * Deadline;
 
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly CancellationTokenSource _stop = new();
@@ -113,11 +116,11 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Waits until a function names no obstacle. The last obstacle explains a timeout.</summary>
     public async Task UntilClearAsync(string what, Func<Task<string?>> obstacle, int exitCode = Failed)
     {
-        TimeSpan end = Now + Deadline;
+        TimeSpan end = Now + WaitMax;
         while (await obstacle() is { } reason)
         {
             if (Now > end)
-                throw new ViolationException($"waited {Deadline.TotalSeconds} s until {what}: {reason}", exitCode);
+                throw new ViolationException($"waited {WaitMax.TotalSeconds} s until {what}: {reason}", exitCode);
             await PauseAsync(150);
         }
     }
