@@ -41,10 +41,13 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             Limit = LimitOf(context),
             KeysOnly = keysOnly,
             BytesMax = FirstBytes,
+            ValueBytesMax = shorten,
         };
         KeyQueries queries = await QueriesAsync(context, withDetails && !keysOnly).ConfigureAwait(false);
         KeyPage page = await queries.ListAsync(listing).ConfigureAwait(false);
-        while (page.Next is not null && page.Entries.Count < listing.Limit && listing.BytesMax * Growth <= PageBytesMax)
+        // A caller that shortens wants a cheap page. It gets a short one from a replica that sends whole values.
+        while (shorten is null && page.Next is not null && page.Entries.Count < listing.Limit
+            && listing.BytesMax * Growth <= PageBytesMax)
         {
             listing = listing with { BytesMax = listing.BytesMax * Growth };
             budget.Hold(context, (long)Copies * listing.BytesMax);

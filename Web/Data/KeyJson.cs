@@ -47,7 +47,10 @@ internal static class KeyJson
     {
         json.WriteStartObject();
         Write(json, "key", entry.Key.Span);
-        WriteShortened(json, "value", entry.Value.Span, bytesMax);
+        if (entry.WholeBytes is { } wholeBytes)
+            WriteBeginning(json, "value", entry.Value.Span, wholeBytes);
+        else
+            WriteShortened(json, "value", entry.Value.Span, bytesMax);
         EndEntry(json, entry);
     }
 
@@ -83,25 +86,20 @@ internal static class KeyJson
     public static void WriteShortened(Utf8JsonWriter json, string name, ReadOnlySpan<byte> bytes, int bytesMax)
     {
         if (bytes.Length <= bytesMax)
-        {
             Write(json, name, bytes);
-            return;
-        }
-        if (Utf8.IsValid(bytes))
-        {
-            // Text must not end within a character.
-            while ((bytes[bytesMax] & 0xC0) == 0x80)
-                bytesMax--;
-            json.WriteString(name, bytes[..bytesMax]);
-        }
         else
-        {
-            json.WriteBase64String(name + BinarySuffix, bytes[..bytesMax]);
-        }
-        json.WriteNumber(name + "_bytes", bytes.Length);
+            WriteBeginning(json, name, bytes[..bytesMax], bytes.Length);
     }
 
     /// <summary>A time as text.</summary>
     public static string TimeOf(DateTimeOffset time) =>
         time.UtcDateTime.ToString("yyyy-MM-ddTHH:mm:ss.fffZ", CultureInfo.InvariantCulture);
+
+    private static void WriteBeginning(Utf8JsonWriter json, string name, ReadOnlySpan<byte> beginning, int wholeBytes)
+    {
+        // A text that is cut off within a character is still a text.
+        bool isSplit = Rune.DecodeLastFromUtf8(beginning, out _, out int lastBytes) == OperationStatus.NeedMoreData;
+        Write(json, name, isSplit && Utf8.IsValid(beginning[..^lastBytes]) ? beginning[..^lastBytes] : beginning);
+        json.WriteNumber(name + "_bytes", wholeBytes);
+    }
 }

@@ -90,6 +90,9 @@ public sealed record KeyEntry(
     ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value, ulong Version, uint Flags, DateTimeOffset? Expires,
     TimeSpan? Left)
 {
+    /// <summary>The length of the whole value, if a listing has cut <see cref="Value"/> off.</summary>
+    internal int? WholeBytes { get; private init; }
+
     /// <summary>
     /// Decodes the entry in the result of <c>KvClient.ReadAsync</c>, or of an edit whose condition failed. Null if the
     /// result has no entry.
@@ -102,5 +105,8 @@ public sealed record KeyEntry(
     internal static KeyEntry From(KvEntry entry) => new(
         entry.Key.Memory, entry.Value.Memory, entry.Version, entry.Flags,
         entry.ExpiresMs == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds((long)entry.ExpiresMs),
-        entry.ExpiresMs == 0 ? null : TimeSpan.FromMilliseconds(entry.LeftMs));
+        entry.ExpiresMs == 0 ? null : TimeSpan.FromMilliseconds(entry.LeftMs))
+    {
+        WholeBytes = entry.WholeBytes == 0 ? null : (int)entry.WholeBytes,
+    };
 }

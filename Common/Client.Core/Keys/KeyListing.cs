@@ -20,6 +20,9 @@ public sealed record KeyListing
 
     /// <summary>Most bytes of keys and values in a page; 0: the server's limit.</summary>
     internal int BytesMax { get; init; }
+
+    /// <summary>The server cuts longer values off here, unless it is older than 0.7.0; null: whole values.</summary>
+    internal int? ValueBytesMax { get; init; }
 }
 
 /// <summary>Entries in byte order of their keys, all read at one index of the log.</summary>

@@ -27,6 +27,8 @@ internal sealed class KeyQueries(Func<byte[], ValueTask<ClientResult>> ask, Func
             BytesMax = (uint)listing.BytesMax,
             KeysOnly = listing.KeysOnly,
         };
+        if (listing.ValueBytesMax is { } valueBytesMax)
+            query.ValueBytesMax = (uint)valueBytesMax;
         KvEntries page;
         ClientResult result;
         do

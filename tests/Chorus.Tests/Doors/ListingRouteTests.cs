@@ -15,6 +15,23 @@ public sealed class ListingRouteTests(DoorServers servers) : IDisposable
     public void Dispose() => _program.Dispose();
 
     [Fact]
+    public async Task A_page_of_shortened_values_is_not_limited_by_their_whole_length()
+    {
+        // Together they have more than the 16 MiB of a page, so the replica itself must cut them off.
+        string value = new('é', 1 << 19);
+        await using var kv = new KvClient(servers.ClientAddress);
+        await Task.WhenAll(Enumerable.Range(0, 18).Select(async n => await kv.SetAsync($"long/{n}", value)));
+
+        JsonArray page = JsonNode.Parse(await servers.Http.GetStringAsync("key?prefix=long/&details&shorten=5"))!
+            .AsArray();
+
+        await Task.WhenAll(Enumerable.Range(0, 18).Select(async n => await kv.DeleteAsync($"long/{n}")));
+        Assert.Equal(
+            Enumerable.Repeat(("éé", 1 << 20), 18),
+            page.Select(entry => ((string)entry!["value"]!, (int)entry["value_bytes"]!)));
+    }
+
+    [Fact]
     public async Task No_read_of_several_keys_shows_half_a_transaction()
     {
         await using var kv = new KvClient(servers.ClientAddress);

@@ -227,9 +227,9 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
         JsonNode message = (await AskAsync("GET shortened/messages?shorten=4"))["messages"]![0]!;
         Assert.Equal(("aé", 5), ((string)message["value"]!, (int)message["value_bytes"]!));
         Assert.Null(message["key_bytes"]);
-        (await servers.Http.PutAsync("key/shortened", new ByteArrayContent([1, 2, 3, 255]), _stop.Token)).Dispose();
+        (await servers.Http.PutAsync("key/shortened", new ByteArrayContent([1, 2, 255, 4]), _stop.Token)).Dispose();
         JsonNode entry = JsonNode.Parse(await servers.Http.GetStringAsync("key?prefix=shortened&details&shorten=3"))!;
-        Assert.Equal(("AQID", 4), ((string)entry[0]!["value_base64"]!, (int)entry[0]!["value_bytes"]!));
+        Assert.Equal(("AQL/", 4), ((string)entry[0]!["value_base64"]!, (int)entry[0]!["value_bytes"]!));
     }
 
     [Fact]

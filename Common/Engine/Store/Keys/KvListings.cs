@@ -25,7 +25,7 @@ internal sealed class KvListings(KvStore store)
         {
             bool skips = store.IsDue(place) || store.IsHidden(place);
             if (!skips)
-                length += LengthOf(place, query.KeysOnly);
+                length += LengthOf(place, query.KeysOnly, query.ValueBytesMax);
             if (skips ? ++skipped > SkippedMax : count == query.Limit || (count > 0 && length > query.BytesMax))
             {
                 new KvEntries { NextAfter = ByteString.CopyFrom(table.KeyAt(last)) }.WriteTo(response);
@@ -34,7 +34,7 @@ internal sealed class KvListings(KvStore store)
             last = place;
             if (skips)
                 continue;
-            KvEntryWriter.WriteNested(response, store, place, table.KeyAt(place), !query.KeysOnly);
+            KvEntryWriter.WriteNested(response, store, place, table.KeyAt(place), !query.KeysOnly, query.ValueBytesMax);
             count++;
         }
         return Code.Ok;
@@ -75,10 +75,10 @@ internal sealed class KvListings(KvStore store)
         return Code.Ok;
     }
 
-    private int LengthOf(int place, bool keysOnly)
+    private int LengthOf(int place, bool keysOnly, int valueBytesMax = int.MaxValue)
     {
         ref KvTable.Entry entry = ref store.Entries.At(place);
-        return entry.KeyLength + (keysOnly ? 0 : entry.ValueLength);
+        return entry.KeyLength + (keysOnly ? 0 : Math.Min(entry.ValueLength, valueBytesMax));
     }
 
     private readonly ref struct Query
@@ -86,6 +86,7 @@ internal sealed class KvListings(KvStore store)
         public readonly ReadOnlySpan<byte> After;
         public readonly int Limit = KvListing.EntriesDefault;
         public readonly int BytesMax = KvListing.BytesMax;
+        public readonly int ValueBytesMax = int.MaxValue;
         public readonly bool KeysOnly;
 
         public Query(ReadOnlySpan<byte> bytes)
@@ -103,6 +104,9 @@ internal sealed class KvListings(KvStore store)
                         break;
                     case (KvCommand.BytesMaxFieldNumber, 0) when fields.Number > 0:
                         BytesMax = (int)Math.Min(fields.Number, KvListing.BytesMax);
+                        break;
+                    case (KvCommand.ValueBytesMaxFieldNumber, 0):
+                        ValueBytesMax = (int)Math.Min(fields.Number, int.MaxValue);
                         break;
                     case (KvCommand.KeysOnlyFieldNumber, 0):
                         KeysOnly = fields.Number != 0;

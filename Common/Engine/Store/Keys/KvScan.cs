@@ -91,32 +91,36 @@ internal static class KvEntryWriter
     {
         Span<byte> numbers = stackalloc byte[NumbersBytesMax];
         numbers = numbers[..WriteNumbers(numbers, store, place)];
-        WriteParts(into, store, place, key, withValue: true, numbers);
+        WriteParts(into, key, place < 0 ? default : store.Entries.ValueAt(place), numbers);
     }
 
-    /// <summary>Writes it as a part of <see cref="KvEntries"/>, and returns its length.</summary>
+    /// <summary>
+    /// Writes it as a part of <see cref="KvEntries"/>, with the beginning of a longer value, and returns its length.
+    /// </summary>
     public static int WriteNested(
-        IBufferWriter<byte> into, KvStore store, int place, ReadOnlySpan<byte> key, bool withValue)
+        IBufferWriter<byte> into, KvStore store, int place, ReadOnlySpan<byte> key, bool withValue,
+        int valueBytesMax = int.MaxValue)
     {
         Span<byte> numbers = stackalloc byte[NumbersBytesMax];
-        numbers = numbers[..WriteNumbers(numbers, store, place)];
-        int length = WireWriter.FieldLength(key.Length) + numbers.Length
-            + (withValue ? WireWriter.FieldLength(store.Entries.At(place).ValueLength) : 0);
+        int numbersBytes = WriteNumbers(numbers, store, place);
+        ReadOnlySpan<byte> value = withValue ? store.Entries.ValueAt(place) : default;
+        if (value.Length > valueBytesMax)
+        {
+            numbersBytes +=
+                WireWriter.WriteField(numbers[numbersBytes..], KvEntry.WholeBytesFieldNumber, (ulong)value.Length);
+            value = value[..valueBytesMax];
+        }
+        int length = WireWriter.FieldLength(key.Length) + WireWriter.FieldLength(value.Length) + numbersBytes;
         into.Advance(WireWriter.WriteDelimiter(into.GetSpan(8), KvEntries.EntriesFieldNumber, length));
-        WriteParts(into, store, place, key, withValue, numbers);
+        WriteParts(into, key, value, numbers[..numbersBytes]);
         return length;
     }
 
     private static void WriteParts(
-        IBufferWriter<byte> into, KvStore store, int place, ReadOnlySpan<byte> key, bool withValue,
-        ReadOnlySpan<byte> numbers)
+        IBufferWriter<byte> into, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, ReadOnlySpan<byte> numbers)
     {
         into.Advance(WireWriter.WriteField(into.GetSpan(key.Length + 8), KvEntry.KeyFieldNumber, key));
-        if (withValue && place >= 0)
-        {
-            ReadOnlySpan<byte> value = store.Entries.ValueAt(place);
-            into.Advance(WireWriter.WriteField(into.GetSpan(value.Length + 8), KvEntry.ValueFieldNumber, value));
-        }
+        into.Advance(WireWriter.WriteField(into.GetSpan(value.Length + 8), KvEntry.ValueFieldNumber, value));
         into.Write(numbers);
     }
 
