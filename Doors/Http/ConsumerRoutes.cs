@@ -62,7 +62,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     public async Task GetAsync(HttpContext context)
     {
         JsonObject json = await DescribeAsync(context, context.Request.IsOn("members")).ConfigureAwait(false);
-        if (!TopicConditions.Of(context).IsNotModified(context))
+        if (!TopicConditions.Of(context).IsNotModified(context, (ulong)json["topic_id"]!))
             await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
     }
 
@@ -80,7 +80,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
-        TopicConditions.Of(context).Check(stored is not null);
+        TopicConditions.Of(context).Check(topic.Id, exists: stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
         if (stored is null && from is null && pages.ServesHistory)
@@ -148,6 +148,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
                 TopicProblems.Of(TopicReply.Types.Failure.NoConsumer, $"topic {name} has no consumer {consumer}"));
         await KafkaGroupCheck.CountMembersAsync(requests.Client, [found], context.RequestAborted).ConfigureAwait(false);
         JsonObject json = Summarize(topic, found);
+        json["topic_id"] = topic.Id;
         json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
         json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject
         {

@@ -71,6 +71,7 @@ internal sealed class OffsetRoutes(TopicRequests requests, ITopicPages pages, Bo
     {
         TopicInfo topic = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false)
             ?? throw TopicProblems.NoTopic(name);
+        TopicConditions.Of(context).CheckId(topic.Id);
         return await place.FindAsync(pages, name, topic, partition, context.RequestAborted).ConfigureAwait(false);
     }
 }

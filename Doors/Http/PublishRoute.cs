@@ -127,7 +127,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             return divides ? await requests.OpenAsync(topic).ConfigureAwait(false) : null;
         // A step with the id of its topic does not create one.
         TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
-        conditions.Check(found is not null);
+        conditions.Check(found?.Id, exists: found is not null);
         return TopicRequests.ResultOf(found!);
     }
 

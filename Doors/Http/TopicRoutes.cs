@@ -72,14 +72,16 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         if (conditions.MustBeMissing)
         {
             TopicInfo? topic = await requests.FindAsync(step.Topic, true, context.RequestAborted).ConfigureAwait(false);
-            conditions.Check(topic is not null
-                && (step.Kind == Kind.Delete || topic.Consumers.Any(one => one.Name == step.Consumer)));
+            bool exists = topic is not null
+                && (step.Kind == Kind.Delete || topic.Consumers.Any(one => one.Name == step.Consumer));
+            conditions.Check(topic?.Id, exists);
             return;
         }
+        step.TopicId = conditions.TopicId;
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
         if (reply.Failure is not (Failure.None or Failure.NoTopic or Failure.NoConsumer))
             throw new ProblemException(TopicProblems.Of(reply));
-        conditions.Check(reply.Failure == Failure.None);
+        conditions.Check(reply.Failure == Failure.NoTopic ? null : step.TopicId, exists: reply.Failure == Failure.None);
     }
 
     /// <summary>Describes a topic with its consumers.</summary>
@@ -157,7 +159,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     private async Task ListAsync(HttpContext context)
     {
         string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
-        if (TopicConditions.Of(context).IsNotModified(context))
+        if (TopicConditions.Of(context).IsNotModified(context, topicId: null))
             return;
         IReadOnlyList<TopicInfo> topics =
             await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);
@@ -169,7 +171,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         string name = TopicRequest.TopicOf(context);
         TopicInfo topic = await requests.DescribeAsync(name, context.RequestAborted).ConfigureAwait(false)
             ?? throw TopicProblems.NoTopic(name);
-        if (!TopicConditions.Of(context).IsNotModified(context))
+        if (!TopicConditions.Of(context).IsNotModified(context, topic.Id))
             await RespondAsync(context, budget, Describe(topic)).ConfigureAwait(false);
     }
 
@@ -183,7 +185,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         if (conditions.MustExist)
         {
             TopicInfo? found = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false);
-            conditions.Check(found is not null);
+            conditions.Check(found?.Id, exists: found is not null);
             await ChangeAsync(step, found!.Id, (uint)found.Partitions.Count).ConfigureAwait(false);
         }
         else

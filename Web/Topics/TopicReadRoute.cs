@@ -60,9 +60,12 @@ internal sealed class TopicReadRoute(
         };
         try
         {
-            if (TopicConditions.Of(context) is { Any: true } conditions && conditions.IsNotModified(
-                context, await pages.FindAsync(topic, stop.Token).ConfigureAwait(false) is not null))
-                return;
+            if (TopicConditions.Of(context) is { Any: true } conditions)
+            {
+                TopicInfo? found = await pages.FindAsync(topic, stop.Token).ConfigureAwait(false);
+                if (conditions.IsNotModified(context, found?.Id, exists: found is not null))
+                    return;
+            }
             await (isStream ? guard.StreamAsync(() => response.StreamAsync(limit ?? long.MaxValue))
                 : wait > TimeSpan.Zero ? guard.StreamAsync(() => response.PageAsync(limit ?? LimitDefault, wait))
                 : response.PageAsync(limit ?? LimitDefault, wait)).ConfigureAwait(false);

@@ -80,12 +80,15 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
     }
 
     /// <summary>The consumer's letters that are neither replayed nor trimmed, the oldest first.</summary>
-    public async IAsyncEnumerable<DeadLetter> ReadAsync([EnumeratorCancellation] CancellationToken cancellation)
+    /// <param name="from">The offset in this topic before which all are left out.</param>
+    /// <param name="cancellation">Ends the reading.</param>
+    public async IAsyncEnumerable<DeadLetter> ReadAsync(
+        ulong from, [EnumeratorCancellation] CancellationToken cancellation)
     {
         if (await FindAsync(cancellation).ConfigureAwait(false) is not { } found)
             yield break;
         ConsumerPosition replayed = ReplayerIn(found)?.Positions[0] ?? new();
-        ulong from = Math.Max(replayed.Offset, found.Partitions[0].First);
+        from = Math.Max(Math.Min(from, found.Partitions[0].End), Math.Max(replayed.Offset, found.Partitions[0].First));
         HashSet<ulong> skipped = [.. replayed.Skipped];
 
         // Held back, because the next message may be its second half.

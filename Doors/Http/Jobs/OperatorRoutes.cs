@@ -62,12 +62,13 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
     public Task ReplayAsync(HttpContext context) => AnswerAsync(context, async admin =>
     {
         JsonFields fields =
-            await ReadAsync(context, "partition", "offset", "dead_letters", "all").ConfigureAwait(false);
+            await ReadAsync(context, "partition", "offset", "letter", "dead_letters", "all").ConfigureAwait(false);
         string letters = await DeadLettersOfAsync(context, admin, fields.Text("dead_letters")).ConfigureAwait(false);
         if (fields.Boolean("all") != true)
             await RequireOnlyConsumerAsync(context).ConfigureAwait(false);
+        long? letter = fields.Integer("letter", 0, long.MaxValue);
         TopicResult published = await admin
-            .ReplayAsync(PartitionOf(fields), RequiredOffsetOf(fields), letters, TopicRequest.TopicOf(context))
+            .ReplayAsync(PartitionOf(fields), RequiredOffsetOf(fields), letters, TopicRequest.TopicOf(context), letter)
             .ConfigureAwait(false);
         return new JsonObject { ["partition"] = published.Partition, ["offset"] = published.Offset };
     });
@@ -123,11 +124,18 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
         // No write is cancelled when the client goes away.
         CancellationToken cancellation = HttpMethods.IsPost(context.Request.Method) ? default : context.RequestAborted;
         var admin = new ConsumerAdmin(
-            requests, TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"), cancellation);
+            requests, TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "consumer"), cancellation)
+        {
+            TopicId = TopicConditions.Of(context).TopicId,
+        };
         try
         {
             JsonObject json = await run(admin).ConfigureAwait(false);
             await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+        }
+        catch (TopicException error) when (error.Error == TopicError.NoTopic && admin.TopicId != 0)
+        {
+            throw TopicConditions.OtherTopic();
         }
         catch (TopicException error) when (error.Error != TopicError.Unavailable)
         {

@@ -46,6 +46,50 @@ public sealed class TopicRuleTests(DoorServers servers)
     }
 
     [Theory]
+    [InlineData("GET ", null)]
+    [InlineData("GET /messages", null)]
+    [InlineData("GET /offsets", null)]
+    [InlineData("GET /consumer/c", null)]
+    [InlineData("GET /consumer/c/jobs?state=waiting", null)]
+    [InlineData("PUT ", """{"age_ms": 1000000}""")]
+    [InlineData("POST /messages", "more")]
+    [InlineData("POST /trim", """{"before": "end"}""")]
+    [InlineData("PUT /consumer/c", """{"to": "end"}""")]
+    [InlineData("POST /consumer/c/pause", null)]
+    [InlineData("POST /consumer/c/resume", null)]
+    [InlineData("POST /consumer/c/retry", null)]
+    [InlineData("POST /consumer/c/give-up", """{"offset": 1}""")]
+    [InlineData("POST /consumer/c/replay", """{"offset": 0}""")]
+    [InlineData("DELETE /consumer/c", null)]
+    [InlineData("DELETE ", null)]
+    public async Task A_request_with_the_id_of_a_topic_does_not_reach_one_that_was_created_again(
+        string line, string? body)
+    {
+        string topic = $"topic/again-{Guid.NewGuid():N}";
+        async Task<int> StatusAsync(string request, string? content = null, string? header = null)
+        {
+            using HttpResponseMessage response = await SendAsync(request.Replace(" ", $" {topic}"), header, content);
+            return (int)response.StatusCode;
+        }
+        async Task<JsonNode> CreateAsync()
+        {
+            await StatusAsync("POST /messages?batch", """[{"value": "dead"}, {"value": "next"}]""");
+            await StatusAsync("PUT /consumer/c");
+            return JsonNode.Parse(await servers.Http.GetStringAsync($"{topic}/consumer/c"))!["topic_id"]!;
+        }
+        JsonNode earlier = await CreateAsync();
+        await StatusAsync("DELETE ");
+        JsonNode present = await CreateAsync();
+        Assert.Equal(200, await StatusAsync("POST /consumer/c/give-up", """{"offset": 0}"""));
+        string before = await servers.Http.GetStringAsync(topic);
+
+        Assert.Equal(412, await StatusAsync(line, body, $"If-Match:\"{earlier}\""));
+
+        Assert.Equal(before, await servers.Http.GetStringAsync(topic));
+        Assert.Equal(200, await StatusAsync(line, body, $"If-Match:\"{present}\""));
+    }
+
+    [Theory]
     [InlineData("from=2001-01-31T12:00:00.123456789Z", 1)]
     [InlineData("from=2001-01-31%2012:00:00+01:00&wait=500ms", 1)]
     [InlineData("from=1h30m", 1)]
@@ -74,9 +118,10 @@ public sealed class TopicRuleTests(DoorServers servers)
         Assert.Equal($"é {form}", (string?)JsonNode.Parse(await PostAsync("keys", """["saved"]"""))!["saved"]);
     }
 
-    private async Task<HttpResponseMessage> SendAsync(string line, string? header = null)
+    private async Task<HttpResponseMessage> SendAsync(string line, string? header = null, string? body = null)
     {
         using var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);
+        request.Content = body is null ? null : new StringContent(body);
         if (header?.Split(':') is [var name, var value])
             request.Headers.Add(name, value);
         return await servers.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);

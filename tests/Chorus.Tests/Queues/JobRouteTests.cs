@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Protocol;
 using Chorus.Tests.Doors;
 
 namespace Chorus.Tests.Queues;
@@ -152,6 +153,59 @@ public sealed class JobRouteTests(DoorServers servers)
         await PostAsync("consumer/c/resume", "");
 
         Assert.Equal(["a 2", "c 1"], (await TakeAsync("limit=9")).Select(job => $"{job["value"]} {job["attempt"]}"));
+    }
+
+    [Fact]
+    public async Task A_replay_takes_the_letter_that_it_names_or_else_that_of_the_present_topic()
+    {
+        foreach (string value in (string[])["first", "second", "present"])
+        {
+            (await servers.Http.DeleteAsync($"topic/{_topic}")).Dispose();
+            await PublishAsync(value);
+            await SettleAsync("reject", await TakeAsync());
+        }
+
+        await PostAsync("consumer/c/replay", """{"offset": 0}""");
+        await PostAsync("consumer/c/replay", """{"offset": 1, "letter": 1}""", 404);
+        await PostAsync("consumer/c/replay", """{"offset": 0, "letter": 99}""", 404);
+        await PostAsync("consumer/c/replay", """{"offset": 0, "letter": 1}""");
+        await PostAsync("consumer/c/replay", """{"offset": 0, "letter": 1}""", 404);
+        await PostAsync("consumer/c/replay", """{"offset": 0}""");
+
+        Assert.Equal(["present", "second", "first"], (await TakeAsync("limit=9")).Select(job => $"{job["value"]}"));
+    }
+
+    [Fact]
+    public async Task A_letter_can_be_replayed_although_the_present_topic_lacks_its_partition()
+    {
+        (await servers.Http.PutAsync($"topic/{_topic}", new StringContent("""{"partitions": 2}"""))).Dispose();
+        await PostAsync("messages?partition=1", "earlier");
+        await SettleAsync("reject", await TakeAsync());
+        (await servers.Http.DeleteAsync($"topic/{_topic}")).Dispose();
+        await PublishAsync("present");
+        await TakeAsync("lease=600");
+
+        await PostAsync("consumer/c/replay", """{"partition": 1, "offset": 0, "letter": 0}""");
+
+        Assert.Equal("earlier", (string?)Assert.Single(await TakeAsync())["value"]);
+    }
+
+    [Fact]
+    public async Task A_consumer_with_the_name_of_a_replayer_does_not_decide_where_the_letters_of_a_queue_are()
+    {
+        await PublishAsync("a", "b");
+        JsonNode[] jobs = await TakeAsync("limit=2&lease=600");
+        // Any writer can do this. The topic has more "letters" than the real one will have.
+        string decoy = $"topic/{_topic}.decoy";
+        (await servers.Http.PostAsync($"{decoy}/messages?batch", new StringContent("[{}, {}, {}]"))).Dispose();
+        string replayer = Uri.EscapeDataString(JobRules.ReplayerOf(_topic, "c"));
+        (await servers.Http.PutAsync($"{decoy}/consumer/{replayer}", null)).EnsureSuccessStatusCode().Dispose();
+        async Task<string?> ListedLettersAsync() => JsonNode.Parse(await servers.Http.GetStringAsync("consumers"))!
+            .AsArray().Single(one => (string?)one!["topic"] == _topic)!["dead_letters"]?["topic"]?.ToString();
+
+        Assert.Null(await ListedLettersAsync());
+        await SettleAsync("reject", [jobs[0]]);
+        Assert.Equal(JobRules.DeadLettersOf(_topic, "c"), await ListedLettersAsync());
     }
 
     [Fact]

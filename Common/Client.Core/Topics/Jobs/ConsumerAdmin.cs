@@ -16,6 +16,9 @@ internal sealed class ConsumerAdmin(
     private const string Cause = "an operator has given it up";
     private const uint ClaimMs = 30_000;
 
+    /// <summary>The id that the topic must have; 0: any.</summary>
+    public ulong TopicId { get; init; }
+
     /// <summary>Those among the consumers of a topic that would get a replayed message a second time.</summary>
     public static string[] OthersAmong(IEnumerable<string> consumers, string own) =>
         [.. consumers.Where(name => name != own && !JobRules.IsReplayer(name))];
@@ -51,7 +54,7 @@ internal sealed class ConsumerAdmin(
         }
         if (state is not (null or ListedJob.Dead))
             yield break;
-        await foreach (DeadLetter letter in LettersIn(deadLetters).ReadAsync(cancellation).ConfigureAwait(false))
+        await foreach (DeadLetter letter in LettersIn(deadLetters).ReadAsync(0, cancellation).ConfigureAwait(false))
         {
             yield return new ListedJob(ListedJob.Dead, letter.Origin.Partition, letter.Origin.Offset)
             {
@@ -91,16 +94,23 @@ internal sealed class ConsumerAdmin(
     }
 
     /// <summary>Publishes the dead letter of one job again, once, and returns its new place.</summary>
-    public async Task<TopicResult> ReplayAsync(uint? partition, ulong offset, string deadLetters, string target)
+    /// <param name="partition">Of the job; null if the topic has only one.</param>
+    /// <param name="offset">Of the job.</param>
+    /// <param name="deadLetters">The dead-letter topic.</param>
+    /// <param name="target">The topic that gets the message.</param>
+    /// <param name="letterOffset">Its <see cref="ListedJob.Letter"/>, since several letters may name one job.</param>
+    public async Task<TopicResult> ReplayAsync(
+        uint? partition, ulong offset, string deadLetters, string target, long? letterOffset = null)
     {
         TopicInfo found = await DescribeAsync().ConfigureAwait(false);
         if (target == topic && found.Settings.Compact)
             throw RefuseCompactedReplay(topic);
-        TopicStep place = StepOf(Kind.Unknown, found, partition, offset);
+        // The letter may be from an earlier topic with this name, which had more partitions.
+        TopicStep place = letterOffset is not null && partition is not null
+            ? new TopicStep { Partition = partition.Value, Offset = offset }
+            : StepOf(Kind.Unknown, found, partition, offset);
         DeadLetterTopic letters = LettersIn(deadLetters);
-        DeadLetter letter = await letters.ReadAsync(cancellation)
-            .FirstOrDefaultAsync(one => one.Origin.Partition == place.Partition && one.Origin.Offset == offset)
-            .ConfigureAwait(false)
+        DeadLetter letter = await FindLetterAsync(letters, found, place, letterOffset).ConfigureAwait(false)
             ?? throw NoJob(place, $"has no letter in {deadLetters} that is not replayed");
         await letters.CreateAsync(cancellation).ConfigureAwait(false);
         var skip = new TopicStep
@@ -113,6 +123,8 @@ internal sealed class ConsumerAdmin(
             Offset = (ulong)letter.End,
         };
         TopicStep publish = DeadLetters.ReplayOf(target, letter.Message, letter.Origin, found.Partitions.Count);
+        if (target == topic)
+            publish.TopicId = TopicId;
         return await ApplyAsync(skip, publish).ConfigureAwait(false);
     }
 
@@ -130,7 +142,7 @@ internal sealed class ConsumerAdmin(
 
     private DeadLetterTopic LettersIn(string name) => new(requests, name, topic, consumer);
 
-    private TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = topic, Consumer = consumer };
+    private TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = topic, TopicId = TopicId, Consumer = consumer };
 
     private TopicStep StepOf(Kind kind, TopicInfo found, uint? partition, ulong offset)
     {
@@ -146,8 +158,33 @@ internal sealed class ConsumerAdmin(
     private async Task<TopicInfo> DescribeAsync(bool withJobs = false)
     {
         var query = new TopicQuery { Consumers = true, Consumer = consumer, OpenJobs = withJobs };
-        return await requests.PollAsync(topic, query, cancellation).ConfigureAwait(false)
+        TopicInfo found = await requests.PollAsync(topic, query, cancellation).ConfigureAwait(false)
             ?? throw new TopicException(TopicError.NoTopic, $"there is no topic {topic}");
+        return TopicId == 0 || TopicId == found.Id
+            ? found
+            : throw new TopicException(TopicError.NoTopic, $"topic {topic} no longer has the id {TopicId}");
+    }
+
+    // Letters outlive their topic, and one that is created again uses the same offsets. A job of the present topic
+    // therefore goes before those of earlier ones.
+    private async Task<DeadLetter?> FindLetterAsync(
+        DeadLetterTopic letters, TopicInfo found, TopicStep place, long? letterOffset)
+    {
+        // A topic's first id is the time of its creation.
+        long createdMicros = (long)found.Files;
+        DeadLetter? earlier = null;
+        await foreach (DeadLetter letter in
+            letters.ReadAsync((ulong)(letterOffset ?? 0), cancellation).ConfigureAwait(false))
+        {
+            bool isOfJob = letter.Origin.Partition == place.Partition && letter.Origin.Offset == place.Offset;
+            if (letterOffset is not null)
+                return isOfJob && letter.First.Offset == letterOffset ? letter : null;
+            if (isOfJob && letter.First.TimeMicros >= createdMicros)
+                return letter;
+            if (isOfJob)
+                earlier = letter;
+        }
+        return earlier;
     }
 
     private ConsumerInfo ConsumerIn(TopicInfo found) => found.Consumers.FirstOrDefault(one => one.Name == consumer)
