@@ -1,6 +1,7 @@
 using System.Collections.Frozen;
 using System.Reflection;
 using System.Security.Cryptography;
+using System.Text;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
@@ -60,15 +61,33 @@ internal static class ConsoleFiles
     {
         Assembly assembly = typeof(ConsoleFiles).Assembly;
         // A build on Windows separates the folders of a resource with backslashes.
-        return assembly.GetManifestResourceNames().Where(name => name.StartsWith(Folder, StringComparison.Ordinal))
-            .ToFrozenDictionary(name => name[Folder.Length..].Replace('\\', '/'), name => Read(assembly, name));
+        Dictionary<string, byte[]> files = assembly.GetManifestResourceNames()
+            .Where(name => name.StartsWith(Folder, StringComparison.Ordinal))
+            .ToDictionary(name => name[Folder.Length..].Replace('\\', '/'), name => Read(assembly, name));
+        files[Page] = WithPreloads(files[Page], files.Keys);
+        return files.ToFrozenDictionary(file => file.Key, file => AssetOf(file.Key, file.Value));
     }
 
-    private static Asset Read(Assembly assembly, string name)
+    private static byte[] Read(Assembly assembly, string name)
     {
         using Stream stream = assembly.GetManifestResourceStream(name)!;
         byte[] bytes = new byte[stream.Length];
         stream.ReadExactly(bytes);
+        return bytes;
+    }
+
+    // Otherwise a browser learns of each module only from the one that imports it, a round trip later.
+    private static byte[] WithPreloads(byte[] page, IEnumerable<string> names)
+    {
+        IEnumerable<string> links = names.Where(name => Path.GetExtension(name) == ".js").Order(StringComparer.Ordinal)
+            .Select(name => $"<link rel=\"modulepreload\" href=\"{Folder}{name}\">\n");
+        string text = Encoding.UTF8.GetString(page);
+        int end = text.IndexOf("</head>", StringComparison.Ordinal);
+        return Encoding.UTF8.GetBytes(text.Insert(end, string.Concat(links)));
+    }
+
+    private static Asset AssetOf(string name, byte[] bytes)
+    {
         string type = Path.GetExtension(name) switch
         {
             ".html" => "text/html; charset=utf-8",

@@ -56,14 +56,20 @@ async function problemOf(response) {
   return new Problem({ detail, cure: "", ...fields, status: response.status });
 }
 
-export async function get(path, params = {}, signal = undefined) {
-  const json = await (await send("GET", path + queryOf(params), { signal })).json();
+/**
+ * The headers with which a request reaches only the topic that the user has seen. One that was created again has the
+ * same name and the same offsets, but another id.
+ */
+export const sameTopic = (id) => ({ "If-Match": `"${id}"` });
+
+export async function get(path, params = {}, signal = undefined, headers = {}) {
+  const json = await (await send("GET", path + queryOf(params), { signal, headers })).json();
   signal?.throwIfAborted();
   return json;
 }
 
 /** A request that changes something. Returns its JSON, if it has any. */
-export async function change(method, path, body = undefined, headers = {}) {
+export async function change(method, path, body, headers) {
   const text = await (await send(method, path, { body, headers })).text();
   return text ? JSON.parse(text) : null;
 }
@@ -81,10 +87,14 @@ function segmentOf(name) {
 export const topicPath = (topic) => `topic/${segmentOf(topic)}`;
 export const consumerPath = (topic, consumer) => `${topicPath(topic)}/consumer/${segmentOf(consumer)}`;
 
+/** The present state of the topic with this name and id. */
+export const reloadTopic = (topic, id, signal) => get(topicPath(topic), {}, signal, sameTopic(id));
+
 /** One whole message, or its beginning; null if it is no longer kept. */
-export async function readMessage(topic, partition, offset, { shorten, signal } = {}) {
+export async function readMessage(topic, partition, offset, { shorten, signal, headers } = {}) {
   try {
-    const page = await get(`${topicPath(topic)}/messages`, { partition, from: offset, limit: 1, shorten }, signal);
+    const params = { partition, from: offset, limit: 1, shorten };
+    const page = await get(`${topicPath(topic)}/messages`, params, signal, headers);
     return page.messages.find((message) => message.offset === offset) ?? null;
   } catch (error) {
     if (error.code === "gap") return null;

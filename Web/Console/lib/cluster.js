@@ -9,8 +9,10 @@ const EVENTS_MAX = 100;
 const SILENCE_MS = 8_000;
 const RETRY_MS = 2_000;
 
-/** What is known. `link` is "connecting", "live" or "no connection"; `now` is null before the first update. */
-export const cluster = { link: "connecting", self: "", now: null, usage: null, shards: null, points: [], events: [] };
+const nothing = () => ({ link: "connecting", self: "", now: null, usage: null, shards: null, points: [], events: [] });
+
+/** What is known. `link` is "connecting", "live" or "no connection"; `now` and `usage` are null until they arrive. */
+export const cluster = nothing();
 
 const changes = new EventTarget();
 
@@ -22,6 +24,8 @@ export function watchCluster(listener, signal) {
 
 /** Keeps `cluster` current until the signal is aborted. */
 export async function followCluster(signal) {
+  // The previous token of this tab may have been allowed to see more.
+  Object.assign(cluster, nothing());
   while (!signal.aborted) {
     await untilVisible(signal);
     const attempt = childOf(signal);

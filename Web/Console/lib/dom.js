@@ -5,6 +5,9 @@ const SVG = "http://www.w3.org/2000/svg";
 // Control characters, and those that are invisible or reorder the text around them. Scripts and emoji need the joiners.
 const HIDDEN = /(?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
+// An onclick that looks the same may act on newer data, so these elements are always updated.
+const WITH_HANDLERS = "button, a";
+
 /** The text with an escape in place of each character that could hide or disguise something. */
 export function visible(text) {
   return text.replaceAll("\r\n", "\n").replace(HIDDEN, (character) => {
@@ -13,11 +16,14 @@ export function visible(text) {
   });
 }
 
-function nodesOf(children) {
-  return children
-    .flat(Number.POSITIVE_INFINITY)
-    .filter((child) => child !== null && child !== undefined && child !== false && child !== "")
-    .map((child) => (child instanceof Node ? child : document.createTextNode(visible(String(child)))));
+function nodesOf(children, nodes = []) {
+  for (const child of children) {
+    if (Array.isArray(child)) nodesOf(child, nodes);
+    else if (child instanceof Node) nodes.push(child);
+    else if (child !== null && child !== undefined && child !== false && child !== "")
+      nodes.push(document.createTextNode(visible(String(child))));
+  }
+  return nodes;
 }
 
 function fill(element, attributes, children) {
@@ -41,12 +47,12 @@ export function svg(tag, attributes, ...children) {
   return fill(document.createElementNS(SVG, tag), attributes, children);
 }
 
-const keyOf = (node) => node.dataset?.key;
+const keyOf = (node) => node.getAttribute?.("data-key") ?? undefined;
 
 /**
  * Makes the content of an element look like the given children, and keeps the nodes that can stay, so that a refresh
  * disturbs neither the focus nor a selection. An element with data-key is only reused for the same key. Of the
- * handlers it carries over only onclick, so forms must stay outside of what is updated.
+ * handlers it carries over only the onclick of buttons and links, so forms must stay outside of what is updated.
  */
 export function update(parent, ...children) {
   const wanted = nodesOf(children);
@@ -72,11 +78,17 @@ export function update(parent, ...children) {
   }
 }
 
+// Most of a view stays the same in a refresh, and the browser compares it much faster than a script can.
+function isUnchanged(old, node) {
+  return old.isEqualNode(node) && !node.onclick && !node.querySelector(WITH_HANDLERS);
+}
+
 function assimilate(old, node) {
   if (old.nodeType === Node.TEXT_NODE) {
     if (old.data !== node.data) old.data = node.data;
     return;
   }
+  if (isUnchanged(old, node)) return;
   // The user decides whether a <details> is open.
   for (const name of old.getAttributeNames()) {
     if (name !== "open" && !node.hasAttribute(name)) old.removeAttribute(name);

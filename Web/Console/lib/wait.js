@@ -15,7 +15,10 @@ export function pause(ms, signal) {
 
 /** A tab that nobody looks at must not put load on the cluster. */
 export async function untilVisible(signal) {
-  while (document.hidden && !signal.aborted) await pause(250, signal);
+  if (!document.hidden) return;
+  const wait = childOf(signal);
+  document.addEventListener("visibilitychange", () => wait.abort(), { signal: wait.signal });
+  if (!wait.signal.aborted) await new Promise((resolve) => wait.signal.addEventListener("abort", resolve));
 }
 
 /** A controller that is also aborted with its parent. Abort it after use, which detaches it. */

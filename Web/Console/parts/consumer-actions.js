@@ -1,7 +1,7 @@
 // The dialogs that reset, pause, resume and delete a consumer.
 
 import { addressOf, go } from "../lib/address.js";
-import { change, consumerPath, get, Problem, topicPath } from "../lib/api.js";
+import { change, consumerPath, get, Problem, reloadTopic, sameTopic } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { labelOf } from "./consumers.js";
 import { ask } from "./dialog.js";
@@ -12,7 +12,7 @@ const pathOf = (consumer) => consumerPath(consumer.topic, consumer.consumer);
 
 // The server would refuse, too, but only after the user has confirmed.
 async function loadStopped(consumer, signal) {
-  const now = await get(pathOf(consumer), {}, signal);
+  const now = await get(pathOf(consumer), {}, signal, sameTopic(consumer.topic_id));
   if (now.members === 0) return now;
   const detail = `${labelOf(now)} has ${count(now.members, "running member")}`;
   throw new Problem({ detail, cure: "Stop its processes first" });
@@ -33,10 +33,10 @@ export function resetConsumer(page, consumer, onDone) {
     fields: placeFields(consumer, { title: "Continue at", labels, place: "start" }),
     action: "Reset",
     async preview(values, signal) {
-      const found = await findOffsets(consumer, values, signal);
+      const found = await findOffsets(consumer.topic, consumer.topic_id, values, signal);
       const [now, topic] = await Promise.all([
         loadStopped(consumer, signal),
-        get(topicPath(consumer.topic), {}, signal),
+        reloadTopic(consumer.topic, consumer.topic_id, signal),
       ]);
       const effects = found.partitions.map(({ partition, offset }) => {
         const oldest = page.access.history ? 0 : topic.partitions[partition].first;
@@ -57,7 +57,7 @@ export function resetConsumer(page, consumer, onDone) {
       return { text, losesData: total("skipped") > 0 };
     },
     async run() {
-      const now = await change("PUT", pathOf(consumer), planned, { "If-Match": "*" });
+      const now = await change("PUT", pathOf(consumer), planned, sameTopic(consumer.topic_id));
       onDone();
       return `Reset ${labelOf(consumer)}. Its lag is now ${count(now.lag, "message")}.`;
     },
@@ -75,7 +75,7 @@ export function deleteConsumer(page, consumer) {
       return { text, losesData: true };
     },
     async run() {
-      await change("DELETE", pathOf(consumer));
+      await change("DELETE", pathOf(consumer), undefined, sameTopic(consumer.topic_id));
       go(addressOf(["consumers"]));
       return `Deleted consumer ${labelOf(consumer)}.`;
     },
@@ -89,7 +89,7 @@ export function pauseButton(page, consumer, onDone) {
     ? ["Resume", "resume", "Resumed", "It gets messages again."]
     : ["Pause", "pause", "Paused", "It gets no further messages until you resume it. Nothing is lost by that."];
   const run = async () => {
-    await change("POST", `${pathOf(consumer)}/${route}`);
+    await change("POST", `${pathOf(consumer)}/${route}`, undefined, sameTopic(consumer.topic_id));
     onDone();
     return `${done} ${labelOf(consumer)}.`;
   };

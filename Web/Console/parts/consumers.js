@@ -72,7 +72,7 @@ export class Trend {
   }
 
   lagChart(consumer) {
-    const unit = consumer.jobs ? "unfinished jobs" : "messages";
+    const unit = `${consumer.jobs ? "unfinished job" : "message"}${consumer.lag === 1 ? "" : "s"}`;
     return this.#chart(consumer.jobs ? "Backlog" : "Lag", "lag", "amber", whole(consumer.lag), unit);
   }
 

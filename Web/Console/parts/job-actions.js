@@ -1,6 +1,6 @@
 // Retries, gives up and replays jobs.
 
-import { change, consumerPath, get, topicPath } from "../lib/api.js";
+import { change, consumerPath, get, reloadTopic, sameTopic } from "../lib/api.js";
 import { update } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { isOrdinary, labelOf } from "./consumers.js";
@@ -14,6 +14,7 @@ export class JobActions {
   constructor(page, consumer, deadLetters, onDone) {
     Object.assign(this, { page, consumer, deadLetters, onDone });
     this.path = consumerPath(consumer.topic, consumer.consumer);
+    this.headers = sameTopic(consumer.topic_id);
   }
 
   /** What can be done with one job. `before` runs first. */
@@ -34,7 +35,8 @@ export class JobActions {
   /** Ends the delay of one job, or of all. */
   async retry(job = {}) {
     try {
-      const { retried } = await change("POST", `${this.path}/retry`, { partition: job.partition, offset: job.offset });
+      const { retried } = await this.#post("retry", job);
+      update(this.page.failure);
       toast(`Ended the delay of ${count(retried, "job")}.`);
       this.onDone();
     } catch (error) {
@@ -43,7 +45,12 @@ export class JobActions {
   }
 
   #post(route, { partition, offset }, fields = {}) {
-    return change("POST", `${this.path}/${route}`, { partition, offset, dead_letters: this.deadLetters, ...fields });
+    return change("POST", `${this.path}/${route}`, { partition, offset, ...fields }, this.headers);
+  }
+
+  // A topic that was created again uses the same offsets, so only the letter tells two dead jobs apart.
+  #postReplay(job, fields) {
+    return this.#post("replay", job, { letter: job.letter, dead_letters: this.deadLetters, ...fields });
   }
 
   #giveUp(job) {
@@ -55,7 +62,7 @@ export class JobActions {
       preview: () => ({ text, losesData: running !== "" }),
       run: async () => {
         // The server chooses the topic. The one that is shown may be a guess, and readable by others.
-        await this.#post("give-up", job, { dead_letters: undefined });
+        await this.#post("give-up", job);
         this.onDone();
         return `Gave up job ${job.offset}.`;
       },
@@ -64,13 +71,13 @@ export class JobActions {
 
   // A replay publishes the message again, so the user must know who else gets it. `run` learns whether anyone does.
   #askToReplay(title, what, run) {
-    const { topic, consumer } = this.consumer;
+    const { topic, topic_id: id, consumer } = this.consumer;
     let others = [];
     ask(this.page, {
       title,
       action: "Replay",
       preview: async (_, signal) => {
-        const { consumers } = await get(topicPath(topic), {}, signal);
+        const { consumers } = await reloadTopic(topic, id, signal);
         others = consumers.filter((one) => isOrdinary(one) && one.consumer !== consumer).map(labelOf);
         const warning = others.length > 0 ? ` Its other consumers get that a second time: ${others.join(", ")}.` : "";
         const source = this.deadLetters ? ` from ${this.deadLetters}` : "";
@@ -82,7 +89,7 @@ export class JobActions {
 
   #replay(job) {
     this.#askToReplay(`Replay job ${job.offset}`, "its message", async (fields) => {
-      const { offset } = await this.#post("replay", job, fields);
+      const { offset } = await this.#postReplay(job, fields);
       return `Replayed job ${job.offset} as job ${offset}.`;
     });
   }
@@ -98,7 +105,7 @@ export class JobActions {
         if (jobs.length === 0) break;
         for (const job of jobs) {
           if (signal.aborted) break;
-          await this.#post("replay", job, fields);
+          await this.#postReplay(job, fields);
           replayed++;
         }
         toast(`Replayed ${count(replayed, "job")} so far.`);

@@ -95,7 +95,7 @@ export function toast(text) {
  * Runs `load` now and then again and again while the view is visible. A failure is shown above what the view has, and
  * the next success removes it. Returns a function that runs it again at once.
  */
-export function poll(page, load) {
+export function poll(page, load, leastMs = POLL_MS) {
   let round = null;
   async function run() {
     while (!page.signal.aborted) {
@@ -107,7 +107,7 @@ export function poll(page, load) {
       } catch (error) {
         if (!page.signal.aborted) update(page.problem, problemBox(error));
       }
-      await pause(Math.min(POLL_MS_MAX, Math.max(POLL_MS, (performance.now() - start) / BUSY_SHARE)), round.signal);
+      await pause(Math.min(POLL_MS_MAX, Math.max(leastMs, (performance.now() - start) / BUSY_SHARE)), round.signal);
       round.abort();
       await untilVisible(page.signal);
     }

@@ -1,6 +1,6 @@
 // Controls that name a place in a topic, for reading, resetting and trimming.
 
-import { get, Problem, topicPath } from "../lib/api.js";
+import { get, Problem, sameTopic, topicPath } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { dateAndClock } from "../lib/format.js";
 import { choice, field } from "./dialog.js";
@@ -47,6 +47,7 @@ export function placeOf(values) {
 }
 
 /** The offsets of that place, and a cursor with which an action hits exactly these. */
-export function findOffsets(topic, values, signal) {
-  return get(`${topicPath(topic.topic)}/offsets`, { at: placeOf(values), partition: values.partition }, signal);
+export function findOffsets(topic, id, values, signal) {
+  const params = { at: placeOf(values), partition: values.partition };
+  return get(`${topicPath(topic)}/offsets`, params, signal, sameTopic(id));
 }

@@ -16,7 +16,7 @@ function hueOf(node) {
 }
 
 function lagText(node) {
-  if (!node.answers) return node.last ? `last seen at ${whole(node.last)}` : "";
+  if (!node.answers) return node.last ? `last seen at entry ${whole(node.last)}` : "";
   if (node.state === "leader" || node.lag_entries === null) return `entry ${whole(node.last)}`;
   if (node.lag_entries === 0) return "up to date";
   return `${whole(node.lag_entries)} behind${node.lag_seconds ? `, ${duration(node.lag_seconds)}` : ""}`;

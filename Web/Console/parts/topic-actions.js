@@ -1,7 +1,7 @@
 // The dialogs that create, change, trim and delete a topic, and publish to it.
 
 import { addressOf, go } from "../lib/address.js";
-import { change, get, Problem, topicPath } from "../lib/api.js";
+import { change, Problem, reloadTopic, sameTopic, topicPath } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, size } from "../lib/format.js";
 import { ask, checkbox, choice, field } from "./dialog.js";
@@ -101,7 +101,7 @@ export function changeTopic(page, topic, onDone) {
     async run(values) {
       const changes = changesOf(values, topic);
       if (Object.keys(changes).length === 0) return "Nothing was changed.";
-      await change("PUT", topicPath(topic.topic), changes, { "If-Match": "*" });
+      await change("PUT", topicPath(topic.topic), changes, sameTopic(topic.id));
       onDone();
       return "Saved the settings.";
     },
@@ -117,8 +117,8 @@ export function trimTopic(page, topic, onDone) {
     action: "Trim",
     async preview(values, signal) {
       const [found, now] = await Promise.all([
-        findOffsets(topic, values, signal),
-        get(topicPath(topic.topic), {}, signal),
+        findOffsets(topic.topic, topic.id, values, signal),
+        reloadTopic(topic.topic, topic.id, signal),
       ]);
       const removedOf = ({ partition, offset }) => Math.max(0, offset - now.partitions[partition].first);
       const removed = found.partitions.reduce((sum, one) => sum + removedOf(one), 0);
@@ -129,7 +129,8 @@ export function trimTopic(page, topic, onDone) {
       return { text: `${text} Loggers and backups keep their copies.`, losesData: true };
     },
     async run() {
-      const { dropped_jobs: jobs } = await change("POST", `${topicPath(topic.topic)}/trim`, planned);
+      const path = `${topicPath(topic.topic)}/trim`;
+      const { dropped_jobs: jobs } = await change("POST", path, planned, sameTopic(topic.id));
       onDone();
       return jobs > 0 ? `Trimmed the topic, with ${count(jobs, "unfinished job")}.` : "Trimmed the topic.";
     },
@@ -141,14 +142,14 @@ export function deleteTopic(page, topic) {
     title: `Delete ${topic.topic}`,
     action: "Delete topic",
     async preview(_, signal) {
-      const now = await get(topicPath(topic.topic), {}, signal);
+      const now = await reloadTopic(topic.topic, topic.id, signal);
       const consumers =
         now.consumer_count > 0 ? `, and the offsets and jobs of ${count(now.consumer_count, "consumer")}` : "";
       const text = `This deletes ${count(now.messages, "message")} (${size(now.bytes)})${consumers}. It cannot be undone.`;
       return { text, losesData: true };
     },
     async run() {
-      await change("DELETE", topicPath(topic.topic));
+      await change("DELETE", topicPath(topic.topic), undefined, sameTopic(topic.id));
       go(addressOf(["topics"]));
       return `Deleted topic ${topic.topic}.`;
     },
@@ -166,7 +167,7 @@ function headersOf(text) {
 
 export function publish(page, topic, onDone) {
   // With this key, trying again after a lost response does not publish twice.
-  const headers = { "If-Match": "*", "Idempotency-Key": crypto.getRandomValues(new Uint32Array(4)).join("-") };
+  const headers = { ...sameTopic(topic.id), "Idempotency-Key": crypto.getRandomValues(new Uint32Array(4)).join("-") };
   const key = h("input", { name: "key", autocomplete: "off", required: topic.compact, placeholder: "none" });
   ask(page, {
     title: `Publish to ${topic.topic}`,

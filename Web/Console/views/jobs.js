@@ -1,7 +1,7 @@
 // The jobs of one consumer in one state, with their payloads and errors.
 
 import { addressOf, addressWith, go, remember } from "../lib/address.js";
-import { consumerPath, get, listAll, readMessage } from "../lib/api.js";
+import { consumerPath, get, listAll, readMessage, sameTopic } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, relative, whole } from "../lib/format.js";
@@ -25,7 +25,8 @@ const STATES = {
   waiting: { label: "Waiting", time: "Due", none: "No retry is due." },
 };
 
-const nameOf = (job) => `${job.partition}:${job.offset}`;
+// Dead letters outlive their topic, so several may have the same partition and offset.
+const nameOf = (job) => [job.partition, job.offset, job.letter].filter(Number.isInteger).join(":");
 const timeOf = (job) => job.died ?? job.due;
 
 export function show(page) {
@@ -60,7 +61,7 @@ class JobsView {
       remember({ state: this.state });
     }
     const params = { state: this.state, skip: this.skip, limit: PAGE_ROWS, dead_letters: letters?.topic };
-    const loadList = get(`${path}/jobs`, params, signal).catch((error) => {
+    const loadList = get(`${path}/jobs`, params, signal, sameTopic(this.consumer.topic_id)).catch((error) => {
       // The dead letters may be outside of a token's prefixes, while the other states are not.
       if (error.code !== "forbidden") throw error;
       return { jobs: [], refusal: error };
@@ -69,8 +70,7 @@ class JobsView {
     this.actions = new JobActions(this.page, this.consumer, letters?.topic, () => this.refresh());
     this.#draw();
     this.#openRequested();
-    await this.#loadPayloads(signal);
-    this.#draw();
+    if (await this.#loadPayloads(signal)) this.#draw();
   }
 
   // Only the list of all consumers knows where an ordered one has its dead letters.
@@ -91,7 +91,10 @@ class JobsView {
 
   // The topic may have dropped the message of a dead job, so that is read from its letter.
   async #readPayload(job, options) {
-    if (job.state !== "dead") return readMessage(this.topic, job.partition, job.offset, options);
+    if (job.state !== "dead") {
+      const headers = sameTopic(this.actions.consumer.topic_id);
+      return readMessage(this.topic, job.partition, job.offset, { ...options, headers });
+    }
     const letter = await readMessage(this.list.dead_letters, 0, job.letter, options);
     if (!letter || fieldOf(letter, "value") || fieldOf(letter, "key")) return letter;
     // A message that has no room for more headers follows a letter with only those.
@@ -99,12 +102,20 @@ class JobsView {
     return next?.time === letter.time && !next.headers?.some(({ name }) => name === "chorus-error") ? next : letter;
   }
 
+  // Both the topic and that of the dead letters may have been created again, with other messages at the same offsets.
+  #payloadKeyOf(job) {
+    return `${this.consumer.topic_id} ${nameOf(job)} ${job.died}`;
+  }
+
+  /** Returns whether any was new. */
   async #loadPayloads(signal) {
+    const known = this.#payloads;
     const entryOf = async (job) => {
-      const known = this.#payloads.get(nameOf(job));
-      return [nameOf(job), known ?? (await this.#readPayload(job, { shorten: PREVIEW_BYTES, signal }))];
+      const key = this.#payloadKeyOf(job);
+      return [key, known.has(key) ? known.get(key) : await this.#readPayload(job, { shorten: PREVIEW_BYTES, signal })];
     };
     this.#payloads = new Map(await Promise.all(this.list.jobs.map(entryOf)));
+    return [...this.#payloads.keys()].some((key) => !known.has(key));
   }
 
   #draw() {
@@ -146,7 +157,7 @@ class JobsView {
       hasPartitions && h("small", null, `partition ${job.partition}`),
     ];
     const contentOf = (job) => {
-      const message = this.#payloads.get(nameOf(job));
+      const message = this.#payloads.get(this.#payloadKeyOf(job));
       const payload = message ? preview(fieldOf(message, "value")) : soft(message === null ? "no longer kept" : "…");
       return [job.error && h("div", { class: "error-line" }, job.error), h("div", { class: "one-line" }, payload)];
     };
@@ -184,6 +195,8 @@ class JobsView {
   }
 
   #open(job) {
+    // A refresh replaces them while the panel loads.
+    const { actions } = this;
     const load = async (signal, close) => {
       const message = await this.#readPayload(job, { signal });
       // The headers that make it a dead letter only repeat what the summary says.
@@ -197,7 +210,7 @@ class JobsView {
       );
       return [
         summary,
-        h("div", { class: "actions" }, this.actions.buttonsOf(job, close)),
+        h("div", { class: "actions" }, actions.buttonsOf(job, close)),
         job.error && h("section", null, h("h3", null, "Last error"), h("pre", { class: "error" }, job.error)),
         message ? messageContent(message, "Payload") : h("p", { class: "hint" }, "Its message is no longer kept."),
       ];

@@ -13,6 +13,9 @@ import { exactTime, preview, valueViewer, wholeText } from "../parts/value.js";
 
 const PAGE_ROWS = 50;
 
+// Under load every row changes at each poll, which costs a whole new table, and moves what the user is reading.
+const POLL_MS = 10_000;
+
 // Keys need not be text, so the address has them as the API takes them: with each other byte escaped.
 const escaped = (text) => (/^[\w.~%-]+$/.test(text ?? "") ? text : "");
 const nameOf = (entry) => escapeBytes(fieldOf(entry, "key").bytes);
@@ -22,7 +25,7 @@ export function show(page) {
   const after = escaped(page.params.after);
   const body = h("div", { class: "card flush" }, empty("Loading…"));
   page.root.append(heading("Keys"), toolbar(prefix, page.access.prefixes), body);
-  poll(page, async (signal) => {
+  async function load(signal) {
     const query = queryOf({ prefix, details: 1, limit: PAGE_ROWS, shorten: PREVIEW_BYTES });
     const response = await send("GET", `key${query}&after=${after}`, { signal });
     const entries = await response.json();
@@ -35,10 +38,12 @@ export function show(page) {
             ["Next", next && turnTo(next)],
           ]
         : [];
-    const none = empty(prefix ? "No key begins with that prefix." : "There are no keys yet.");
+    const elsewhere = ["To find a message by its key, open its ", link(addressOf(["topics"]), "topic"), "."];
+    const none = prefix ? empty("No key begins with that prefix.", elsewhere) : empty("There are no keys yet.");
     const foot = (entries.length > 0 || after) && pager(count(entries.length, "key"), ...buttons);
     update(body, entries.length > 0 ? keyTable(page, entries) : none, foot);
-  });
+  }
+  poll(page, load, POLL_MS);
   if (escaped(page.params.open)) openKey(page, page.params.open);
 }
 

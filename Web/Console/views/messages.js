@@ -1,7 +1,7 @@
 // The messages of a topic: a page from any place, a search, or a live tail.
 
 import { addressOf, addressWith, go } from "../lib/address.js";
-import { get, Problem, readMessage, topicPath } from "../lib/api.js";
+import { get, Problem, readMessage, sameTopic, topicPath } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, dateAndClock, size, whole } from "../lib/format.js";
@@ -29,7 +29,7 @@ export function messagesTab(page, element, topic) {
   element.append(toolbar(page, topic, list), list.element);
   if (live) follow(page, topic, options, list);
   else browse(page, new Scan(topic, { ...options, history: page.access.history && !topic.compact }), list);
-  if (/^\d+:\d+$/.test(open)) openMessage(page, topic.topic, ...open.split(":").map(Number));
+  if (/^\d+:\d+$/.test(open)) openMessage(page, topic, ...open.split(":").map(Number));
 }
 
 function toolbar(page, topic, list) {
@@ -74,7 +74,7 @@ class MessageList {
 
   constructor(page, topic) {
     const linkOf = ({ partition, offset, time }) => {
-      const onOpen = () => openMessage(page, topic.topic, partition, offset);
+      const onOpen = () => openMessage(page, topic, partition, offset);
       return rowLink(addressWith({ open: `${partition}:${offset}` }), dateAndClock(time), onOpen);
     };
     const valueCell = (message) => preview(fieldOf(message, "value"), message.tombstone ? "tombstone" : "none");
@@ -177,12 +177,12 @@ async function follow(page, { topic: name }, options, list) {
   }
 }
 
-function openMessage(page, topic, partition, offset) {
+function openMessage(page, { topic, id }, partition, offset) {
   openPanel(page, {
     name: `${partition}:${offset}`,
     title: `Message ${offset}`,
     async load(signal) {
-      const message = await readMessage(topic, partition, offset, { signal });
+      const message = await readMessage(topic, partition, offset, { signal, headers: sameTopic(id) });
       if (!message)
         throw new Problem({ detail: "this server does not have that message", cure: "A Logger may have it" });
       const summary = facts(

@@ -5,7 +5,7 @@ import { cluster, watchCluster } from "../lib/cluster.js";
 import { h, update } from "../lib/dom.js";
 import { clock, count, DASH, duration, sentence, short, size, whole } from "../lib/format.js";
 import { chart } from "../parts/chart.js";
-import { badge, card, empty, link, meter, soft } from "../parts/page.js";
+import { badge, card, empty, link, meter, problemBox, soft } from "../parts/page.js";
 import { groupsCard, lackOf, replicationCard } from "../parts/replication.js";
 import { rowLink, table } from "../parts/table.js";
 
@@ -14,8 +14,13 @@ const FINDINGS_MAX = 20;
 const TONES = { critical: "bad", warning: "warn", notice: "plain" };
 
 export function show(page) {
-  const draw = () => update(page.root, cluster.now ? content(page) : empty("Loading the status of the cluster…"));
-  watchCluster(draw, page.signal);
+  watchCluster(() => update(page.root, cluster.now && cluster.usage ? content(page) : placeholder()), page.signal);
+}
+
+function placeholder() {
+  if (cluster.link !== "no connection") return empty("Loading the status of the cluster…");
+  const cure = "Open the console of another server. A proxy must pass the stream /events on without buffering it";
+  return problemBox({ detail: "this server does not send the status of the cluster", cure });
 }
 
 function content(page) {
@@ -88,8 +93,14 @@ function findings(all, page) {
   return h("ul", attributes, all.slice(0, FINDINGS_MAX).map(item), rest);
 }
 
+const byteRate = (bytes) => (bytes === null ? DASH : `${size(bytes)}/s`);
+
 function charts(now, usage) {
   const series = (pick) => cluster.points.map((point) => [point.at, pick(point)]);
+  // A second without writes has no commit time. With few writes, a gap for each would leave only dots of the line.
+  // The first and the last point stay, because they set the span of the chart.
+  const isEnd = (index) => index === 0 || index === cluster.points.length - 1;
+  const commitSeries = (pick) => series(pick).filter(([, seconds], index) => seconds !== null || isEnd(index));
   return [
     usage.topic_count > 0 &&
       chart({
@@ -102,10 +113,10 @@ function charts(now, usage) {
       }),
     chart({
       title: "Written to the log",
-      value: `${size(usage.bytes_per_second)}/s`,
-      note: cluster.shards ? "" : `in ${short(now.entries_per_second)} writes`,
+      value: byteRate(usage.bytes_per_second),
+      note: !cluster.shards && now.entries_per_second !== null && `in ${short(now.entries_per_second)} writes`,
       lines: [{ hue: "teal", values: series((point) => point.bytes) }],
-      format: (bytes) => `${size(bytes)}/s`,
+      format: byteRate,
       spanMsMax: SPAN_MS,
     }),
     chart({
@@ -113,8 +124,8 @@ function charts(now, usage) {
       value: duration(now.commit_seconds_median),
       note: now.commit_seconds_median === null ? "no writes" : "median",
       lines: [
-        { name: "99 %", hue: "blue", values: series((point) => point.p99) },
-        { name: "median", hue: "teal", values: series((point) => point.median) },
+        { name: "99 %", hue: "blue", values: commitSeries((point) => point.p99) },
+        { name: "median", hue: "teal", values: commitSeries((point) => point.median) },
       ],
       format: duration,
       spanMsMax: SPAN_MS,
@@ -150,20 +161,21 @@ function consumersCard({ consumers }, page) {
   if (consumers.length === 0) return null;
   const nameOf = (one) => {
     const address = addressOf([one.dead > 0 ? "jobs" : "consumers", one.topic, one.consumer]);
-    return [page.offers("consumers") ? rowLink(address, one.label) : one.label, h("small", null, one.topic)];
+    const dead = one.dead > 0 && [" ", badge(`${whole(one.dead)} dead`, "bad")];
+    return [page.offers("consumers") ? rowLink(address, one.label) : one.label, dead, h("small", null, one.topic)];
   };
-  const lagOf = (one) => [
-    one.dead > 0 && [badge(`${whole(one.dead)} dead`, "bad"), " "],
-    one.lag > 0 ? whole(one.lag) : soft("0"),
-  ];
+  const lagOf = (one) => (one.lag > 0 ? whole(one.lag) : soft("0"));
   const columns = [
     { title: "Consumer", kind: "grow", cell: nameOf },
     { title: "Lag", kind: "number", cell: lagOf },
   ];
   const keyOf = (one) => `${one.topic} ${one.consumer}`;
+  // The server puts those with dead jobs first, so that they are among the few which it sends.
+  const rows = consumers.toSorted((one, other) => other.lag - one.lag);
   return card(
     "Furthest behind",
-    table({ label: "Consumers that are furthest behind", columns, rows: consumers, keyOf }),
+    table({ label: "Consumers that are furthest behind", columns, rows, keyOf }),
+    page.offers("consumers") && h("p", { class: "hint foot" }, link(addressOf(["consumers"]), "All consumers")),
   );
 }
 

@@ -4,6 +4,7 @@ import { addressOf, go } from "../lib/address.js";
 import { get, topicPath } from "../lib/api.js";
 import { h, update } from "../lib/dom.js";
 import { short, size, whole } from "../lib/format.js";
+import { childOf } from "../lib/wait.js";
 import { consumerColumns, isOrdinary, keyOf } from "../parts/consumers.js";
 import { badge, button, empty, figures, heading, link, meter, poll, tabs } from "../parts/page.js";
 import { rowLink, table } from "../parts/table.js";
@@ -11,7 +12,7 @@ import { changeTopic, deleteTopic, publish, trimTopic } from "../parts/topic-act
 import { messagesTab } from "./messages.js";
 import { rateMeter, retentionOf } from "./topics.js";
 
-// `open(page, element, topic)` fills a tab once, and may return a function that gets each newer state of the topic.
+// `open(page, element, topic)` fills a tab, and may return a function that gets each newer state of the topic.
 // A tab with `count` is left out where that returns undefined, as it does at a Logger for what only replicas know.
 const TABS = [
   { name: "messages", label: "Messages", open: messagesTab },
@@ -27,7 +28,7 @@ export function show(page) {
   const body = h("div");
   page.root.append(head, body);
   const measure = rateMeter();
-  let drawTab;
+  let opened = null;
   const refresh = poll(page, async (signal) => {
     const topic = await get(topicPath(name), {}, signal);
     measure([topic]);
@@ -39,9 +40,18 @@ export function show(page) {
       figuresOf(topic),
       tabsOf(topic, current),
     );
-    drawTab ??= current.open(page, body, topic) ?? (() => {});
-    drawTab(topic);
+    if (opened?.topicId !== topic.id) opened = openTab(page, current, body, topic, opened);
+    opened.draw?.(topic);
   });
+}
+
+// The buttons act on the present topic, so the tab must not go on showing an earlier one with the same name.
+function openTab(page, tab, element, topic, before) {
+  before?.life.abort();
+  element.replaceChildren();
+  const life = childOf(page.signal);
+  const params = before ? { ...page.params, open: undefined } : page.params;
+  return { topicId: topic.id, life, draw: tab.open({ ...page, params, signal: life.signal }, element, topic) };
 }
 
 function actionsOf(page, topic, refresh) {

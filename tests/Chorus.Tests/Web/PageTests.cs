@@ -50,6 +50,8 @@ public sealed class PageTests
         string policy = Header(page.Headers, "Content-Security-Policy");
         Assert.Contains("script-src 'self';", policy, StringComparison.Ordinal);
         Assert.Contains("Web/Console/main.js", Files);
+        string html = await page.Content.ReadAsStringAsync();
+        Assert.Contains("""<link rel="modulepreload" href="console/lib/dom.js">""", html, StringComparison.Ordinal);
         foreach (string file in Files.Where(file => Path.GetExtension(file) != ".html"))
             Assert.Equal(Repository.Read(file), await server.Http.GetStringAsync($"console/{file[Folder.Length..]}"));
         await using (var client = new KvClient(server.ClientAddress))
