@@ -1,6 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
-using Chorus.Web;
+using Chorus.Common.Reading;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Doors;

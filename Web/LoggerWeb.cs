@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 521, and 4004.</summary>
+/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 502, 520, 521 and 4004.</summary>
 internal static partial class WebLog
 {
     [LoggerMessage(500, LogLevel.Information, "HTTP at {Address}")]
@@ -13,9 +13,6 @@ internal static partial class WebLog
 
     [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
-
-    [LoggerMessage(510, LogLevel.Warning, "readers of topic {Topic} wait for trimmed messages: {Cause}")]
-    public static partial void HistoryUnavailable(this ILogger logger, string topic, string cause);
 
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
     public static partial void Opened(this ILogger logger, string protocol, string address);

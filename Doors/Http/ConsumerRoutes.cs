@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

@@ -1,8 +1,8 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Hosts;
 

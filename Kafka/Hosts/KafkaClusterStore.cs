@@ -1,9 +1,9 @@
 using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
-using Chorus.Web;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 
 namespace Chorus.Kafka.Hosts;

@@ -1,10 +1,10 @@
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Groups;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Hosts;
 

@@ -1,7 +1,7 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
-using Chorus.Web;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Kafka.Hosts;

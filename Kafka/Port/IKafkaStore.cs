@@ -3,7 +3,7 @@ using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
-using Chorus.Web;
+using Chorus.Common.Reading;
 
 namespace Chorus.Kafka.Port;
 

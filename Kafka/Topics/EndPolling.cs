@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Web;
 

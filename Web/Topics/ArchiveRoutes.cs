@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 

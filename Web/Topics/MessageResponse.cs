@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;

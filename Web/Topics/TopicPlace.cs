@@ -2,6 +2,7 @@ using System.Globalization;
 using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 
 namespace Chorus.Web;

@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Common.Store;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;

@@ -103,6 +103,9 @@ internal static partial class LogMessages
     public static partial void StateMachineThrew(
         this ILogger logger, Exception error, string machine, Chorus.Raft.LogIndex index);
 
+    [LoggerMessage(510, LogLevel.Warning, "readers of topic {Topic} wait for trimmed messages: {Cause}")]
+    public static partial void HistoryUnavailable(this ILogger logger, string topic, string cause);
+
     [LoggerMessage(117, LogLevel.Critical, "the replica has stopped: {Why}. {Cure}")]
     public static partial void ReplicaEnded(this ILogger logger, Exception? error, string why, string cure);
 }

@@ -21,7 +21,7 @@ public sealed partial class LayerTests
         "Client/History", "Client/Transports", "Client/Errors", "Client/Health", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Store",
-        "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Metrics",
+        "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
         "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Hosts",
     ];

@@ -6,6 +6,7 @@ using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;

@@ -2,6 +2,7 @@ using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Common.Storage;
 using Chorus.Web;
 using Google.Protobuf;

@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Common.Storage;
 using Chorus.Web;
 using Google.Protobuf;

@@ -1,9 +1,10 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Microsoft.Extensions.Logging;
 
-namespace Chorus.Web;
+namespace Chorus.Common.Reading;
 
 /// <summary>
 /// The messages of this replica; in a sharded store, also those of the other groups. With <c>-history</c>, also those

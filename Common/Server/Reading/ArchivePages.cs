@@ -2,7 +2,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Web;
+namespace Chorus.Common.Reading;
 
 /// <summary>The messages that a Logger has archived: in the record with a name, or in all.</summary>
 internal sealed class ArchivePages(LoggerView view, string? record = null) : ITopicPages, IDisposable

@@ -1,10 +1,10 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Web;
+namespace Chorus.Common.Reading;
 
 /// <summary>
-/// Where <see cref="TopicReadRoute"/> gets messages: the cluster, or the files of a Logger. Thread-safe. A failure is a
+/// Where the HTTP and Kafka ports get messages: the cluster, or the files of a Logger. Thread-safe. A failure is a
 /// <see cref="ChorusClientException"/>.
 /// </summary>
 internal interface ITopicPages
