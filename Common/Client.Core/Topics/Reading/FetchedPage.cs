@@ -1,4 +1,5 @@
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Common.Client;
 
@@ -7,53 +8,28 @@ internal sealed class FetchedPage
 {
     private readonly List<PageBatch> _batches = [];
 
+    // All fields but those with messages, which the generated parser would copy.
+    private readonly TopicPage _head = new();
+
     /// <summary>Reads all but the messages.</summary>
     public FetchedPage(ReadOnlyMemory<byte> payload)
     {
         Bytes = payload.Length;
-        for (var fields = new WireReader(payload.Span); fields.Read();)
+        var fields = new WireReader(payload.Span);
+        for (int start = 0; fields.Read(); start = fields.Position)
         {
-            switch (fields.Field)
-            {
-                case TopicPage.StateFieldNumber:
-                    State = (TopicPage.Types.State)fields.Number;
-                    break;
-                case TopicPage.TopicIdFieldNumber:
-                    TopicId = fields.Number;
-                    break;
-                case TopicPage.BatchesFieldNumber:
-                    AddBatch(StoredMessage.Slice(payload, fields.Bytes));
-                    break;
-                case TopicPage.FirstFieldNumber:
-                    First = fields.Number;
-                    break;
-                case TopicPage.EndFieldNumber:
-                    End = fields.Number;
-                    break;
-                case TopicPage.NextFieldNumber:
-                    Next = fields.Number;
-                    break;
-                case TopicPage.LaggingFieldNumber:
-                    IsLagging = fields.Number != 0;
-                    break;
-                case TopicPage.DamagedFieldNumber:
-                    IsDamaged = fields.Number != 0;
-                    break;
-                case TopicPage.CompactedFieldNumber:
-                    IsCompacted = fields.Number != 0;
-                    break;
-                case TopicPage.HorizonFieldNumber:
-                    Horizon = fields.Number;
-                    break;
-            }
+            if (fields.Field == TopicPage.BatchesFieldNumber)
+                AddBatch(StoredMessage.Slice(payload, fields.Bytes));
+            else
+                _head.MergeFrom(payload.Span[start..fields.Position]);
         }
     }
 
     /// <summary>See <see cref="TopicPage.State"/>.</summary>
-    public TopicPage.Types.State State { get; }
+    public TopicPage.Types.State State => _head.State;
 
     /// <summary>The id of the topic; 0 if the source does not have it.</summary>
-    public ulong TopicId { get; }
+    public ulong TopicId => _head.TopicId;
 
     /// <summary>The memory that it holds once its batches are decompressed.</summary>
     public int Bytes { get; private set; }
@@ -65,25 +41,25 @@ internal sealed class FetchedPage
     public IReadOnlyList<PageBatch> Batches => _batches;
 
     /// <summary>The first offset that the source keeps.</summary>
-    public ulong First { get; }
+    public ulong First => _head.First;
 
     /// <summary>The end of the partition at the source.</summary>
-    public ulong End { get; }
+    public ulong End => _head.End;
 
     /// <summary>The offset of the next fetch.</summary>
-    public ulong Next { get; }
+    public ulong Next => _head.Next;
 
     /// <summary>Whether another source may have newer messages.</summary>
-    public bool IsLagging { get; }
+    public bool IsLagging => _head.Lagging;
 
     /// <summary>Whether it is unavailable because an object in a bucket, or a compacted file, is damaged.</summary>
-    public bool IsDamaged { get; }
+    public bool IsDamaged => _head.Damaged;
 
     /// <summary>Whether a replica has sent it for a topic that is or was compacted.</summary>
-    public bool IsCompacted { get; }
+    public bool IsCompacted => _head.Compacted;
 
     /// <summary>Compaction has removed messages for newer ones up to this offset.</summary>
-    public ulong Horizon { get; }
+    public ulong Horizon => _head.Horizon;
 
     /// <summary>Encodes a fetch for a page that this class will read.</summary>
     public static byte[] Query(string topic, TopicFetch fetch) =>
