@@ -62,10 +62,7 @@ internal sealed class GroupGate(IShardNetwork groups, GroupLimits limits) : ISha
     {
         var command = new StoreCommand(query);
         if (command.Operation == Operation.TopicFetch)
-        {
-            bool waits = TopicFetch.Parser.ParseOrNull(command.TopicBody) is { WaitMs: > 0 };
-            return waits ? null : Lane.Fetch;
-        }
+            return TopicTraffic.Of(query) == Traffic.LongPoll ? null : Lane.Fetch;
         return command.Part == StorePart.Shards ? null
             : call.Reads == ReadMode.Stale ? Lane.Stale : Lane.Leader;
     }

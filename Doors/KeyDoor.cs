@@ -26,7 +26,6 @@ public sealed class KeyDoor : IDisposable
         {
             Servers = [own],
             ReadFrom = own,
-            ReadsInProcess = true,
             Gate = groups => new GroupGate(groups, new GroupLimits()),
         };
         Store = new KvClient(new ChorusClient(options, new QuietAtStop(loggers.CreateLogger("doors"), stop)));

@@ -31,6 +31,7 @@ internal sealed class FrontDoors : IDisposable
             var store = new KeyDoor(options.Host, replica.Loggers, replica.Stop);
             doors._open.Add(store);
             store.Pages.ServesHistory = options.ServesHistory;
+            store.Pages.OwnReplica = replica.TopicReads;
             if (ReplicaWeb.Start(replica, routes => KeyRoutes.Map(routes, store, replica)) is { } web)
                 doors._open.Add(web);
             if (options.Memcached is { } memcached)

@@ -200,10 +200,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             kind == OperationKind.Read ? (_readFrom, call.Reads ?? _reads) : (null, ReadMode.Server);
         if (target is not null && KvCommandView.OperationOf(body.Span) == KvCommand.Types.Operation.KafkaHeartbeat)
             target = null;
-        Traffic traffic = TopicTraffic.Of(body.Span);
-        if (traffic == Traffic.Fetch && target is not null && Options.ReadsInProcess)
-            traffic = Traffic.Other;
-        return _loop.Submit(kind, body, target, call.Cancellation, reads, call, traffic);
+        return _loop.Submit(kind, body, target, call.Cancellation, reads, call, TopicTraffic.Of(body.Span));
     }
 
     /// <summary>Sends a fetch to one server, and gives up after a silence of the given length.</summary>

@@ -70,9 +70,6 @@ public sealed record ChorusClientOptions
     /// <summary>Whether a short <see cref="Timeout"/> is only meant to pass dead servers, and is not strict.</summary>
     internal bool WaitsForSlowLinks { get; init; }
 
-    /// <summary>Whether <see cref="ReadFrom"/> is in this process, so that its pages cross no link.</summary>
-    internal bool ReadsInProcess { get; init; }
-
     /// <summary>Makes what routed requests pass on their way to the groups; null: nothing.</summary>
     internal Func<IShardNetwork, IShardNetwork>? Gate { get; init; }
 

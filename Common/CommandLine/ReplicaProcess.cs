@@ -35,7 +35,7 @@ public static class ReplicaProcess
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, daemon.Loggers);
             daemon.ReloadAtHangUp(host.Keys, tls, tokens);
-            LocalPages? localPages = null;
+            TopicReads? topicReads = null;
             var surroundings = new ReplicaSurroundings
             {
                 Options = options,
@@ -44,7 +44,7 @@ public static class ReplicaProcess
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
-                LocalPages = () => localPages,
+                TopicReads = () => topicReads,
             };
             using IDisposable? beside = options.Beside?.Invoke(surroundings);
             void Describe(Protocol.Status status)
@@ -63,7 +63,7 @@ public static class ReplicaProcess
                 MakeState = makeState,
                 View = beside is null ? null : view,
                 ShardWorkers = options.ShardWorkers?.Invoke(surroundings) ?? [],
-                LocalPagesChanged = pages => localPages = pages,
+                TopicReadsChanged = reads => topicReads = reads,
                 Started = manager.Ready,
                 WaitsFor = manager.WaitsFor,
             }.Run(stop);
@@ -179,6 +179,6 @@ public sealed record ReplicaSurroundings
     /// <summary>The tokens that those ports accept; null: they require none.</summary>
     internal TrustedTokens? Tokens { get; init; }
 
-    /// <summary>Gives what reads old messages without the loop; null while there is none.</summary>
-    internal Func<LocalPages?>? LocalPages { get; init; }
+    /// <summary>Gives what answers fetches without a socket; null while there is none.</summary>
+    internal Func<TopicReads?>? TopicReads { get; init; }
 }

@@ -25,7 +25,7 @@ internal static class KafkaDoor
             Limits = options.Limits,
         };
         var topics = new KafkaTopics(port.Store);
-        KafkaReads.AddTo(port, topics, replica.LocalPages);
+        KafkaReads.AddTo(port, topics);
         var rounds = new AppendRounds(requests.Client, TimeProvider.System);
         var appends = new AppendStore(rounds, port.Budget, TimeProvider.System);
         var produce = new KafkaProduce(appends, new ProducerIds(store.Routed, () => replica.View.Newest?.Status));

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Topics;
 
@@ -13,18 +12,23 @@ internal sealed class FetchHistory
 
     private readonly ConcurrentDictionary<(string, uint), Ahead> _ahead = [];
 
-    /// <summary>The topics of the last fetch, and when they were looked up.</summary>
-    public Dictionary<(string, Guid), (FoundTopic Found, long AtMs)> Topics { get; } = [];
+    /// <summary>The topics of the last fetch.</summary>
+    public Dictionary<(string, Guid), FoundTopic> Topics { get; } = [];
+
+    public FetchPositions Positions { get; } = new();
 
     public uint Turn { get; set; }
 
+    /// <summary>Whether the client is known to have a long backlog.</summary>
+    public bool IsReadingAhead => !_ahead.IsEmpty;
+
     /// <summary>Reads a page while the client works on the one before. It is kept for a second.</summary>
-    public async Task ReadAheadAsync(SharedFetches fetches, string topic, TopicFetch fetch, MemoryBudget budget)
+    public async Task ReadAheadAsync(string topic, TopicFetch fetch, Func<Task<ReadResult>> read, MemoryBudget budget)
     {
         if (budget.UsedBytes + fetch.BytesMax > budget.BytesMax / 2)
             return;
         budget.Take(fetch.BytesMax);
-        Ahead ahead = _ahead[(topic, fetch.Partition)] = new(fetch, fetches.BorrowAsync(topic, fetch), new());
+        Ahead ahead = _ahead[(topic, fetch.Partition)] = new(fetch, read(), new());
         await ((Task)ahead.Page).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         await Task.WhenAny(ahead.Taken.Task, Task.Delay(AheadTime)).ConfigureAwait(false);
         _ahead.TryRemove(new((topic, fetch.Partition), ahead));

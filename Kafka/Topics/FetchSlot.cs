@@ -1,14 +1,21 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Store;
 using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Topics;
 
+/// <summary>A topic, or why there is none. A fetch notes when it has looked it up.</summary>
+internal readonly record struct FoundTopic(KafkaError Error, TopicInfo? Info = null, long AtMs = 0)
+{
+    /// <summary>The error for one of its partitions.</summary>
+    public KafkaError ErrorOf(int partition) =>
+        Info is null || (uint)partition < Info.Partitions.Count ? Error : KafkaError.UnknownTopicOrPartition;
+}
+
 /// <summary>A topic of a Fetch, which names it either by name or by UUID.</summary>
 internal sealed class FetchTopic
 {
-    /// <summary>Each partition costs a wait, so one that is listed several times counts once.</summary>
+    /// <summary>A partition that is listed several times counts once.</summary>
     public FetchTopic(string name, Guid uuid, IEnumerable<FetchRequest.PartitionData> partitions)
     {
         Name = name;
@@ -23,8 +30,6 @@ internal sealed class FetchTopic
     public FetchSlot[] Slots { get; }
 
     public FoundTopic Found { get; set; }
-
-    public long FoundAtMs { get; set; }
 }
 
 /// <summary>A partition of a Fetch, and what is known of it so far.</summary>
@@ -51,20 +56,20 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
 
     public PartitionInfo? Range { get; private set; }
 
-    public TailPlace Place => new(Topic, Partition, (ulong)Offset, BytesMax);
+    public (uint Partition, ulong Offset) Position => ((uint)Partition, (ulong)Offset);
 
-    public bool IsUnread => Error == KafkaError.None && HasNews && Page is null;
-
-    public bool HasNews => (ulong)Offset < Range?.End;
-
-    public bool IsIdle => Error == KafkaError.None && !HasNews;
-
-    /// <summary>Whether the topic has been deleted or has got more partitions since it was looked up.</summary>
-    public bool IsOutdated { get; private set; }
+    public bool HasNews => Error == KafkaError.None && (ulong)Offset < Range!.End;
 
     public Task<ReadResult>? Reading { get; set; }
 
     public FetchedPage? Page { get; set; }
+
+    /// <summary>Thread-safe, because a wait may outlast its fetch.</summary>
+    public static void RaiseEnd(PartitionInfo range, ulong end)
+    {
+        lock (range)
+            range.End = Math.Max(range.End, end);
+    }
 
     /// <summary>Checks the offset against the topic that was found.</summary>
     /// <param name="mayLag">"Out of range" makes a consumer reset, so a source that may lag waits instead.</param>
@@ -88,8 +93,7 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
 
     public void Note(ReadResult read)
     {
-        Range!.End = Math.Max(Range.End, read.End);
-        IsOutdated = read.Outcome == ReadOutcome.TopicGone;
+        RaiseEnd(Range!, read.End);
         Error = read.Outcome switch
         {
             ReadOutcome.Gap => KafkaError.OffsetOutOfRange,

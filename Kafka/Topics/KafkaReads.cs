@@ -1,14 +1,13 @@
-using Chorus.Common.Store;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
-using Chorus.Web;
 
 namespace Chorus.Kafka.Topics;
 
 /// <summary>The requests that describe and read topics, which every port serves.</summary>
 internal static class KafkaReads
 {
-    public static void AddTo(KafkaPort port, KafkaTopics topics, Func<LocalPages?>? localPages = null)
+    public static void AddTo(KafkaPort port, KafkaTopics topics)
     {
         var metadata = new KafkaMetadata(port.Store, topics);
         port.Add(KafkaApi.Metadata, MetadataRequest.Read, metadata.AnswerAsync);
@@ -17,8 +16,8 @@ internal static class KafkaReads
         port.Add(KafkaApi.ListOffsets, ListOffsetsRequest.Read, offsets.AnswerAsync);
         if (topics.HasEpochs)
             port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
-        var fetches = new SharedFetches(port.Store, port.Stop, localPages);
+        var reads = new SharedReads(port.Store, TimeProvider.System, port.Stop);
         port.AddFetch((request, response, call) =>
-            new KafkaFetch(request, response, call, topics, fetches).AnswerAsync());
+            new FetchResponder(request, response, call, topics, TimeProvider.System).AnswerAsync(reads));
     }
 }

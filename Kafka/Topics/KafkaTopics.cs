@@ -101,11 +101,3 @@ internal sealed class KafkaTopics(IKafkaStore store)
         }
     }
 }
-
-/// <summary>A topic, or why there is none.</summary>
-internal readonly record struct FoundTopic(KafkaError Error, TopicInfo? Info = null)
-{
-    /// <summary>The error for one of its partitions.</summary>
-    public KafkaError ErrorOf(int partition) =>
-        Info is null || (uint)partition < Info.Partitions.Count ? Error : KafkaError.UnknownTopicOrPartition;
-}

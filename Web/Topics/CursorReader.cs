@@ -1,26 +1,30 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 
 namespace Chorus.Web;
 
 /// <summary>Fetches what follows a cursor: one page at a time, from the partitions in turn.</summary>
 internal sealed class CursorReader
 {
-    private readonly SharedFetches _fetches;
+    // How long a server may be cut off or behind before its readers are told.
+    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
+
+    private readonly SharedReads _reads;
     private readonly string _name;
     private readonly ulong[] _firsts;
     private readonly ulong[] _ends;
-    private readonly Task<bool>?[] _waits;
+    private readonly Queue<ReadResult> _pages = [];
+    private long? _troubleSince;
     private int _turn;
 
-    public CursorReader(SharedFetches fetches, string name, TopicInfo topic, TopicCursor cursor)
+    public CursorReader(SharedReads reads, string name, TopicInfo topic, TopicCursor cursor)
     {
-        (_fetches, _name, Cursor) = (fetches, name, cursor);
+        (_reads, _name, Cursor) = (reads, name, cursor);
         PartitionInfo[] ranges = [.. cursor.Offsets.Select((_, i) => topic.Partitions[cursor.PartitionAt(i)])];
         _firsts = [.. ranges.Select(range => range.First)];
         _ends = [.. ranges.Select(range => range.End)];
-        _waits = new Task<bool>?[ranges.Length];
         // A gap comes first. Otherwise the start is random, so that short requests starve no partition.
         _turn = Enumerable.Range(0, ranges.Length)
             .FirstOrDefault(i => cursor.Offsets[i] < ranges[i].First, Random.Shared.Next(ranges.Length));
@@ -28,6 +32,9 @@ internal sealed class CursorReader
 
     /// <summary>The caller advances it.</summary>
     public TopicCursor Cursor { get; }
+
+    /// <summary>The memory of the last fetch, which may have brought the pages of several partitions.</summary>
+    public int HeldBytes { get; private set; }
 
     /// <summary>Whether messages are known to follow the cursor.</summary>
     public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
@@ -48,6 +55,8 @@ internal sealed class CursorReader
     {
         for (long start = Stopwatch.GetTimestamp(); ;)
         {
+            if (_pages.TryDequeue(out ReadResult? arrived))
+                return (IndexOf(arrived), arrived);
             for (int tried = 0; tried < _ends.Length; tried++)
             {
                 int index = _turn;
@@ -58,27 +67,47 @@ internal sealed class CursorReader
             TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
             if (left < TimeSpan.FromMilliseconds(1))
                 return null;
-            for (int i = 0; i < _waits.Length; i++)
-                _waits[i] ??= _fetches.WaitAsync(_name, FetchOf(i, 0));
-            Task any = Task.WhenAny(_waits.OfType<Task>()).WaitAsync(left, cancellation);
-            await any.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            var limits = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes, WaitMs = SharedReads.WaitMs };
+            Task<ReadResult> waiting =
+                _reads.ReadAsync(_name, limits.At([.. Enumerable.Range(0, _ends.Length).Select(PositionAt)]));
+            await ((Task)waiting).WaitAsync(left, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
+            if (waiting.IsCompleted)
+                Note(await waiting.ConfigureAwait(false));
+        }
+    }
+
+    private int IndexOf(ReadResult read) => Cursor.Only is null ? (int)read.Partition : 0;
+
+    private (uint, ulong) PositionAt(int index) => ((uint)Cursor.PartitionAt(index), Cursor.Offsets[index]);
+
+    private void Note(ReadResult waited)
+    {
+        HeldBytes = waited.All.Sum(read => read.Page.Bytes);
+        foreach (ReadResult read in waited.All.Where(one => one.Outcome != ReadOutcome.AtEnd && !waited.IsUnreachable))
+        {
+            // Without messages, the read of that partition alone finds out what has happened.
+            _ends[IndexOf(read)] = Math.Max(read.End, read.Offset + 1);
+            if (read.Page.HasMessages)
+                _pages.Enqueue(read);
+        }
+        bool isTrouble = waited.IsUnreachable || waited is { Outcome: ReadOutcome.AtEnd, Page.Head.Lagging: true };
+        _troubleSince = isTrouble ? _troubleSince ?? Stopwatch.GetTimestamp() : null;
+        if (_troubleSince is { } since && Stopwatch.GetElapsedTime(since) >= Patience)
+        {
+            throw TopicException.Unavailable(
+                waited.IsUnreachable ? waited.Explanation : "this server is cut off from the cluster, or catching up");
         }
     }
 
     private async ValueTask<ReadResult?> TryFetchAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
         ulong offset = Cursor.Offsets[index];
-        bool hasNews = offset < _ends[index];
-        if (_waits[index] is { IsCompleted: true } wait)
-        {
-            _waits[index] = null;
-            hasNews |= await wait.ConfigureAwait(false);
-        }
-        if (!hasNews)
+        if (offset >= _ends[index])
             return null;
-        ReadResult read =
-            await _fetches.FetchAsync(_name, FetchOf(index, pageBytes)).WaitAsync(cancellation).ConfigureAwait(false);
+        TopicFetch fetch = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes }.At(PositionAt(index));
+        ReadResult read = await _reads.ReadAsync(_name, fetch).WaitAsync(cancellation).ConfigureAwait(false);
+        HeldBytes = read.Page.Bytes;
         if (read.Outcome == ReadOutcome.TopicGone)
             throw TopicProblems.Gone(_name);
         if (read.Outcome != ReadOutcome.Gap && read.Outcome != ReadOutcome.Wait && !read.Page.HasMessages)
@@ -89,13 +118,4 @@ internal sealed class CursorReader
         _ends[index] = Math.Max(_ends[index], read.End);
         return read.Outcome == ReadOutcome.Wait ? throw read.ToException() : read;
     }
-
-    /// <summary>The fetch for what follows one of the offsets of the cursor.</summary>
-    private TopicFetch FetchOf(int index, uint pageBytes) => new()
-    {
-        TopicId = Cursor.TopicId,
-        Partition = (uint)Cursor.PartitionAt(index),
-        Offset = Cursor.Offsets[index],
-        BytesMax = pageBytes,
-    };
 }

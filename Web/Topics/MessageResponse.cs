@@ -7,11 +7,11 @@ using Microsoft.AspNetCore.Http;
 namespace Chorus.Web;
 
 /// <summary>
-/// One response with messages. It holds one page at a time, which counts against the budget, and fetches the next only
-/// when the client has taken that.
+/// One response with messages. It holds the pages of one fetch, which count against the budget, and fetches again only
+/// when the client has taken them.
 /// </summary>
 internal sealed class MessageResponse(
-    HttpContext context, ITopicPages pages, SharedFetches fetches, BodyBudget budget, string topic,
+    HttpContext context, ITopicPages pages, SharedReads reads, BodyBudget budget, string topic,
     CancellationToken stop)
 {
     private const int PageBytes = 128 << 10;
@@ -117,7 +117,7 @@ internal sealed class MessageResponse(
             TopicCursor cursor = await From.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
             _table = new TableGuard(info, pages.IsArchive);
             _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
-            return new CursorReader(fetches, topic, info, cursor);
+            return new CursorReader(reads, topic, info, cursor);
         }
         if (From.Cursor is not null && !pages.MayLag)
             throw TopicProblems.Gone(topic);
@@ -144,7 +144,7 @@ internal sealed class MessageResponse(
         {
             int sentBytes = 0;
             if (Filter is null || Filter.Matches(message))
-                sentBytes = await WriteAsync(message, cursor, index, read.Page.Bytes).ConfigureAwait(false);
+                sentBytes = await WriteAsync(message, cursor, index, reader.HeldBytes).ConfigureAwait(false);
             else
                 Pass(message, cursor, index);
             _bytes += Math.Max(sentBytes, message.Bytes.Length);

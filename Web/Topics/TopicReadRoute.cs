@@ -1,6 +1,5 @@
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
-using Chorus.Common.Store;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
@@ -8,8 +7,7 @@ using Microsoft.AspNetCore.Routing;
 namespace Chorus.Web;
 
 /// <summary><c>GET /topic/NAME/messages</c>, at a replica or a Logger: a page of JSON, or server-sent events.</summary>
-internal sealed class TopicReadRoute(
-    ITopicPages pages, DataGuard guard, CancellationToken stopping, Func<LocalPages?>? localPages)
+internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, CancellationToken stopping)
 {
     /// <summary>The route.</summary>
     public const string Pattern = "/topic/{topic}/messages";
@@ -18,20 +16,18 @@ internal sealed class TopicReadRoute(
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
-    private readonly SharedFetches _fetches = new(pages, stopping, localPages);
+    private readonly SharedReads _reads = new(pages, TimeProvider.System, stopping);
 
     /// <summary>Adds the route.</summary>
     /// <param name="routes">The server.</param>
     /// <param name="pages">Has the messages.</param>
     /// <param name="guard">Of the server.</param>
     /// <param name="stopping">Cancelled when the process is to stop.</param>
-    /// <param name="localPages">Those of the replica in this process, if there is one.</param>
     public static void Map(
-        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping,
-        Func<LocalPages?>? localPages = null) =>
+        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping) =>
         routes.MapMethods(
             Pattern, [HttpMethods.Get, HttpMethods.Head],
-            guard.Wrap(new TopicReadRoute(pages, guard, stopping, localPages).AnswerAsync));
+            guard.Wrap(new TopicReadRoute(pages, guard, stopping).AnswerAsync));
 
     private static TimeSpan WaitOf(HttpContext context) =>
         context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero
@@ -52,7 +48,7 @@ internal sealed class TopicReadRoute(
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
-        var response = new MessageResponse(context, pages, _fetches, guard.Budget, topic, stop.Token)
+        var response = new MessageResponse(context, pages, _reads, guard.Budget, topic, stop.Token)
         {
             From = TopicPlace.Parse(from),
             Partition = TopicRequest.PartitionOf(context),

@@ -13,6 +13,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     // Null for a client that cannot choose its server, which then has neither followers nor Loggers.
     private readonly RoutedClient? _routed = client as RoutedClient;
     private readonly TimeProvider _time = ClientContext.Of(client).Time;
+    private readonly RemoteSource _remote = new(client, topic, ClientContext.Of(client).Time);
     private readonly int _slot = ShardSlots.Of(Encoding.ASCII.GetBytes(topic));
     private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
     private readonly int _preference = Random.Shared.Next();
@@ -31,8 +32,14 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
 
     public long NowMs => _time.NowMs();
 
+    private IdlePartitions Idle => field ??= new IdlePartitions(this, _time);
+
+    /// <summary>Whether a cluster is known to have the topic: the only one, or its group in a sharded store.</summary>
+    public bool IsIn(Guid cluster) => _routed is not { IsSharded: true }
+        || (_routed.Router.Routes[_slot]?.Group is { } group && new Guid(group.ClusterId.Span) == cluster);
+
     /// <summary>A partition as clients read it: from all servers.</summary>
-    public TieredPartition Open() => new(this) { Loggers = Loggers, Others = this };
+    public TieredPartition Open() => new(Idle) { Loggers = Loggers, Others = this };
 
     /// <summary>The same for a range of a backlog.</summary>
     public TieredPartition OpenBacklog() => new(this) { Loggers = Loggers, Others = this, IsForBacklog = true };
@@ -42,12 +49,9 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
-        ClientResult result =
-            await client.ReadAsync(FetchedPage.Query(topic, fetch), cancellation).ConfigureAwait(false);
-        cancellation.ThrowIfCancellationRequested();
-        var read = ReadResult.Of(fetch, result);
-        if (read.Page is { TopicId: not 0, IsLagging: false })
-            _isCompacted = read.Page.IsCompacted;
+        ReadResult read = await _remote.ReadAsync(fetch, cancellation).ConfigureAwait(false);
+        if (read.Page.Head is { TopicId: not 0, Lagging: false })
+            _isCompacted = read.Page.Head.Compacted;
         return read;
     }
 
@@ -68,7 +72,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
         else
             cancellation.ThrowIfCancellationRequested();
         // A follower that has missed the change of the policy needs no proof of freshness, and may have any old value.
-        if (_isCompacted && read.Page is { HasMessages: true, IsCompacted: false })
+        if (_isCompacted && read.Page is { HasMessages: true, Head.Compacted: false })
             read = ReadResult.Silence(fetch).WaitFor(WaitCause.Behind, "the server is cut off from the cluster");
         // Either would delay each page of a backlog.
         if (read.Cause is WaitCause.Silent or WaitCause.Behind)

@@ -45,6 +45,14 @@ internal static class TopicMutants
         EmptyTopicsForgetOffsets = false,
         // A fetch is served by any topic with the name.
         TopicIdsIgnored = false,
+        // So is the fetch of a port in the replica's process.
+        LocalReadsIgnoreIds = false,
+        // Only an append to its first partition ends the wait of a fetch.
+        OnlyFirstPartitionWakes = false,
+        // A fetch misses the appends just after it has looked for messages.
+        AppendsBeforeWaitMissed = false,
+        // The response of a server before 0.7.0 counts for all partitions of a fetch.
+        OldResponsesCoverAll = false,
         // A topic that keeps messages until they are consumed trims them by size.
         UnconsumedTrimmed = false,
         // A lowered size limit removes whole extents, however large they are.

@@ -31,6 +31,7 @@ internal sealed class HostedTopics : IDisposable
             Storage = directory is null ? memory : new TopicFolder(directory),
             Executor = _thread,
             Compressor = _compressor,
+            WakeLoop = wakeup.Signal,
             Fetch = fetch,
             MakeState = makeState,
             SharesDisk = directory is not null,

@@ -86,8 +86,8 @@ public sealed class ReplicaHost(
     /// <summary>Jobs that the loop starts and stops; disposed when <see cref="Run"/> ends.</summary>
     internal IShardWorker[] ShardWorkers { get; init; } = [];
 
-    /// <summary>Is told who reads old messages for other threads, and null when the loop ends.</summary>
-    internal Action<LocalPages?>? LocalPagesChanged { get; init; }
+    /// <summary>Is told who answers the fetches of other threads, and null when the loop ends.</summary>
+    internal Action<TopicReads?>? TopicReadsChanged { get; init; }
 
     /// <summary>Where other threads see how the node is; null: nobody looks.</summary>
     public ReplicaView? View { get; init; }
@@ -270,7 +270,7 @@ public sealed class ReplicaHost(
             }),
             Faulty(topics?.Port), _logger);
         source.Topics = replica.Store.Topics;
-        LocalPagesChanged?.Invoke(replica.Store.Topics?.LocalPages);
+        TopicReadsChanged?.Invoke(replica.Store.Topics?.Reads);
         relay.Routes = new RelayRoutes(replica.Context, replica.Store, node.ClusterId, own.ClientAddress);
         try
         {
@@ -284,7 +284,7 @@ public sealed class ReplicaHost(
         }
         finally
         {
-            LocalPagesChanged?.Invoke(null);
+            TopicReadsChanged?.Invoke(null);
             View?.Clear(stop.IsCancellationRequested ? "it is stopping" : "it is restarting");
         }
         replica.Loop.SaveHeardStarts();

@@ -52,14 +52,15 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         return Math.Min(latest, bounds.First ?? throw TopicException.Unavailable(NotListed));
     }
 
-    public TieredPartition Open(string topic) => new(new Source(this, topic));
+    public TieredPartition Open(string topic) => new(new SplitSource(
+        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System));
 
     // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
     // begins later than the replicas do.
     private static ulong LatestStartOf(TopicInfo topic, PartitionInfo range) =>
         topic.Compacted ? range.TableFirst : ulong.MaxValue;
 
-    private async ValueTask<FetchedPage> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    private async ValueTask<ReadResult> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
     {
         long untilMs = Environment.TickCount64 + DownloadMs;
         while (true)
@@ -69,7 +70,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
                 .ConfigureAwait(false);
             long leftMs = untilMs - Environment.TickCount64;
             if (downloads.Count == 0 || leftMs <= 0)
-                return page;
+                return ReadResult.Of(fetch, page);
             await downloads[0].WaitAsync(TimeSpan.FromMilliseconds(leftMs), cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
@@ -88,11 +89,5 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         {
             _turn.Release();
         }
-    }
-
-    private sealed class Source(ArchivePages pages, string topic) : IPageSource
-    {
-        public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation) =>
-            ReadResult.Of(fetch, await pages.FetchAsync(topic, fetch, cancellation).ConfigureAwait(false));
     }
 }

@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Reading;
@@ -18,11 +19,15 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
 
     private readonly ConcurrentDictionary<string, long> _silentUntilMs = [];
     private readonly ConcurrentDictionary<string, Tiers> _topics = [];
+    private readonly SemaphoreSlim _diskTurn = new(1);
     private long _warnsAgainAtMs;
 
     public bool MayLag => false;
 
     public bool ServesHistory { get; set; }
+
+    /// <summary>Gives the replica in this process; null while that starts, when only a client waits for it.</summary>
+    public Func<TopicReads?>? OwnReplica { get; set; }
 
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
@@ -47,7 +52,10 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     public TieredPartition Open(string topic)
     {
         Tiers tiers = _topics.GetValueOrDefault(topic) ?? Add(topic);
-        return new TieredPartition(tiers.Replica) { Loggers = ServesHistory ? tiers.Loggers : null };
+        IPageSource nearest = OwnReplica?.Invoke() is { } own && tiers.Sources.IsIn(own.ClusterId)
+            ? new LocalSource(own, topic, _diskTurn, requests.Time)
+            : tiers.Sources;
+        return new TieredPartition(nearest) { Loggers = ServesHistory ? tiers.Loggers : null };
     }
 
     private Tiers Add(string topic)
@@ -73,5 +81,5 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
         logger.HistoryUnavailable(topic, obstacle);
     }
 
-    private sealed record Tiers(IPageSource Replica, LoggerTier Loggers);
+    private sealed record Tiers(TopicSources Sources, LoggerTier Loggers);
 }

@@ -69,7 +69,7 @@ public sealed class LoggerView
         ulong id = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name, record)?.Id ?? 0;
         var exact = new TopicFetch(fetch) { TopicId = id, TakesCompressed = true };
         return Archives(record).Select(topics => Fetch(topics, exact))
-            .OrderByDescending(page => (page.TopicId != 0, page.IsLagging)).FirstOrDefault()
+            .OrderByDescending(page => (page.Head.TopicId != 0, page.Head.Lagging)).FirstOrDefault()
             ?? new FetchedPage(new TopicPage { Lagging = true, Next = fetch.Offset }.ToByteArray());
     }
 

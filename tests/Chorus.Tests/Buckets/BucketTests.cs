@@ -170,7 +170,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         ExtentObject[] oldest = [.. Listing()!.Extents.Where(extent => extent.Extent.First == 0)];
         Damage(oldest);
 
-        Waiting.Poll(() => logger.View.FetchTopic("orders", new TopicFetch()).IsDamaged, "the damage is found");
+        Waiting.Poll(() => logger.View.FetchTopic("orders", new TopicFetch()).Head.Damaged, "the damage is found");
 
         TopicException error = await Assert.ThrowsAsync<TopicException>(
             async () => await new KeyValueStore(replica.Caller).Topic("orders")
@@ -410,7 +410,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         using RunningLogger again = StartLogger(log0, absent);
 
         Waiting.Poll(() => again.View.FetchTopic("orders", new TopicFetch { Offset = 199 }).HasMessages, "it serves");
-        Assert.Equal(TopicPage.Types.State.Unavailable, again.View.FetchTopic("orders", new TopicFetch()).State);
+        Assert.Equal(TopicPage.Types.State.Unavailable, again.View.FetchTopic("orders", new TopicFetch()).Head.State);
         Assert.Null(again.View.DescribeTopic("orders"));
     }
 
@@ -457,7 +457,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             // A fetch of old messages would bring their object into the Logger's cache.
             var atEnd = new TopicFetch { Offset = (ulong)numbers[0], BytesMax = 1 };
             await Waiting.UntilAsync(
-                () => Task.FromResult(logger.View.FetchTopic("orders", atEnd) is
+                () => Task.FromResult(logger.View.FetchTopic("orders", atEnd).Head is
                 { TopicId: > 0 } page && page.End == (ulong)numbers[0]),
                 "the Logger has all messages");
             foreach (int number in numbers)

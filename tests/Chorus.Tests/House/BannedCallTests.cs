@@ -37,7 +37,7 @@ public sealed class BannedCallTests
             && !Repository.IsIn(file, "Common/Client.Core/Loop", "Common/Client.Core/Pacing")
             && Path.GetFileName(file) is not "LockWatch.cs"
             // The source of real time, and a format of the status that servers write.
-            && Path.GetFileName(file) is not ("ClientContext.cs" or "JobCountsJson.cs"));
+            && Path.GetFileName(file) is not ("TimeProviderExtensions.cs" or "JobCountsJson.cs"));
 
     [Fact]
     public void Common_writes_to_the_console_only_in_its_command_line() => Expect(

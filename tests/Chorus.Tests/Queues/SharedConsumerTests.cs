@@ -306,6 +306,9 @@ public sealed class SharedConsumerTests : ConsumerTestBase
         return failure.Message;
     }
 
+    private static bool AsksForJobs(in StoreCommand fetch) =>
+        TopicFetch.Parser.ParseFrom(fetch.TopicBody).Consumer.Length > 0;
+
     private sealed class SlowPages(ICommandClient client) : ICommandClient
     {
         private int _fetches;
@@ -318,7 +321,7 @@ public sealed class SharedConsumerTests : ConsumerTestBase
         public async ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
         {
             if (new StoreCommand(query.Span) is { Operation: KvCommand.Types.Operation.TopicFetch } fetch
-                && !JobWaits.IsQuestion(fetch))
+                && !AsksForJobs(fetch))
             {
                 if (Interlocked.Increment(ref _fetches) > 1)
                     HasOverlapped = true;
@@ -343,7 +346,7 @@ public sealed class SharedConsumerTests : ConsumerTestBase
         public ValueTask<ClientResult> ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
         {
             var fetch = new StoreCommand(query.Span);
-            if (!IsLost || fetch.Operation != KvCommand.Types.Operation.TopicFetch || JobWaits.IsQuestion(fetch))
+            if (!IsLost || fetch.Operation != KvCommand.Types.Operation.TopicFetch || AsksForJobs(fetch))
                 return client.ReadAsync(query, cancellation);
             Fetches++;
             byte[] page = new TopicPage { State = TopicPage.Types.State.Unavailable }.ToByteArray();

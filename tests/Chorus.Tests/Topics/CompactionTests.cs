@@ -331,7 +331,7 @@ public sealed class CompactionTests : IDisposable
         ReadResult read = Read(0);
 
         Assert.Equal((ReadOutcome.Wait, WaitCause.Damaged, false), (read.Outcome, read.Cause, read.AllowsLoggers));
-        Assert.Equal(TopicPage.Types.State.Ok, read.Page.State);
+        Assert.Equal(TopicPage.Types.State.Ok, read.Page.Head.State);
     }
 
     [Fact]

@@ -101,7 +101,7 @@ public sealed class CompressionTests : IDisposable
             ByteString compressed = Read(FetchedPage.Query("t", fetch));
             var page = new FetchedPage(compressed.Memory);
 
-            Assert.Equal((4ul, 4ul), (plain.Next, page.Next));
+            Assert.Equal((4ul, 4ul), (plain.Next, page.Head.Next));
             Assert.All(plain.Batches, batch => Assert.Equal(Publish("t", 10_000).Messages, batch.Messages));
             Assert.Equal(plain.Batches.Select(one => one.Messages), page.Batches.Select(MessagesOf));
             Assert.InRange(compressed.Length, 1, 1_000);

@@ -58,7 +58,8 @@ public sealed class CompactedReadTests
         using var body = new MemoryStream();
         var context = new DefaultHttpContext { Response = { Body = body } };
         var budget = new BodyBudget(new MemoryBudget(1 << 20));
-        var response = new MessageResponse(context, server, new SharedFetches(server, default), budget, "t", default)
+        var reads = new SharedReads(server, TimeProvider.System, default);
+        var response = new MessageResponse(context, server, reads, budget, "t", default)
         {
             From = TopicPlace.Parse(from),
         };

@@ -7,9 +7,7 @@ namespace Chorus.Common.Client;
 internal sealed class FetchedPage
 {
     private readonly List<PageBatch> _batches = [];
-
-    // All fields but those with messages, which the generated parser would copy.
-    private readonly TopicPage _head = new();
+    private readonly List<ReadOnlyMemory<byte>> _more = [];
 
     /// <summary>Reads all but the messages.</summary>
     public FetchedPage(ReadOnlyMemory<byte> payload)
@@ -20,16 +18,16 @@ internal sealed class FetchedPage
         {
             if (fields.Field == TopicPage.BatchesFieldNumber)
                 AddBatch(StoredMessage.Slice(payload, fields.Bytes));
+            else if (fields.Field == TopicPage.MoreFieldNumber)
+                _more.Add(StoredMessage.Slice(payload, fields.Bytes));
             else
-                _head.MergeFrom(payload.Span[start..fields.Position]);
+                Head.MergeFrom(payload.Span[start..fields.Position]);
         }
+        Bytes -= _more.Sum(page => page.Length);
     }
 
-    /// <summary>See <see cref="TopicPage.State"/>.</summary>
-    public TopicPage.Types.State State => _head.State;
-
-    /// <summary>The id of the topic; 0 if the source does not have it.</summary>
-    public ulong TopicId => _head.TopicId;
+    /// <summary>All fields but those with messages, which the generated parser would copy.</summary>
+    public TopicPage Head { get; } = new();
 
     /// <summary>The memory that it holds once its batches are decompressed.</summary>
     public int Bytes { get; private set; }
@@ -40,26 +38,8 @@ internal sealed class FetchedPage
     /// <summary>Its batches.</summary>
     public IReadOnlyList<PageBatch> Batches => _batches;
 
-    /// <summary>The first offset that the source keeps.</summary>
-    public ulong First => _head.First;
-
-    /// <summary>The end of the partition at the source.</summary>
-    public ulong End => _head.End;
-
-    /// <summary>The offset of the next fetch.</summary>
-    public ulong Next => _head.Next;
-
-    /// <summary>Whether another source may have newer messages.</summary>
-    public bool IsLagging => _head.Lagging;
-
-    /// <summary>Whether it is unavailable because an object in a bucket, or a compacted file, is damaged.</summary>
-    public bool IsDamaged => _head.Damaged;
-
-    /// <summary>Whether a replica has sent it for a topic that is or was compacted.</summary>
-    public bool IsCompacted => _head.Compacted;
-
-    /// <summary>Compaction has removed messages for newer ones up to this offset.</summary>
-    public ulong Horizon => _head.Horizon;
+    /// <summary>See <see cref="TopicPage.More"/>.</summary>
+    public IEnumerable<FetchedPage> More => _more.Select(page => new FetchedPage(page));
 
     /// <summary>Encodes a fetch for a page that this class will read.</summary>
     public static byte[] Query(string topic, TopicFetch fetch) =>

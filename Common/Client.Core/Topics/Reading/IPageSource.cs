@@ -5,7 +5,7 @@ namespace Chorus.Common.Client;
 /// <summary>One server's messages of one topic. Thread-safe.</summary>
 internal interface IPageSource
 {
-    /// <summary>Answers a fetch. It may ignore <see cref="TopicFetch.WaitMs"/>, and is then polled.</summary>
+    /// <summary>Answers a fetch; for several partitions, see <see cref="ReadResult.Further"/>.</summary>
     ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation);
 }
 

@@ -59,7 +59,7 @@ internal sealed class LoggerTier(ITopicServers servers)
         { Outcome: ReadOutcome.Gap } => answer.Next,
         { Outcome: ReadOutcome.TopicGone } => firstAtReplicas,
         // A Logger that has copied nothing yet does not know where it will begin.
-        { Outcome: ReadOutcome.AtEnd, Offset: TopicLimits.RangeOffset, Page: { TopicId: not 0 } range }
+        { Outcome: ReadOutcome.AtEnd, Offset: TopicLimits.RangeOffset, Page.Head: { TopicId: not 0 } range }
             when range.First < range.End || range.End >= firstAtReplicas => range.First,
         _ when IsTakenForGap(answer.Cause) => firstAtReplicas,
         _ => null,
@@ -73,7 +73,7 @@ internal sealed class LoggerTier(ITopicServers servers)
     {
         WaitCause.Silent => $"the Logger at {logger} does not respond; start it and open that port to this machine, "
             + "or remove a lost one with Client members remove",
-        _ when answer.Page.IsDamaged =>
+        _ when answer.Page.Head.Damaged =>
             $"an object in the bucket of the Logger at {logger} is damaged; Client doctor names it",
         WaitCause.Download => $"the Logger at {logger} cannot read from its bucket yet; see its log",
         WaitCause.Damaged => $"the copy of the Logger at {logger} is damaged; see its log",

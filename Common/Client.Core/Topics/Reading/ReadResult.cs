@@ -20,6 +20,9 @@ internal enum ReadOutcome
 
     /// <summary>The topic was deleted or restored, or has got more partitions.</summary>
     TopicGone,
+
+    /// <summary>A fetch of several partitions has left this one's news to a fetch of its own.</summary>
+    Deferred,
 }
 
 /// <summary>Why a reader must wait.</summary>
@@ -71,13 +74,18 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>The result of a request that has failed.</summary>
     public ClientResult? Failure { get; private init; }
 
+    /// <summary>The results for the other partitions of the fetch that have news.</summary>
+    public ReadResult[] Further { get; init; } = [];
+
+    public IEnumerable<ReadResult> All => Further.Prepend(this);
+
     /// <summary>Whether it waits for something else than the files of the server that was asked first.</summary>
     public bool IsUnreachable => AwaitsLogger || Cause is WaitCause.Silent or WaitCause.Behind;
 
     /// <summary>
     /// Whether Loggers may stand in for the source. For a compacted topic they have values whose tombstones are gone.
     /// </summary>
-    public bool AllowsLoggers => !Page.IsCompacted || CompactionMutants.LoggersServeCompacted;
+    public bool AllowsLoggers => !Page.Head.Compacted || CompactionMutants.LoggersServeCompacted;
 
     /// <summary>Whether the request itself was refused, so that waiting does not help.</summary>
     public bool IsRefused => Failure?.Code is Code.BadRequest or Code.Refused or Code.TooLarge;
@@ -89,33 +97,36 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Interprets the page of one server.</summary>
     public static ReadResult Of(TopicFetch fetch, FetchedPage page)
     {
+        TopicPage head = page.Head;
+        uint partition = head.Position?.Partition ?? fetch.Partition;
+        ulong offset = head.Position?.Offset ?? fetch.Offset;
         // See TopicPage.compacted.
-        bool isWithheld = page is { IsCompacted: true, HasMessages: false };
-        (ReadOutcome outcome, ulong next) = page.State switch
+        bool isWithheld = head.Compacted && !page.HasMessages;
+        (ReadOutcome outcome, ulong next) = head.State switch
         {
-            PageState.Ok when isWithheld && page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
-            PageState.Ok when isWithheld && page.IsDamaged => (ReadOutcome.Wait, fetch.Offset),
-            PageState.Ok when page.Next > fetch.Offset => (ReadOutcome.Messages, page.Next),
-            PageState.Ok when isWithheld && page.IsLagging && page.End > fetch.Offset =>
-                (ReadOutcome.Wait, fetch.Offset),
-            PageState.Ok => (ReadOutcome.AtEnd, fetch.Offset),
-            PageState.Trimmed when page.First > fetch.Offset => (ReadOutcome.Gap, page.First),
-            PageState.NoTopic => (ReadOutcome.TopicGone, fetch.Offset),
-            _ => (ReadOutcome.Wait, fetch.Offset),
+            PageState.Ok when isWithheld && head.First > offset => (ReadOutcome.Gap, head.First),
+            PageState.Ok when isWithheld && head.Damaged => (ReadOutcome.Wait, offset),
+            PageState.Ok when head.Next > offset => (ReadOutcome.Messages, head.Next),
+            PageState.Ok when isWithheld && head.Lagging && head.End > offset => (ReadOutcome.Wait, offset),
+            PageState.Ok => (ReadOutcome.AtEnd, offset),
+            PageState.Trimmed when head.First > offset => (ReadOutcome.Gap, head.First),
+            PageState.NoTopic => (ReadOutcome.TopicGone, offset),
+            _ => (ReadOutcome.Wait, offset),
         };
-        var result = new ReadResult(outcome, fetch.Partition, fetch.Offset)
+        var result = new ReadResult(outcome, partition, offset)
         {
             Page = page,
             Next = next,
-            End = page.End,
+            End = head.End,
+            Further = [.. page.More.Select(more => more.HasMessages ? Of(fetch, more) : DeferredBy(more.Head))],
         };
         if (outcome != ReadOutcome.Wait)
             return result;
-        if (isWithheld && !page.IsDamaged)
+        if (isWithheld && !head.Damaged)
             return result.WaitFor(WaitCause.Behind, "the server is cut off from the cluster, or catching up");
         return result.WaitFor(
-            page.IsLagging && !isWithheld ? WaitCause.Download : WaitCause.Damaged,
-            $"offset {fetch.Offset} of partition {fetch.Partition} is damaged or missing at this server");
+            head.Lagging && !isWithheld ? WaitCause.Download : WaitCause.Damaged,
+            $"offset {offset} of partition {partition} is damaged or missing at this server");
     }
 
     /// <summary>Interprets the result of a request.</summary>
@@ -130,6 +141,11 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         Obstacle = "the server does not respond",
     };
 
+    /// <summary>Whether more time would not make it a better response to a fetch that waits.</summary>
+    public bool Satisfies(TopicFetch fetch) =>
+        All.Any(one => one.Outcome is not (ReadOutcome.Messages or ReadOutcome.AtEnd) || one.Next < one.End)
+        || All.Sum(one => one.Page.HasMessages ? one.Page.Bytes : 0) >= Math.Max(fetch.BytesMin, 1);
+
     /// <summary>A wait at the same place.</summary>
     public ReadResult WaitFor(WaitCause cause, string obstacle) =>
         this with { Outcome = ReadOutcome.Wait, Cause = cause, Obstacle = obstacle };
@@ -138,7 +154,8 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// Where a reader must stop that was to stop at an end. Compaction may have removed a message before that end for
     /// one after it, and the reader would miss the key.
     /// </summary>
-    public ulong Extend(ulong end) => CompactionMutants.ReadersIgnoreHorizon ? end : Math.Max(end, Page.Horizon);
+    public ulong Extend(ulong end) =>
+        CompactionMutants.ReadersIgnoreHorizon ? end : Math.Max(end, Page.Head.Horizon);
 
     /// <summary>The messages from <see cref="Offset"/> on.</summary>
     public IEnumerable<StoredMessage> Messages()
@@ -147,9 +164,9 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         {
             foreach ((ulong offset, ReadOnlyMemory<byte> bytes) in batch.From(Offset))
             {
-                yield return new StoredMessage(Page.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes)
+                yield return new StoredMessage(Page.Head.TopicId, (int)Partition, (long)offset, batch.TimeMicros, bytes)
                 {
-                    IsCompacted = Page.IsCompacted,
+                    IsCompacted = Page.Head.Compacted,
                 };
             }
         }
@@ -162,6 +179,9 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
             return new ClientException(failure);
         return TopicException.Unavailable(Outcome == ReadOutcome.Wait ? Explanation : "the topic has just changed");
     }
+
+    private static ReadResult DeferredBy(TopicPage page) =>
+        new(ReadOutcome.Deferred, page.Position.Partition, page.Position.Offset) { End = page.End };
 }
 
 /// <summary>Where a partition begins and ends.</summary>

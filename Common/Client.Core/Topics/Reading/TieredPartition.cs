@@ -16,6 +16,9 @@ internal sealed class TieredPartition(IPageSource nearest)
     // The Logger of the last page, and the replicas' gap that it fills.
     private (string Address, ReadResult Trimmed)? _logger;
 
+    /// <summary>It alone serves a fetch of several partitions.</summary>
+    public IPageSource Nearest => nearest;
+
     /// <summary>Null: what the nearest source has trimmed is a gap, as at a port without <c>-history</c>.</summary>
     public LoggerTier? Loggers { get; init; }
 
@@ -55,8 +58,9 @@ internal sealed class TieredPartition(IPageSource nearest)
         return range switch
         {
             { Outcome: not ReadOutcome.AtEnd } => new(null, 0, 0, range),
-            { Page.TopicId: 0 } => new(null, 0, 0, range.WaitFor(WaitCause.Behind, Behind)),
-            _ => new(range.Page.First, range.Page.First, range.End, null) { AllowsLoggers = range.AllowsLoggers },
+            { Page.Head.TopicId: 0 } => new(null, 0, 0, range.WaitFor(WaitCause.Behind, Behind)),
+            { Page.Head: var page } =>
+                new(page.First, page.First, page.End, null) { AllowsLoggers = range.AllowsLoggers },
         };
     }
 
@@ -146,11 +150,11 @@ internal sealed class TieredPartition(IPageSource nearest)
             return backlog;
 
         ReadResult read = await nearest.ReadAsync(fetch, cancellation).ConfigureAwait(false);
-        if (read is { Outcome: ReadOutcome.AtEnd, Page.IsLagging: true })
+        if (read is { Outcome: ReadOutcome.AtEnd, Page.Head.Lagging: true })
             read = read.WaitFor(WaitCause.Behind, "the server is cut off from the cluster");
         if (read.Outcome != ReadOutcome.Wait || read.IsRefused)
             return read;
-        if (read.Page is { IsLagging: true, IsDamaged: false })
+        if (read.Page.Head is { Lagging: true, Damaged: false })
             await Others.FindLeaderAsync(cancellation).ConfigureAwait(false);
         string[] addresses = await Others.FollowersAsync(cancellation).ConfigureAwait(false);
         if (!read.IsUnreachable)
@@ -182,7 +186,7 @@ internal sealed class TieredPartition(IPageSource nearest)
         if (Loggers is null || !trimmed.AllowsLoggers
             || await IsAllOlderAsync(fetch, trimmed.Next, cancellation).ConfigureAwait(false))
             return trimmed;
-        var exact = new TopicFetch(fetch) { TopicId = trimmed.Page.TopicId };
+        var exact = new TopicFetch(fetch) { TopicId = trimmed.Page.Head.TopicId };
         ReadResult read = await Loggers.ReadAsync(exact, trimmed, cancellation).ConfigureAwait(false);
         if (read.Logger is { } logger && fetch.TopicId != 0)
             _logger = (logger, trimmed);

@@ -87,18 +87,6 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     public int? PositionAfter(ExtentKey key, ulong offset) =>
         _byExtent.GetValueOrDefault(key)?.Find(block => block.End > offset)?.Position;
 
-    /// <summary>Where in an extent the batch with an offset begins; null if it is not here.</summary>
-    public int? PositionOf(ExtentKey key, ulong offset)
-    {
-        Block? block = _byExtent.GetValueOrDefault(key)?.FindLast(one => new BatchFrame(one.Buffer).First <= offset);
-        if (block is null || block.End <= offset)
-            return null;
-        int at = 0;
-        while (new BatchFrame(block.Buffer.AsSpan(at)).End <= offset)
-            at += new BatchFrame(block.Buffer.AsSpan(at)).Length;
-        return block.Position + at;
-    }
-
     /// <summary>Where in an extent the batches begin that wait for the disk; null if none does.</summary>
     public int? UnwrittenFrom(ExtentKey key) =>
         _byExtent.GetValueOrDefault(key)?.Find(block => block.Written < block.Used) is { } first

@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -14,7 +13,6 @@ namespace Chorus.Common.Store;
 internal sealed class JobWaits(
     TopicState state, Responder responder, int requestsMax, Func<bool> isLagging, IClock clock)
 {
-    private const int QuestionBytesMax = 512;
     private const long LookMicros = 20_000;
 
     // How long jobs are kept for a worker that was woken. It may have died.
@@ -28,23 +26,12 @@ internal sealed class JobWaits(
     private int _count;
     private long _lookAtMicros;
 
-    /// <summary>Whether a TOPIC_FETCH asks for jobs.</summary>
-    public static bool IsQuestion(in StoreCommand fetch) =>
-        !TopicCommand.FieldOf(fetch.TopicBody, TopicFetch.ConsumerFieldNumber).IsEmpty;
-
     /// <summary>Answers a question, or keeps it for <see cref="Work"/>.</summary>
-    public void Take(in ReplyTarget target, in StoreCommand command)
+    public void Take(in ReplyTarget target, string topic, TopicFetch fetch)
     {
-        if (command.Key.Length is 0 or > TopicLimits.NameLengthMax || command.TopicBody.Length > QuestionBytesMax
-            || TopicFetch.Parser.ParseOrNull(command.TopicBody) is not { } fetch)
-        {
-            responder.Fail(target, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");
-            return;
-        }
-        (string Topic, string Consumer) key = (Encoding.UTF8.GetString(command.Key), fetch.Consumer);
-        JobQueue? queue = Find(key);
+        JobQueue? queue = Find((topic, fetch.Consumer));
         if (queue is null)
-            ReplyMissing(target, key.Topic);
+            ReplyMissing(target, topic);
         else if (fetch.WaitMs > 0 && _count < _waitingMax)
             Wait(target, queue, fetch);
         else if (queue.CountAvailable(fetch.TakesSuspect) > 0 is var hasJobs && (hasJobs || fetch.WaitMs == 0))

@@ -17,6 +17,9 @@ internal sealed record TopicPort
     /// <summary>Compresses publishes, which then wait for no flush. Null: <see cref="Executor"/> does.</summary>
     public IDiskExecutor? Compressor { get; init; }
 
+    /// <summary>Begins a round of the loop, from any thread. Null: that waits for its time.</summary>
+    public Action? WakeLoop { get; init; }
+
     /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
     public ITransferClientTransport? Fetch { get; init; }
 

@@ -1,3 +1,4 @@
+using System.Text;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -15,6 +16,7 @@ namespace Chorus.Common.Store;
 internal sealed class TopicService : ITopicSource, ISnapshotFiles
 {
     private const long SummaryMicros = 250_000;
+    private const int FetchBytesMax = 4 << 10;
 
     // How long publishes are told to retry before the disk counts as full: the log must notice, and begin to shrink.
     private const long ShortageMicros = 1_000_000;
@@ -38,7 +40,6 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly ExtentRepair _repair;
     private readonly ExtentScrub _scrub;
     private readonly ExtentReplay? _replay;
-    private readonly TopicReads _reads;
     private readonly Freshness _freshness;
     private readonly JobWaits _jobWaits;
     private readonly ConsumerMonitor _consumers;
@@ -84,21 +85,17 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             () => SourcesIn(node.Configuration), clock, logger);
         _scrub = new ExtentScrub(port, state, _store, _disk, clock);
         _freshness = new Freshness(node, clock, port.Compaction.FreshMicros);
-        _reads = new TopicReads(port, state, _store, _disk, _responder, IsLagging, _freshness, clock);
+        Reads = new TopicReads(replica, port, state, _store, _disk, new PageFinder(state, _store, _freshness));
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
-        _store.Appended = (key, _) => _reads.Wake(key);
-        LocalPages = new LocalPages(
-            port.Storage, replica.Ports.Disks, state, _store, _freshness,
-            new TailPages(state, _store.Cache, _freshness));
-        _store.Appended += LocalPages.Tail.Wake;
+        _store.Appended = Reads.Waits.NoteAppend;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
         _consumers = new ConsumerMonitor(state, options.Id, clock, logger);
     }
 
-    /// <summary>For the other threads of this process.</summary>
-    public LocalPages LocalPages { get; }
+    /// <summary>Answers fetches, also those of the other threads of this process.</summary>
+    public TopicReads Reads { get; }
 
     /// <summary>Compacts topics while this node leads.</summary>
     public Cleaner Cleaner { get; }
@@ -199,12 +196,20 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     /// <summary>Takes a TOPIC_FETCH.</summary>
     public void Fetch(in ReplyTarget target, in StoreCommand query)
     {
+        if (query.Key.Length is 0 or > TopicLimits.NameLengthMax || query.TopicBody.Length > FetchBytesMax
+            || TopicFetch.Parser.ParseOrNull(query.TopicBody) is not { } fetch
+            || fetch.MoreOffsets.Count != fetch.MorePartitions.Count
+            || fetch.MoreOffsets.Count >= TopicLimits.PartitionsMax)
+        {
+            _responder.Fail(target, Code.BadRequest, "the query is not a TopicFetch", "See docs/wire-protocol.md");
+            return;
+        }
         lock (_state.Lock)
         {
-            if (JobWaits.IsQuestion(query))
-                _jobWaits.Take(target, query);
+            if (fetch.Consumer.Length > 0)
+                _jobWaits.Take(target, Encoding.UTF8.GetString(query.Key), fetch);
             else
-                _reads.Take(target, query);
+                Reads.Take(target, Encoding.UTF8.GetString(query.Key), fetch);
         }
     }
 
@@ -295,10 +300,10 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         lock (_state.Lock)
         {
             if (_freshness.Work(applied))
-                _reads.WakeAll();
+                Reads.Waits.WakeAll();
             if (hasApplied)
                 Cleaner.NoteApplied();
-            bool worked = _disk.Work() | (_replay?.Work() ?? false) | _reads.Work();
+            bool worked = _disk.Work() | (_replay?.Work() ?? false) | Reads.Work(IsLagging());
             if (!_store.IsUnused || _repair.IsPreparing)
             {
                 _repair.Work(applied >= _commitAtStart ? applied : null);
@@ -315,9 +320,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
             _backlog.Work();
-            LocalPages.Tail.Work(IsLagging());
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
-            HasWork = _reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
+            HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
             return worked;
         }
     }

@@ -33,17 +33,15 @@ internal sealed class PageBuilder
     /// <summary>What <see cref="Finish"/> has returned.</summary>
     public ReadOnlyMemory<byte> Payload => _output.WrittenMemory;
 
-    /// <summary>Begins the page for a fetch.</summary>
-    public void Begin(TopicFetch fetch)
+    /// <summary>Begins the page for a fetch, or a further page in the room that its response has left.</summary>
+    public void Begin(TopicFetch fetch, int roomBytes = TopicLimits.PageBytesMax)
     {
         _output.ResetWrittenCount();
         (Next, _notBeforeMicros, IsFull) = (fetch.Offset, fetch.NotBeforeMicros, false);
         _takesCompressed = fetch.TakesCompressed || TopicMutants.CompressedBatchesForAll;
         _savedBytes = 0;
         NeedsExpansion = false;
-        _bytesMax = fetch.BytesMax == 0
-            ? TopicLimits.DefaultPageBytes
-            : (int)Math.Min(fetch.BytesMax, TopicLimits.PageBytesMax);
+        _bytesMax = (int)Math.Min(fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : fetch.BytesMax, roomBytes);
     }
 
     /// <summary>Adds a valid batch, or skips one that was not asked for.</summary>

@@ -1,0 +1,44 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Reading;
+
+/// <summary>
+/// Lets the readers of a port share equal fetches. Thousands of subscribers at the end of a topic then cost the replica
+/// about as much as one, and a reader that has given up a wait can return to it. Thread-safe.
+/// </summary>
+internal sealed class SharedReads(ITopicPages pages, TimeProvider time, CancellationToken stop)
+{
+    /// <summary>The longest wait, which must end well within the timeout of a client.</summary>
+    public const uint WaitMs = 1_000;
+
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+
+    private readonly ConcurrentDictionary<(string, TopicFetch), Lazy<Task<ReadResult>>> _running = [];
+
+    /// <summary>The fetch must not be changed afterwards, and its pages must not be released.</summary>
+    /// <remarks>One that waits asks no Logger, which could hold up its other partitions.</remarks>
+    public Task<ReadResult> ReadAsync(string topic, TopicFetch fetch) =>
+        _running.GetOrAdd((topic, fetch), _ => new(() => RunAsync(topic, fetch))).Value;
+
+    private async Task<ReadResult> RunAsync(string topic, TopicFetch fetch)
+    {
+        try
+        {
+            if (fetch.WaitMs == 0)
+                return await pages.Open(topic).ReadAsync(fetch, stop).ConfigureAwait(false);
+            long start = time.GetTimestamp();
+            ReadResult read = await pages.Open(topic).Nearest.ReadAsync(fetch, stop).ConfigureAwait(false);
+            // Its readers would ask again at once.
+            bool isInVain = read.Outcome == ReadOutcome.AtEnd || read.IsUnreachable || !read.Satisfies(fetch);
+            if (isInVain && time.GetElapsedTime(start) < Pause)
+                await Task.Delay(Pause, time, stop).ConfigureAwait(false);
+            return read;
+        }
+        finally
+        {
+            _running.TryRemove((topic, fetch), out _);
+        }
+    }
+}

@@ -1,0 +1,60 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.Store;
+
+/// <summary>The work on a page that would block the loop: reading an extent or blocks, and decompressing.</summary>
+internal sealed class FileRead(
+    Partition partition, PageBuilder page, TopicPage rest, Block? firstBlock = null, Extent? extent = null,
+    int writtenBytes = 0)
+{
+    private readonly PageBuilder _scratch = new();
+    private readonly List<StoredPage> _blocks = [];
+
+    /// <summary>The files in which <see cref="Run"/> has met damage.</summary>
+    public List<ExtentKey> Damaged { get; } = [];
+
+    /// <summary>Finds the blocks that fit into the page. Needs the lock under which the page was found.</summary>
+    public void Prepare(MessageStore store)
+    {
+        long roomBytes = page.RoomBytes;
+        for (Block? block = firstBlock; block is not null; block = partition.FindBlock(block.End))
+        {
+            roomBytes -= Math.Max(block.Info.PlainBytes, block.Info.Bytes);
+            if (roomBytes < 0 && _blocks.Count > 0)
+                break;
+            _blocks.Add(StoredPage.Of(store, partition, block, _scratch));
+        }
+    }
+
+    /// <summary>Fills the page. Blocks, and must not hold the lock.</summary>
+    public void Run(ExtentReader reader)
+    {
+        foreach (StoredPage block in _blocks)
+        {
+            IReadOnlyList<TopicBatch> batches = block.Read(reader, _scratch);
+            if (block.IsDamaged)
+                Damaged.Add(block.File);
+            if (batches.Count == 0 || !batches.All(page.TryAdd))
+                break;
+        }
+        if (extent is not null && !reader.TryFill(extent.Key, writtenBytes, page))
+        {
+            if (TopicMutants.DamageSkipped)
+                page.Next = extent.End;
+            else
+                Damaged.Add(extent.Key);
+        }
+        bool isSound = page.TryExpand() && Damaged.Count == 0;
+        if (page.IsEmpty && (!isSound || firstBlock is not null))
+            PageFinder.MarkUnavailable(rest);
+    }
+
+    /// <summary>Whether the page must be found again after <see cref="Run"/>. Needs the lock.</summary>
+    /// <remarks>
+    /// A trim may have deleted the file. And a replica that catches up can learn that the topic is compacted: the page
+    /// was then chosen without a proof of freshness, so it may hold values that a pass has long removed.
+    /// </remarks>
+    public bool IsOutdated(TopicState state) =>
+        Damaged.Exists(state.IsTrimmed) || (partition.Topic.IsCompacted && !rest.Compacted);
+}

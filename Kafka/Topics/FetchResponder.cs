@@ -1,0 +1,193 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
+using Chorus.Common.Storage;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>Answers one Fetch by the rules of <see cref="KafkaFetch"/>: reads the backlogs, and writes.</summary>
+internal sealed class FetchResponder(
+    FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, TimeProvider time)
+{
+    // Its first batch may exceed every limit.
+    private const int ResponseBytesMost = 8 << 20;
+
+    // After this time a response takes no further partitions, so that a slow source does not make the client give up.
+    private const int FillMs = 1_000;
+
+    private readonly KafkaPort _port = call.Connection.Port;
+    private readonly FetchHistory _history = call.Connection.State<FetchHistory>();
+    private readonly Queue<FetchSlot> _unread = [];
+    private int _bytesLeft;
+    private int _bytesUnderWay;
+    private bool _hasMessages;
+    private long _fillUntilMs;
+
+    public async Task AnswerAsync(SharedReads reads)
+    {
+        call.ReleaseBody();
+        var fetch = new KafkaFetch(request, _history, reads, time);
+        await finder.TryResolveAsync(call, fetch.Topics.Select(topic => topic.Uuid)).ConfigureAwait(false);
+        await KafkaTopics.ForEachAsync(fetch.Topics, topic => fetch.FindAsync(topic, LookUpAsync))
+            .ConfigureAwait(false);
+        fetch.Open(_port.Store.MayLag);
+        await fetch.WaitAsync(call.Closed).ConfigureAwait(false);
+        FetchSlot[] news = [.. fetch.Topics.SelectMany(topic => topic.Slots).Where(slot => slot.HasNews)];
+        // A page that waited for room would be outside the budget, so it is read again.
+        if (_port.Responses.ResponseBytesMax == 0)
+            Array.ForEach(news, slot => slot.Page = null);
+        if (news.Length > 0)
+        {
+            long roomBytes = await _port.WaitForResponseRoomAsync(call.Closed).ConfigureAwait(false);
+            _bytesLeft = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(ResponseBytesMost, roomBytes));
+        }
+        foreach (FetchSlot slot in news.Where(slot => slot.Page is null))
+            _unread.Enqueue(slot);
+        long pageBytes = Math.Min(_bytesLeft, news.Sum(slot => (long)(slot.Page?.Bytes ?? slot.PageBytes)));
+        MemoryBudget budget = _port.Responses.Budget;
+        budget.Take(pageBytes);
+        try
+        {
+            await WriteAsync(fetch.Topics).ConfigureAwait(false);
+        }
+        finally
+        {
+            budget.Release(pageBytes);
+        }
+    }
+
+    private Task<FoundTopic> LookUpAsync(FetchTopic topic) =>
+        request.HasTopicIds ? finder.FindAsync(call, topic.Uuid) : finder.FindAsync(call, topic.Name);
+
+    private Task<ReadResult> ReadAsync(FetchSlot slot, TopicFetch fetch) =>
+        _port.Store.Open(slot.Topic.Name).ReadAsync(fetch, _port.Stop).AsTask();
+
+    // The page if it has messages.
+    private async ValueTask<FetchedPage?> ReceiveAsync(FetchSlot slot, Task<ReadResult> reading)
+    {
+        try
+        {
+            ReadResult read = await reading.ConfigureAwait(false);
+            if (read.IsUnreachable)
+            {
+                slot.Error = call.Unreachable();
+                return null;
+            }
+            slot.Note(read);
+            if (read.Outcome == ReadOutcome.TopicGone)
+                _history.Topics.Clear();
+            if (read.Outcome == ReadOutcome.Gap)
+                await CheckForGapAsync(slot, read.Next).ConfigureAwait(false);
+            return read.Page.HasMessages ? read.Page : null;
+        }
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
+        {
+            slot.Error = call.Unreachable();
+            return null;
+        }
+    }
+
+    // After "out of range", a consumer would read the messages before a gap again for ever, or skip all after it.
+    private async Task CheckForGapAsync(FetchSlot slot, ulong until)
+    {
+        TopicInfo? topic = await _port.Store.FindAsync(slot.Topic.Name, call.Closed).ConfigureAwait(false);
+        if (topic is null || topic.Id != slot.Topic.Id)
+        {
+            slot.Error = KafkaError.NotLeaderOrFollower;
+            _history.Topics.Clear();
+            return;
+        }
+        ulong first = await _port.Store.FirstOffsetAsync(topic, slot.Partition, call.Closed).ConfigureAwait(false);
+        if (first > (ulong)slot.Offset)
+            return;
+        slot.Error = KafkaError.CorruptMessage;
+        call.Connection.LogRefusal(
+            "Kafka Fetch",
+            $"partition {slot.Partition} of {slot.Topic.Name} has a gap at {slot.Offset}; seek to offset {until}");
+    }
+
+    private async Task WriteAsync(FetchTopic[] topics)
+    {
+        _fillUntilMs = time.NowMs() + FillMs;
+        response.Begin(topics.Length);
+        foreach (FetchTopic topic in topics)
+        {
+            response.BeginTopic(topic.Name, topic.Uuid, topic.Slots.Length);
+            foreach (FetchSlot slot in topic.Slots)
+            {
+                BeginReads();
+                if (slot.Reading is { } reading)
+                {
+                    slot.Page = await ReceiveAsync(slot, reading).ConfigureAwait(false);
+                    _bytesUnderWay -= slot.PageBytes;
+                }
+                WritePartition(slot);
+                // The page of a wait has other readers.
+                if (slot.Reading is not null)
+                    slot.Page?.Release?.Invoke();
+                slot.Page = null;
+                slot.Reading = null;
+            }
+            response.EndTopic();
+        }
+    }
+
+    private void BeginReads()
+    {
+        if (_hasMessages && time.NowMs() >= _fillUntilMs)
+            return;
+        while (_bytesUnderWay < _bytesLeft && _unread.TryDequeue(out FetchSlot? next))
+        {
+            _bytesUnderWay += next.PageBytes;
+            TopicFetch fetch = next.FetchOf(Math.Min(next.BytesMax, _bytesLeft));
+            next.Reading = _history.TakeAhead(next.Topic.Name, fetch) ?? ReadAsync(next, fetch);
+        }
+    }
+
+    private void WritePartition(FetchSlot slot)
+    {
+        if (slot.Error == KafkaError.KafkaStorageError && !request.KnowsStorageError)
+            slot.Error = KafkaError.NotLeaderOrFollower;
+        if (slot.Error != KafkaError.None)
+        {
+            response.WritePartition(new(slot.Partition, slot.Error));
+            return;
+        }
+        // Without transactions, all messages are stable.
+        long end = (long)slot.Range!.End;
+        var partition = new FetchResponseWriter.Partition(slot.Partition, slot.Error, end, end, (long)slot.Range.First);
+        long next = slot.Offset;
+        if (slot.Page is { } page && _bytesLeft > 0)
+            response.WritePartition(partition, page.Bytes, output => next = WriteRecords(output, slot, page));
+        else
+            response.WritePartition(partition);
+        _history.Positions.Note(slot.Topic, slot.Partition, slot.Offset, next);
+    }
+
+    // Returns the offset after them.
+    private long WriteRecords(PooledBuffer output, FetchSlot slot, FetchedPage page)
+    {
+        TopicSettings settings = slot.Topic.Settings;
+        var labels = new BatchLabels(
+            finder.EpochOf(slot.Topic), ProduceRules.UsesLogTime(settings), request.KnowsZstd,
+            page.Head.Compacted ? StepCompression.CodecOf(settings) : BatchCodec.None);
+        int firstBytesMax = _hasMessages ? _bytesLeft : int.MaxValue;
+        int start = output.Length;
+        ulong end = RecordBatchWriter.Write(
+            output, page, (ulong)slot.Offset, Math.Min(slot.BytesMax, _bytesLeft), firstBytesMax, labels);
+        int length = output.Length - start;
+        _hasMessages |= length > 0;
+        // Further pages would be read in vain once one does not fit.
+        _bytesLeft = length > 0 ? _bytesLeft - length : 0;
+        // A compressed batch is short, but takes its consumer as long as a plain one.
+        if (length == 0 || page.Bytes < FetchSlot.PageBytesLeast)
+            return (long)end;
+        TopicFetch next = slot.FetchOf(slot.PageBytes);
+        next.Offset = end;
+        if (next.Offset < slot.Range!.End)
+            _ = _history.ReadAheadAsync(slot.Topic.Name, next, () => ReadAsync(slot, next), _port.Responses.Budget);
+        return (long)end;
+    }
+}
