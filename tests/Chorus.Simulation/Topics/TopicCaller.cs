@@ -101,6 +101,12 @@ internal sealed class TopicCaller : IEndpoint
         });
     }
 
+    /// <summary>Sends a query to one replica, with a result as from the real client.</summary>
+    public void Read(string server, byte[] query, long waitMicros, Action<ClientResult> done) => Send(
+        server, new Request { Read = ByteString.CopyFrom(query) },
+        response => done(new(response?.Code ?? Code.NotLeader, response?.Payload.Memory ?? default, 0, "", "")),
+        waitMicros);
+
     /// <summary>Describes a topic as a front door does: at any replica, in that replica's mode of reading.</summary>
     /// <param name="topic">Its name.</param>
     /// <param name="done">Gets the response; null: none came.</param>
@@ -142,14 +148,14 @@ internal sealed class TopicCaller : IEndpoint
         });
     }
 
-    private void Send(string server, Request request, Action<Response?> done)
+    private void Send(string server, Request request, Action<Response?> done, long waitMicros = 0)
     {
         ulong id = request.Id = ++_requests;
         _waiting.Add(id, done);
         _cluster.Context.Network.SendForClient(
             SimulatedNetwork.MachineOf(_address), _address, server,
             new Requests { Requests_ = { request } }.ToByteArray());
-        _cluster.Context.Events.After(TimeoutMicros, () => End(id, null));
+        _cluster.Context.Events.After(waitMicros + TimeoutMicros, () => End(id, null));
     }
 
     private void End(ulong id, Response? response)

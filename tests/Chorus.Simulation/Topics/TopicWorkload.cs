@@ -39,6 +39,8 @@ internal sealed class TopicWorkload
             _readers = [new(new(cluster, "r0"))];
             _readers[0].Think();
             _compaction = new CompactionWorkload(cluster);
+            if (cluster.Context.Seed % 4 == 1)
+                new FetchingConsumer(cluster, new(cluster, "fetcher")).Think();
             return;
         }
         string[] topics = [TopicOperator.Feed, TopicOperator.Jobs, TopicOperator.Archive];
@@ -63,6 +65,8 @@ internal sealed class TopicWorkload
         _programs = [.. areHosted.Select(
             (isHosted, i) => new MemberProgram(new(cluster, $"app{i}"), isHosted, _handledWithoutEffects))];
         Array.ForEach(_programs, program => program.Start());
+        if (seed % 8 is 1 or 3)
+            new FetchingConsumer(cluster, new(cluster, "fetcher")).Think();
         if (!hasKafka)
             return;
         admin.Grow();
