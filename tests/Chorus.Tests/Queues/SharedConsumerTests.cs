@@ -1,6 +1,5 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Store;
 using Google.Protobuf;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;

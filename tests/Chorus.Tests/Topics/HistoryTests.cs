@@ -11,7 +11,6 @@ using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
-using Chorus.Web;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using Microsoft.Extensions.DependencyInjection;
