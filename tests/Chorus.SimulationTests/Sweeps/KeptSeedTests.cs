@@ -55,5 +55,7 @@ public sealed class KeptSeedTests
     [InlineData(1_752_066_898)]
     // A put that had timed out a minute earlier brought a lost object back, just after a Logger had listed the gap.
     [InlineData(2_626_673_340)]
+    // A piece of a snapshot was due while the applying thread waited for a hung disk, and the loop never slept.
+    [InlineData(879_050)]
     public void A_seed_that_has_failed_stays_clean(long seed) => Seeds.AssertClean(seed, seed);
 }

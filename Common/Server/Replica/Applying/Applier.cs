@@ -52,6 +52,9 @@ internal abstract class Applier(
     /// <summary>Adds its proof to the response that opens a session; null: sessions have none.</summary>
     public Func<ReadOnlySpan<byte>, ulong, byte[]>? ProveSession { get; set; }
 
+    /// <summary>Whether another thread works on the state. That thread wakes the loop when it has finished.</summary>
+    public virtual bool IsBusy => false;
+
     /// <summary>What a leader lets in by.</summary>
     protected DuplicateFilter? Filter => filter;
 

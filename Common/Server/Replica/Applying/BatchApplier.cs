@@ -38,6 +38,9 @@ internal sealed class BatchApplier : Applier
     /// <inheritdoc/>
     public override (int Count, ulong Digest) Sessions => _sessions;
 
+    /// <inheritdoc/>
+    public override bool IsBusy => _underWay;
+
     private bool WantsTable => Filter is { } filter && filter.WantsTable(AppliedTerm);
 
     /// <inheritdoc/>

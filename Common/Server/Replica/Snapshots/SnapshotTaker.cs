@@ -31,6 +31,7 @@ internal sealed class SnapshotTaker
     private readonly SnapshotWriteJob _job;
     private readonly Func<bool> _isTermDurable;
     private readonly OutcomeNotes _outcomes;
+    private readonly Applier _applier;
     private ArrayBufferWriter<byte> _filling = new();
     private ArrayBufferWriter<byte> _writing = new();
     private SnapshotHeader? _header;
@@ -66,7 +67,7 @@ internal sealed class SnapshotTaker
     {
         (_options, _port, _node, _log) = (replica.Options, replica.Ports.Snapshots!, replica.Node, replica.Log);
         (_counters, _logger, _isTermDurable) = (replica.Counters, replica.Logger, isTermDurable);
-        (_outcomes, Restarts) = (replica.Outcomes, new RestartSnapshots(replica));
+        (_outcomes, _applier, Restarts) = (replica.Outcomes, replica.Applier, new RestartSnapshots(replica));
         _job = _port.Files.Add(new SnapshotWriteJob(_port.Store.Storage));
         Step = new SnapshotStep(replica.Applier.State, _options.Snapshots.PieceBytes);
         if (_options.IsDurable)
@@ -97,9 +98,10 @@ internal sealed class SnapshotTaker
 
     /// <summary>Monotonic time at which <see cref="Work"/> has something to do; far away while nothing is
     /// due.</summary>
-    public long NextWorkMicros => _stage == Stage.Copying && Step.Piece is null && !Step.IsComplete
-        ? Step.IsPressed ? 0 : _nextPieceAt
-        : long.MaxValue;
+    public long NextWorkMicros =>
+        _stage == Stage.Copying && !_applier.IsBusy && Step.Piece is null && !Step.IsComplete
+            ? Step.IsPressed ? 0 : _nextPieceAt
+            : long.MaxValue;
 
     /// <summary>Whether a snapshot is needed now, and quickly, to free disk space.</summary>
     public bool IsUrgent { get; set; }
