@@ -88,20 +88,12 @@ internal static class CommandVersions
     /// <summary>The version that introduced a kind of step; null if it is unknown.</summary>
     public static byte? Of(Kind kind) => kind switch
     {
-        Kind.Publish or Kind.Commit or Kind.Create or Kind.Set or Kind.Delete or Kind.Trim or Kind.Expire => Topics,
-        Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer => Topics,
-        Kind.NewRules => Retention,
-        Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner =>
-            TopicMutants.KafkaStepsInOldVersion ? Topics : Kafka,
-        Kind.Configure or Kind.CreateConfigured or Kind.Resume => TopicMutants.SettingsInOldVersion ? Kafka : Settings,
-        Kind.PublishCompressed or Kind.AppendCompressed => Settings,
+        Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner
+            when TopicMutants.KafkaStepsInOldVersion => Topics,
+        Kind.Configure or Kind.CreateConfigured or Kind.Resume when TopicMutants.SettingsInOldVersion => Kafka,
         Kind.Settle when TopicMutants.JobStepsInOldVersion => Topics,
-        Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => Settings,
-        Kind.Pause or Kind.Unpause or Kind.Retry or Kind.Claim or Kind.Skip or Kind.Unshare or Kind.Mark =>
-            TopicMutants.OperatorStepsInOldVersion ? Settings : Jobs,
-        Kind.AppendLarge => LargeMessages,
-        Kind.ConfigureCompaction or Kind.CreateCompacted or Kind.Keep => Compaction,
-        _ => null,
+        _ when TopicMutants.OperatorStepsInOldVersion && kind.IsControl() => Settings,
+        _ => kind.Row()?.Version,
     };
 
     /// <summary>What a cluster does worse before it has the newest version, with the cure; null if nothing.</summary>

@@ -157,8 +157,7 @@ internal static class Permissions
             return caller.Check(needed = carrier | OfCommand(command.Operation));
         }
         needed |= OfCommand(command.Operation);
-        // The leader trusts a member to have verified such a batch.
-        if (TopicCommand.HasCompressed(command))
+        if (TopicCommand.HasStepOf(command, StepSender.Members))
             needed |= Rights.Member;
         bool isCovered = caller.Covers(command.Key) && CoversTopics(caller, command);
         if (command.Operation == Operation.Edit)

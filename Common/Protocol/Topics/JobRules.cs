@@ -32,10 +32,7 @@ internal static class JobRules
 
     private const string ReplayerPrefix = "replay/";
 
-    /// <summary>Whether a step is one of those for consumers that came with command version 6.</summary>
-    public static bool IsControl(this Kind kind) => kind is >= Kind.Pause and <= Kind.Mark;
-
-    /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE, or a step of <see cref="IsControl"/>.</summary>
+    /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE, or a step of <see cref="StepFamily.Control"/>.</summary>
     public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
     {
         Kind.Take when step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
@@ -56,9 +53,11 @@ internal static class JobRules
         {
             // All receipts are checked first, so no step may void one that a later step uses for its effects.
             TopicStep step = steps.Steps[i];
-            if (step.Kind == Kind.Take && i + 1 < steps.Steps.Count)
+            StepCompany company = step.Kind.Row()!.Company;
+            if (company == StepCompany.Last && i + 1 < steps.Steps.Count)
                 return "a TAKE must be the last step";
-            if (step.Kind == Kind.Skip && (i > 0 || steps.Steps.Skip(1).Any(other => !other.Kind.IsPublish())))
+            if (company == StepCompany.BeforePublishes
+                && (i > 0 || steps.Steps.Skip(1).Any(other => !other.Kind.IsPublish())))
                 return "a SKIP must be the first step, and only publishes can follow it";
             if (step.Kind != Kind.Settle)
                 continue;

@@ -19,20 +19,6 @@ internal static class TopicCommand
     public static bool ChangesRetention(in StoreCommand command) => HasSettings(command)
         || (command.Operation == Operation.TopicWrite && KindOf(command) == Kind.Share);
 
-    /// <summary>Whether steps of a kind have one batch for one partition.</summary>
-    public static bool IsPublish(this Kind kind) => kind is Kind.Publish or Kind.PublishCompressed;
-
-    /// <summary>Whether they have batches of Kafka's producers.</summary>
-    public static bool IsAppend(this Kind kind) =>
-        kind is Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
-
-    /// <summary>Whether their batches may be compressed.</summary>
-    public static bool MayBeCompressed(this Kind kind) =>
-        kind is Kind.PublishCompressed or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume;
-
-    /// <summary>Whether they change the settings of a topic that exists.</summary>
-    public static bool IsSetting(this Kind kind) => kind is Kind.Set or Kind.Configure or Kind.ConfigureCompaction;
-
     /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
     public static Kind KindToCreate(TopicSettings? settings) => settings switch
     {
@@ -77,7 +63,18 @@ internal static class TopicCommand
     {
         for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
         {
-            if (KindOf(steps.Bytes).MayBeCompressed())
+            if (steps.Field == TopicSteps.StepsFieldNumber && KindOf(steps.Bytes).MayBeCompressed())
+                return true;
+        }
+        return false;
+    }
+
+    /// <summary>Whether a command has a step that only a certain sender may send. Allocates nothing.</summary>
+    public static bool HasStepOf(in StoreCommand command, StepSender sender)
+    {
+        for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
+        {
+            if (steps.Field == TopicSteps.StepsFieldNumber && KindOf(steps.Bytes).Row()?.Sender == sender)
                 return true;
         }
         return false;

@@ -101,9 +101,7 @@ internal static class TopicRules
         HashSet<string> published = [];
         foreach (TopicStep step in steps.Steps)
         {
-            bool isCombinable =
-                step.Kind.IsPublish() || step.Kind is Kind.Commit or Kind.Settle or Kind.Take or Kind.Skip;
-            if (!isCombinable || step.Producer.Length > 0)
+            if (step.Kind.Row()!.Company == StepCompany.Alone || step.Producer.Length > 0)
                 return "a transaction can only commit, settle and take jobs, and publish without a producer";
             if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
                 return "a transaction can commit each partition of a consumer only once";
@@ -120,11 +118,14 @@ internal static class TopicRules
     {
         if (CheckName("topic", step.Topic) is { } error)
             return error;
-        if (step.Kind.IsPublish())
-            return CheckPublish(step, batches);
-        if (step.Kind == Kind.Keep)
-            return CheckKeep(step, batches);
-        return step.Kind.IsAppend() ? CheckAppend(step, messageBytesMax, batches) : CheckOther(step);
+        return step.Kind.Row() switch
+        {
+            null => UnknownStep,
+            { Family: StepFamily.Publish } => CheckPublish(step, batches),
+            { Family: StepFamily.Append } => CheckAppend(step, messageBytesMax, batches),
+            { Batches: StepBatches.Block } => CheckKeep(step, batches),
+            _ => CheckOther(step),
+        };
     }
 
     private static string? CheckOther(TopicStep step) => step.Kind switch

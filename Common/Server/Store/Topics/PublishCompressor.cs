@@ -4,7 +4,6 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Store;
 
@@ -107,7 +106,7 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
         Dictionary<string, BatchCodec>? topics = null;
         for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
         {
-            if (TopicCommand.KindOf(steps.Bytes) is not (Kind.Publish or Kind.Append))
+            if (TopicCommand.KindOf(steps.Bytes).Row() is not { Batches: StepBatches.Compressible })
                 continue;
             string name = Encoding.UTF8.GetString(TopicCommand.FieldOf(steps.Bytes, TopicStep.TopicFieldNumber));
             lock (state.Lock)

@@ -3,7 +3,6 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Store;
 
@@ -20,14 +19,15 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
     {
-        // Apply cannot verify a block, and a wrong one would destroy messages.
-        if (version >= CommandVersions.Compaction && TopicCommand.KindOf(new StoreCommand(command)) == Kind.Keep)
-        {
-            replica.Responder.Fail(target, Code.BadRequest, "only the leader writes a KEEP", "Leave compaction to it");
-            return false;
-        }
         if (!ChangesTopics(command, version))
             return true;
+        if (TopicCommand.HasStepOf(new StoreCommand(command), StepSender.Leader))
+        {
+            // Such a step is alone in its command.
+            string kind = TopicCommand.KindOf(new StoreCommand(command)).ToString().ToUpperInvariant();
+            replica.Responder.Fail(target, Code.BadRequest, $"only the leader writes a {kind}", "Leave that to it");
+            return false;
+        }
         if (!service.Admits(target, command))
             return false;
         lock (state.Lock)

@@ -6,7 +6,7 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>Checks and carries out a step of <see cref="JobRules.IsControl"/>, whose partition exists.</summary>
+/// <summary>Checks and carries out a step of <see cref="StepFamily.Control"/>, whose partition exists.</summary>
 internal readonly struct ConsumerControl(TopicState state, Consumer consumer, TopicStep step)
 {
     private ConsumerPosition Position => consumer.Info.Positions[(int)step.Partition];
@@ -47,12 +47,15 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
             case Kind.Skip:
                 Skip();
                 break;
-            case Kind.Unshare when consumer.Queue is not null:
-                state.Unshare(consumer.Topic, consumer);
+            case Kind.Unshare:
+                if (consumer.Queue is not null)
+                    state.Unshare(consumer.Topic, consumer);
                 break;
             case Kind.Mark:
                 CrashWatches.Mark(Position, step);
                 break;
+            default:
+                throw TopicChanges.HasNoCase(step.Kind);
         }
         state.Digest.Change(consumer);
     }

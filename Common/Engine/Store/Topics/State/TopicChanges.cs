@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -70,6 +71,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case var kind when kind.IsControl():
                 new ConsumerControl(state, topic.Consumers[step.Consumer], step).Apply(index, timeMicros, result);
                 break;
+            // These have had their effect above.
+            case Kind.Create or Kind.CreateWithPartitioner or Kind.Grow:
+                break;
+            default:
+                throw HasNoCase(step.Kind);
         }
         if (topic.Queues.Count > 0)
             state.QueuesChanged?.Invoke(topic);
@@ -79,6 +85,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             topic.DroppedMicros = 0;
         return result;
     }
+
+    /// <summary>Stops a replica that would otherwise acknowledge a valid step without its effect.</summary>
+    public static UnreachableException HasNoCase(Kind kind) => new($"a step of kind {kind} cannot be applied");
 
     /// <summary>Whether an EXPIRE would change a topic.</summary>
     public static bool HasExpired(Topic topic, long timeMicros) =>

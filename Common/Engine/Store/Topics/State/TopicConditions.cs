@@ -24,7 +24,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 continue;
             if (state.Find(step.Topic) is { } topic)
                 failure = Check(topic, step, index);
-            else if (IsCreation(step) || (step.Kind.IsPublish() && step.TopicId == 0))
+            else if (step.Kind.IsCreation() || (step.Kind.IsPublish() && step.TopicId == 0))
                 failure = CheckNew(step, created ??= []);
             else
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
@@ -59,9 +59,6 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         Partitioner = topic.Settings.Partitioner,
         Compact = topic.Settings.Compact,
     };
-
-    private static bool IsCreation(TopicStep step) =>
-        step.Kind is Kind.Create or Kind.CreateWithPartitioner or Kind.CreateConfigured or Kind.CreateCompacted;
 
     private static bool TryGetFirstKey(TopicStep step, out ReadOnlySpan<byte> key)
     {
@@ -178,19 +175,19 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Moving, $"the slot of topic {step.Topic} is moving to another group; try again");
         created.Add(step.Topic);
         int partitions =
-            IsCreation(step) && step.Settings is { HasPartitions: true } ? (int)step.Settings.Partitions : 1;
+            step.Kind.IsCreation() && step.Settings is { HasPartitions: true } ? (int)step.Settings.Partitions : 1;
         if (state.Topics.Count + created.Count > TopicLimits.TopicsMax
             || state.PartitionCount + created.Count - 1 + partitions > TopicLimits.AllPartitionsMax)
         {
             return Fail(Failure.Limit, $"a cluster can have {TopicLimits.TopicsMax} topics with "
                 + $"{TopicLimits.AllPartitionsMax} partitions in all; delete a topic, or add a group");
         }
-        return IsCreation(step) ? null : step.Partition > 0 ? NoPartition(step, 1) : CheckOrder(step, 0, 0);
+        return step.Kind.IsCreation() ? null : step.Partition > 0 ? NoPartition(step, 1) : CheckOrder(step, 0, 0);
     }
 
     private TopicReply? Check(Topic topic, TopicStep step, LogIndex index)
     {
-        if (IsCreation(step))
+        if (step.Kind.IsCreation())
         {
             TopicReply exists = Fail(Failure.Exists, $"topic {topic.Name} already exists");
             exists.Results.Add(ResultOf(topic));
