@@ -8,6 +8,10 @@ internal static class Waiting
 {
     internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
 
+    /// <summary>For a client of a running server. On a busy machine its first response can take over 5 s.</summary>
+    internal static ChorusClientOptions PatientOptions(string server) =>
+        new() { Servers = [server], Timeout = Patience };
+
     /// <summary>Tests a cheap condition every millisecond, so that it may also drive what it waits for.</summary>
     internal static void Until(Func<bool> condition, string what) =>
         Assert.True(SpinWait.SpinUntil(condition, Patience), $"waited in vain for: {what}");

@@ -94,7 +94,7 @@ public sealed class BackupTests : IDisposable
     public async Task Sessions_go_into_the_backup_and_into_the_new_cluster()
     {
         using RunningReplica a = Start("a", onDisk: false);
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [a.ClientAddress] });
+        await using var client = new ChorusClient(Waiting.PatientOptions(a.ClientAddress));
         Assert.True((await new KvClient(client).IncrementAsync(Key(0), 1)).IsSuccess);
         ReplayedState state = BackUp(a).State;
         Assert.Equal(1, state.Sessions.Count);
@@ -321,5 +321,5 @@ public sealed class BackupTests : IDisposable
     private static byte[] Key(int i) => Encoding.ASCII.GetBytes(i.ToString(CultureInfo.InvariantCulture));
 
     private static ChorusClient ClientOf(RunningReplica replica) =>
-        new(new ChorusClientOptions { Servers = [replica.ClientAddress], UseSession = false });
+        new(Waiting.PatientOptions(replica.ClientAddress) with { UseSession = false });
 }

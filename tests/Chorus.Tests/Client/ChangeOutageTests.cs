@@ -65,7 +65,7 @@ public sealed class ChangeOutageTests : IDisposable
     public async Task A_replica_that_is_cut_off_from_the_majority_does_not_pass_for_a_quiet_log()
     {
         using var first = new RunningReplica("a", Folder("a"));
-        await using var kv = new KvClient(first.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(first.ClientAddress));
         using (new RunningReplica("b", Folder("b"), join: first))
         {
             await Waiting.UntilAsync(
@@ -90,7 +90,7 @@ public sealed class ChangeOutageTests : IDisposable
         };
         Task<KeyChange> first = log.ReadFromAsync(from, _stop.Token).FirstAsync().AsTask();
         Waiting.Until(() => !_outages.IsEmpty, "it is reported");
-        await using var kv = new KvClient(replica.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
         while ((await kv.SetAsync("key", "value")).Index < from)
             _stop.Token.ThrowIfCancellationRequested();
         Assert.True((await first).Index >= from);
@@ -102,7 +102,7 @@ public sealed class ChangeOutageTests : IDisposable
         using var replica = new RunningReplica(
             "a", Folder("a"), snapshots: new SnapshotOptions { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 },
             segmentBytes: 400_000);
-        await using var kv = new KvClient(replica.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
         await Waiting.UntilAsync(
             async () => (await kv.SetAsync("key", new byte[50_000])).IsOk
                 && (await kv.Client.StatusAsync(replica.ClientAddress))?.Counters["chorus_log_cuts_total"] > 0,
@@ -126,7 +126,7 @@ public sealed class ChangeOutageTests : IDisposable
     {
         using var replica = new RunningReplica("a", Folder("a"));
         await SetAsync(replica, "earlier");
-        await using var kv = new KvClient(replica.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
         ulong index = (await kv.EditAsync([new KeyEdit("a"u8.ToArray()), new KeyEdit("b"u8.ToArray())])).Index;
         var log = new KeyChangeLog(replica.ClientAddress);
         KeyChange first = await log.ReadFromAsync(index, _stop.Token).FirstAsync();

@@ -54,7 +54,7 @@ public sealed class KeyChangeLogTests : IDisposable
     public async Task Every_kind_of_write_is_a_change_once_it_took_place_and_only_then()
     {
         using var cluster = new RunningReplica("a", Folder("a"));
-        await using var kv = new KvClient(cluster.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(cluster.ClientAddress));
         Assert.True((await kv.SetIfAbsentAsync("n", "7")).IsOk);
         Assert.True((await kv.SetIfAbsentAsync("n", "8")).IsConditionFailed);
         Assert.Equal(10, (await kv.IncrementAsync("n", 3)).Number);
@@ -76,7 +76,7 @@ public sealed class KeyChangeLogTests : IDisposable
         using var replica = new RunningReplica(
             "a", Folder("a"), snapshots: new SnapshotOptions { EveryBytes = 300_000, KeepBytes = 0, KeepMicros = 0 },
             segmentBytes: 400_000);
-        await using var kv = new KvClient(replica.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(replica.ClientAddress));
         var expected = new Dictionary<string, string>();
         string filling = new('v', 20_000);
         long deadline = Environment.TickCount64 + 60_000;
@@ -149,7 +149,7 @@ public sealed class KeyChangeLogTests : IDisposable
     {
         const int Changes = 60;
         using var cluster = new RunningReplica("a", Folder("a"));
-        await using var kv = new KvClient(cluster.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(cluster.ClientAddress));
         byte[] large = new byte[500_000];
         for (int i = 0; i < Changes; i++)
             Assert.True((await kv.SetAsync($"{i}", large)).IsOk);

@@ -34,7 +34,7 @@ public sealed class ListingRouteTests(DoorServers servers) : IDisposable
     [Fact]
     public async Task No_read_of_several_keys_shows_half_a_transaction()
     {
-        await using var kv = new KvClient(servers.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(servers.ClientAddress));
         Task WriteAsync(int n) => PostAsync("key", $$"""{"torn/a": "{{n}}", "torn/b": "{{n}}"}""");
         await WriteAsync(0);
         using var stop = new CancellationTokenSource();
@@ -148,7 +148,7 @@ public sealed class ListingRouteTests(DoorServers servers) : IDisposable
     {
         using var fresh = new RunningServer();
         await fresh.AwaitAsync("readyz");
-        await using var kv = new KvClient(fresh.ClientAddress);
+        await using var kv = new KvClient(Waiting.PatientOptions(fresh.ClientAddress));
         (await kv.SetAsync("b", "2")).EnsureAnswered();
         (await kv.SetAsync("a", "1")).EnsureAnswered();
         string tag = (await fresh.Http.GetAsync("key/a")).Headers.ETag!.Tag;

@@ -143,7 +143,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     public async Task A_gap_is_a_problem_or_an_event()
     {
         await AskAsync("POST trimmed/messages?batch", """[{"value":"a"},{"value":"b"},{"value":"c"}]""");
-        await using (var store = new KeyValueStore(servers.ClientAddress))
+        await using (var store = new KeyValueStore(Waiting.PatientOptions(servers.ClientAddress)))
             await store.Topic("trimmed").TrimAsync(TopicPosition.At(2));
         JsonNode gap = await RefusedAsync("GET trimmed/messages?from=0", null, 410, "gap");
         Assert.Equal((0, 2), ((int)gap["from"]!, (int)gap["until"]!));
@@ -164,7 +164,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
             await AskAsync(
                 "POST outrun/messages?batch", $"[{string.Join(',', some.Select(i => $$"""{"partition":{{i}}}"""))}]");
         }
-        await using (var store = new KeyValueStore(servers.ClientAddress))
+        await using (var store = new KeyValueStore(Waiting.PatientOptions(servers.ClientAddress)))
             await store.Topic("outrun").TrimAsync(TopicPosition.End);
         Assert.Equal(0, (int)(await AskAsync("GET outrun/consumer/c"))["lag"]!);
 

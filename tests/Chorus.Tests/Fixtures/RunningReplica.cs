@@ -63,7 +63,7 @@ internal sealed class RunningReplica : ServerThread
         {
             MakeState = make ?? (slots is null ? () => new KvStateMachine() : null),
         };
-        _caller = new(() => new(new ChorusClientOptions { Servers = [ClientAddress], UseSession = false }));
+        _caller = new(() => new(Waiting.PatientOptions(ClientAddress) with { UseSession = false }));
         Start();
     }
 

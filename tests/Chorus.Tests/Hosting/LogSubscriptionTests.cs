@@ -56,7 +56,7 @@ public sealed class LogSubscriptionTests : IDisposable
     public async Task Changes_of_keys_are_those_that_took_place_each_once_also_when_the_application_starts_again()
     {
         using var cluster = new RunningReplica("a", _directory.Path);
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [cluster.ClientAddress] });
+        await using var client = new ChorusClient(Waiting.PatientOptions(cluster.ClientAddress));
         var store = new KvClient(client);
         List<string> expected = [];
         List<KeyChange> changes = [];

@@ -205,5 +205,5 @@ public sealed class SnapshotReplicaTests
         segmentBytes: 400_000, endpoints: endpoints);
 
     private static ChorusClient ClientOf(RunningReplica replica) =>
-        new(new ChorusClientOptions { Servers = [replica.ClientAddress] });
+        new(Waiting.PatientOptions(replica.ClientAddress));
 }

@@ -21,7 +21,7 @@ public sealed class ExpandingRequestTests(KafkaServer server)
     [Fact]
     public async Task A_request_stores_sixteen_expanding_batches_and_the_others_can_be_sent_again()
     {
-        using var store = new KeyValueStore(server.ClientAddress);
+        using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         await store.Topic(_topic).CreateAsync(new TopicOptions { Compression = TopicCompression.Producer });
         using var wire = new KafkaWire(server.Clients.Servers);
         byte[] ordinary = GzipBatch(count: 1);

@@ -27,7 +27,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     public async Task Every_protocol_writes_and_reads_tombstones_and_passes_holes()
     {
         await CreateAsync("compact");
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         TopicClient topic = store.Topic(_topic);
         using var producer = server.Clients.Producer(("compression.type", "zstd"));
         foreach (string key in (string[])["a", "b", "c", "d", "d"])
@@ -66,7 +66,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
         foreach (string key in (string[])["a", "b", "a", "c"])
             producer.Produce(_topic, new Message { Key = key, Value = new string('x', 2_000) });
         producer.Flush(Waiting.Patience);
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
 
         await CompactAsync(store, holes: 1);
 
@@ -82,7 +82,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     public async Task The_highest_time_is_not_that_of_a_removed_message()
     {
         await CreateAsync("delete");
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         TopicClient topic = store.Topic(_topic);
         // At this size, each of the large messages ends its file.
         await topic.ConfigureAsync(new TopicOptions { Bytes = 1 << 20 });
@@ -100,7 +100,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     [Fact]
     public async Task A_tombstone_can_have_a_binary_key_and_a_partition_also_in_a_transaction()
     {
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         TopicClient topic = store.Topic(_topic);
         await topic.CreateAsync(new TopicOptions { Compact = true, Partitions = 3 });
         var options = new PublishOptions { KeyData = [0xFF, 0], Partition = 2 };
@@ -139,7 +139,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     public async Task A_keyless_message_of_one_caller_does_not_fail_those_of_others()
     {
         await CreateAsync("compact");
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         TopicClient topic = store.Topic(_topic);
 
         Task<PublishResult>[] publishes =

@@ -135,7 +135,7 @@ public sealed class KafkaMessageTests(KafkaServer server)
     public async Task A_key_has_the_same_partition_for_Kafka_HTTP_and_the_client_library()
     {
         using var producer = _clients.Producer(("partitioner", "murmur2_random"), ("linger.ms", "0"));
-        await using var store = new KeyValueStore(server.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         foreach (string key in (string[])["a", "bc", "def", "ghij", "order-17", "a longer key than the others"])
         {
             int partition = (await producer.ProduceAsync(_topic, new Message { Key = key })).Partition;

@@ -15,7 +15,7 @@ public sealed class LockCommandTests : IDisposable
     [LinuxFact]
     public async Task A_command_runs_under_the_lock_and_ends_with_all_its_processes_if_it_is_lost()
     {
-        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(_servers.Home.ClientAddress));
         Assert.Equal(7, Lock("--", "sh", "-c", "echo $CHORUS_LOCK_VERSION > token; exit 7"));
         Assert.Equal(128 + 13, Lock("--", "sh", "-c", "kill -PIPE $$"));
         Assert.Equal(2, _servers.Program.Run(["lock", "a{}b", "--", "true"]));
@@ -182,7 +182,7 @@ public sealed class LockCommandTests : IDisposable
     [Fact]
     public async Task A_release_wakes_the_next_waiter_long_before_it_would_look_again()
     {
-        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(_servers.Home.ClientAddress));
         (DistributedLock job, int holders) = (store.Lock("job", TimeSpan.FromHours(1)), 0);
 
         await Task.WhenAll(Enumerable.Range(0, 20).Select(async _ =>
@@ -199,7 +199,7 @@ public sealed class LockCommandTests : IDisposable
     [Fact]
     public async Task Waiters_for_many_locks_share_watches_and_each_is_woken_by_its_release()
     {
-        await using var store = new KeyValueStore(_servers.Home.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(_servers.Home.ClientAddress));
         DistributedLock[] locks =
             [.. Enumerable.Range(0, 40).Select(i => store.Lock($"{(char)('a' + (i % 7))}/{i}", TimeSpan.FromHours(1)))];
         HeldLock[] held = await Task.WhenAll(locks.Select(one => one.AcquireAsync()));

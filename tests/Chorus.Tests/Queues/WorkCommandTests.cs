@@ -105,7 +105,7 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
             Member = "m",
             LeaseMs = 60_000,
         };
-        await using var keys = new KeyValueStore(Store.Home.ClientAddress);
+        await using var keys = new KeyValueStore(Waiting.PatientOptions(Store.Home.ClientAddress));
         await keys.Topic("orders").Requests.ApplyAsync(join, default);
 
         Work("fenced", "-tries", "1", "--", "sh", "-c", "echo commit orders billing 0 1 >> \"$CHORUS_EFFECTS\"");

@@ -157,7 +157,7 @@ public sealed class RecoveryOfReplicasTests : IDisposable
 
     private static async Task WriteAsync(RunningReplica replica, int keys)
     {
-        await using var client = new ChorusClient(new ChorusClientOptions { Servers = [replica.ClientAddress] });
+        await using var client = new ChorusClient(Waiting.PatientOptions(replica.ClientAddress));
         var store = new KvClient(client);
         for (int i = 0; i < keys; i++)
         {

@@ -26,7 +26,7 @@ public sealed class ShardedLoggerTests
             FeedEndpoint = home.FeedEndpoint with { Port = ThreePorts() },
         };
         var options = new LoggerHostOptions { Clusters = [home], FollowsShards = true };
-        await using var client = new KvClient(store.Home.ClientAddress);
+        await using var client = new KvClient(Waiting.PatientOptions(store.Home.ClientAddress));
         string atC;
         using (var logger = new RunningLogger(options))
         {
@@ -74,7 +74,7 @@ public sealed class ShardedLoggerTests
         store.Init();
         store.Join("b");
         store.Wait();
-        await using var client = new KvClient(store.Home.ClientAddress);
+        await using var client = new KvClient(Waiting.PatientOptions(store.Home.ClientAddress));
         Status status = (await client.Routed.First.StatusAsync(store.Home.ClientAddress))!;
         var options = new LogSubscriptionOptions
         {

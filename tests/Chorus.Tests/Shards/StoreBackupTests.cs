@@ -37,7 +37,7 @@ public sealed class StoreBackupTests : IDisposable
         Assert.Equal("b", (string?)Json("backup", "-out", "one", "-group", "b")["group"]);
         Assert.Equal(ExitCodes.Failed, _store.TryRun("backup", "-out", "kv", "-group", "b"));
 
-        await using var running = new KvClient(_store.Home.ClientAddress);
+        await using var running = new KvClient(Waiting.PatientOptions(_store.Home.ClientAddress));
         await AssertRecoveredAsync(other, (int)second["groups"]![1]!["keys"]!);
         Assert.Equal(ExitCodes.Failed, _store.Program.Run("restore", "kv", "-data", "new", "-id", "n"));
         Assert.Contains("-group", _store.Program.Error, StringComparison.Ordinal);

@@ -404,7 +404,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
             Headers = LetterHeaders("bills", "a").Where(word => word != "-header").Select(word => word.Split('='))
                 .ToDictionary(pair => pair[0], pair => pair[1]),
         };
-        await using var store = new KeyValueStore(Store.Home.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(Store.Home.ClientAddress));
         await store.TryCommitAsync(
             new KeyValueTransaction().Publish<string>("letters", null, cause).Publish("letters", large));
 
@@ -438,7 +438,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Store.Run("publish", "popular", "x");
         Store.Run("subscribe", "popular", "-consumer", "first", "-stop-at-end");
         Assert.Contains("created consumer first", Program.Error, StringComparison.Ordinal);
-        await using var store = new KeyValueStore(Store.Home.ClientAddress);
+        await using var store = new KeyValueStore(Waiting.PatientOptions(Store.Home.ClientAddress));
         await Task.WhenAll(Enumerable.Range(1, Common.Protocol.TopicLimits.ConsumersMax - 1)
             .Select(i => store.Topic("popular").ResetConsumerAsync($"c{i}", TopicPosition.Beginning).AsTask()));
 

@@ -54,7 +54,7 @@ public sealed class PageTests
         Assert.Contains("""<link rel="modulepreload" href="console/lib/dom.js">""", html, StringComparison.Ordinal);
         foreach (string file in Files.Where(file => Path.GetExtension(file) != ".html"))
             Assert.Equal(Repository.Read(file), await server.Http.GetStringAsync($"console/{file[Folder.Length..]}"));
-        await using (var client = new KvClient(server.ClientAddress))
+        await using (var client = new KvClient(Waiting.PatientOptions(server.ClientAddress)))
             await client.SetAsync("key", "value");
 
         using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(15));
