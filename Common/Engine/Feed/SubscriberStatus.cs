@@ -46,7 +46,7 @@ internal sealed class SubscriberStatus(
         if (State != FollowerState.Searching)
             _foundMicros = nowMicros;
         // It is normal to look around for a while.
-        bool isTrouble = (State > FollowerState.Live && (State != FollowerState.Gap || options.GapCure() is not null))
+        bool isTrouble = (State > FollowerState.Live && (State != FollowerState.Gap || IsGapToTell(nowMicros)))
             || (State == FollowerState.Searching && nowMicros - _foundMicros >= options.AheadMicros);
         (Why, Cure) = isTrouble ? Explain(position) : ("", "");
         if (isTrouble && _saidState != State)
@@ -57,6 +57,11 @@ internal sealed class SubscriberStatus(
             return;
         _saidState = State;
     }
+
+    // The cure gives records up, and a source that has not spoken yet may still have them.
+    private bool IsGapToTell(long nowMicros) => options.GapCure() is not null
+        && (nowMicros - _notGapMicros >= options.AheadMicros
+            || sources.All.All(source => sources.IsHeard(source, nowMicros)));
 
     private FollowerState StateOf(LogIndex position, bool isFetching, long nowMicros)
     {

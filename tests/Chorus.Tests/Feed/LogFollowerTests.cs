@@ -309,6 +309,25 @@ public sealed class LogFollowerTests
         Assert.Equal(FollowerState.Live, world.Follower.State);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Records_are_not_called_lost_before_a_silent_source_has_had_time_to_speak(bool speaks)
+    {
+        var world = new SubscriberWorld(100);
+        world.Add("a", commit: 50).FirstKept = 30;
+        FakeSource late = world.Add("b", commit: 50);
+        late.IsUp = false;
+        world.Use();
+        world.Pass(2 * Second);
+        Assert.Equal((FollowerState.Gap, ""), (world.Follower.State, world.Follower.Why));
+
+        late.IsUp = speaks;
+        world.Pass(6 * Second);
+        Assert.Equal(speaks ? 50ul : 0, world.Last);
+        Assert.Equal(!speaks, world.Follower.Why.Contains("are lost", StringComparison.Ordinal));
+    }
+
     [Fact]
     public void A_source_that_keeps_more_is_asked_before_anything_is_given_up()
     {

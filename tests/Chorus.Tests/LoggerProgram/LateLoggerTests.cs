@@ -61,7 +61,8 @@ public sealed class LateLoggerTests : IDisposable
         await CutAsync(cluster, beyond: last + 1);
         using (var stuck = new RunningLogger(log0))
         {
-            Waiting.Until(() => stuck.View.Statuses is [{ State: "gap" }], "the gap is found");
+            Waiting.Until(
+                () => stuck.View.Statuses is [{ State: "gap", Following.Why.Length: > 0 }], "the gap is reported");
             Assert.Contains("-newrecord", stuck.View.Statuses[0].Following!.Cure);
             AssertNotRecording(stuck, "log0", "are lost");
             using var context = new ZmqContext();
