@@ -19,7 +19,7 @@ internal sealed class BootFlags
         "groups", "G", "start a sharded store of G groups with N nodes each (default 1: not sharded)");
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
     private readonly FlagOption<string?> _port = Flag.Text(
-        "port", "PORT", "client port of node0; the other ports lie between it and PORT + 8000, the live page at "
+        "port", "PORT", "client port of node0; the other ports lie between it and PORT + 8000, the console at "
             + $"PORT + 7000 (default {ClusterPlan.PortDefault})");
     private readonly FlagOption<string?> _kafka = Flag.Text(
         "kafka", "PORT", "serve Kafka's clients: nodes from PORT on, Loggers from 500 higher; on Kubernetes 9092");

@@ -11,8 +11,8 @@ internal sealed class UpCommand
     private const int Nodes = 3;
 
     private readonly FlagOption<string?> _port = Flag.Text(
-        "port", "PORT", "client port of node0; the other ports but Kafka's lie between it and PORT + 8000, the live "
-            + $"page at PORT + 7000 (default {ClusterPlan.PortDefault})");
+        "port", "PORT", "client port of node0; the other ports but Kafka's lie between it and PORT + 8000, the "
+            + $"console at PORT + 7000 (default {ClusterPlan.PortDefault})");
     private readonly FlagOption<string?> _kafka = Flag.Text(
         "kafka", "PORT", $"the first port for Kafka's clients; 0: none (default {ClusterPlan.KafkaPortDefault})");
 

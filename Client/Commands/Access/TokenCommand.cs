@@ -22,7 +22,7 @@ internal static class TokenCommand
         }
             .WithFlags([.. flags.Options, context.Output])
             .WithExamples(
-                new("Client access token prometheus -role monitor > prometheus.token", "metrics and the live page"),
+                new("Client access token prometheus -role monitor > prometheus.token", "metrics and the console"),
                 new("Client access token shop -role writer -prefix shop/", "reads and writes keys under shop/"))
             .Does((parsed, _) =>
             {

@@ -22,7 +22,7 @@ internal static class TransactionCommand
                 + "condition fails, it changes nothing, shows that key, and exits with code 1. Among the writes, or "
                 + "instead of them, get KEY prints a key with its value; all keys are read at one index. These are "
                 + "writes, too: publish TOPIC VALUE [-key KEY] [-header NAME=VALUE] [-partition N], and commit TOPIC "
-                + "CONSUMER FROM TO [-partition N], which moves a consumer's offset.")
+                + "CONSUMER FROM TO [-partition N], which moves the offset of a consumer that has no running members.")
         {
             lines,
         }

@@ -42,7 +42,7 @@ internal sealed class LoadCommand
             Flag.Text("seed", "N", "seed of the random choices"),
             Flag.Text("prefix", "TEXT", "prefix of every key"),
             Flag.Text("digits", "N", "minimum number of digits in a key"),
-            Flag.Text("timeout", "SECONDS", "deadline of one operation, retries included"),
+            Flag.Text("timeout", "SECONDS", "how long an operation may go without progress"),
             Flag.Text("sessions", "on|off", "send writes in sessions (default on)"),
             Flag.Text("tolerate", "CODES", "errors that do not fail the load (with -acked: OUTCOME_UNKNOWN)"),
             Flag.Text("acked", "FILE", "record the acknowledged writes for 'Client verify FILE'"),

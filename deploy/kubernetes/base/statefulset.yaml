@@ -54,7 +54,7 @@ spec:
             - Kvstore
             # Not as a variable: Client load in this container would take it for a size.
             - -data=/data/node
-            # The voters of the beginning. A pod more joins them by itself, and so does one whose volume is new.
+            # The first voters. A further pod joins them by itself. One with a new volume needs Client members replace.
             - -peer=$(SET)-0=$(SET)-0.$(SET).$(POD_NAMESPACE).svc:12000
             - -peer=$(SET)-1=$(SET)-1.$(SET).$(POD_NAMESPACE).svc:12000
             - -peer=$(SET)-2=$(SET)-2.$(SET).$(POD_NAMESPACE).svc:12000
