@@ -2,7 +2,7 @@
 
 import { addressOf, currentAddress } from "./lib/address.js";
 import { get, token } from "./lib/api.js";
-import { cluster, followCluster, watchCluster } from "./lib/cluster.js";
+import { cluster, followCluster, lossOfStatus, watchCluster } from "./lib/cluster.js";
 import { h, update, visible } from "./lib/dom.js";
 import { childOf, pause } from "./lib/wait.js";
 import { button, empty, heading, link, problemBox } from "./parts/page.js";
@@ -113,7 +113,7 @@ function showView(access, signal) {
 
 // Every view says when the cluster needs attention.
 function showHealth(title, isOverview) {
-  const lost = { kind: "bad", text: "This server is not responding, so what you see may be out of date." };
+  const lost = { kind: "bad", text: `${lossOfStatus()} What you see may be out of date.` };
   const summary = cluster.link === "no connection" ? lost : cluster.now?.summary;
   const isTroubled = Boolean(summary) && summary.kind !== "good";
   const alarm =

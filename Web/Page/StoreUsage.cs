@@ -29,14 +29,20 @@ internal sealed record StoreUsage
 
     public required IReadOnlyList<Backup> Backups { get; init; }
 
+    /// <summary>The groups of which no replica responds. Their Loggers and topics are missing here.</summary>
+    public required IReadOnlyList<string> SilentGroups { get; init; }
+
+    /// <summary>The groups that respond, and that no Logger follows.</summary>
+    public required IReadOnlyList<string> GroupsWithoutLogger { get; init; }
+
     /// <summary>The largest topics.</summary>
     public required IReadOnlyList<LargeTopic> Topics { get; init; }
 
-    /// <summary>The consumers with most dead letters and lag.</summary>
+    /// <summary>The consumers with most lag, and then a few others that have dead letters.</summary>
     public required IReadOnlyList<Backlog> Consumers { get; init; }
 
-    // The recent ones, the oldest first.
-    private Look[] Looks { get; init; } = [];
+    // By replica, because only the counters of one process can be compared.
+    private Dictionary<(string Group, string Id), Counts> Counted { get; init; } = [];
 
     /// <summary>Sums up what the groups say.</summary>
     /// <param name="groups">All that were asked.</param>
@@ -44,20 +50,27 @@ internal sealed record StoreUsage
     /// <param name="at">Now.</param>
     public static StoreUsage Of(WatchedGroup[] groups, StoreUsage? before, DateTimeOffset at)
     {
-        Dictionary<string, Totals> counted = [];
+        Dictionary<(string Group, string Id), Counts> counted = [];
         foreach (WatchedGroup group in groups)
         {
             if (group.Source is { } source)
-                counted[source.Id] = new(group.Topics.Published, source.Counters.GetValueOrDefault(WrittenBytes));
+            {
+                Counts? earlier = before?.Counted.GetValueOrDefault((group.Name, source.Id));
+                counted[(group.Name, source.Id)] = Counts.After(earlier, group, at);
+            }
         }
-        var look = new Look(at, counted);
-        Look[] earlier = before?.Looks ?? [];
-        earlier = earlier[Math.Max(0, Array.FindLastIndex(earlier, one => (at - one.At).Duration() >= MessageSpan))..];
+        ConsumerLag[] consumers = [.. groups.SelectMany(group => group.Consumers).OrderByDescending(one => one.Lag)];
         return new StoreUsage
         {
-            Looks = [.. earlier, look],
-            MessagesPerSecond = earlier.FirstOrDefault()?.RateUntil(look, totals => totals.Messages),
-            BytesPerSecond = earlier.LastOrDefault()?.RateUntil(look, totals => totals.Bytes),
+            Counted = counted,
+            MessagesPerSecond = SumOf([.. counted.Values.Select(counts => counts.MessagesPerSecond)]),
+            BytesPerSecond = SumOf([.. counted.Values.Select(counts => counts.BytesPerSecond)]),
+            SilentGroups = [.. groups.Where(group => group.Source is null).Select(group => group.Name)],
+            GroupsWithoutLogger =
+            [
+                .. groups.Where(group => group.Source is not null && !BackupsOf(group).Any())
+                    .Select(group => group.Name),
+            ],
             TopicCount = groups.Sum(group => group.Topics.Topics),
             TopicBytes = groups.Sum(group => (long)group.Topics.Bytes),
             Replicas = [.. groups.SelectMany(ReplicasOf)],
@@ -69,14 +82,17 @@ internal sealed record StoreUsage
             ],
             Consumers =
             [
-                .. groups.SelectMany(group => group.Consumers).OrderByDescending(one => one.Progress?.Dead > 0)
-                    .ThenByDescending(one => one.Lag).Take(ListedMax).Select(BacklogOf),
+                .. consumers.Take(ListedMax)
+                    .Concat(consumers.Skip(ListedMax).Where(one => one.Progress?.Dead > 0).Take(ListedMax))
+                    .Select(BacklogOf),
             ],
         };
     }
 
     /// <summary>The same for a caller with a prefix limit.</summary>
     public StoreUsage WithoutTopics() => this with { Topics = [], Consumers = [] };
+
+    private static double? SumOf(double?[] rates) => rates.Any(rate => rate is not null) ? rates.Sum() : null;
 
     private static IEnumerable<ReplicaUsage> ReplicasOf(WatchedGroup group) =>
         group.Status.Nodes.OrderBy(node => node.Id, StringComparer.Ordinal).Select(node => new ReplicaUsage(
@@ -113,19 +129,29 @@ internal sealed record StoreUsage
     /// <summary>A consumer. Its label differs from its name if that stands for the id of a Kafka group.</summary>
     internal sealed record Backlog(string Topic, string Consumer, string Label, bool Shared, ulong Lag, ulong Dead);
 
-    private sealed record Totals(ulong Messages, ulong Bytes);
+    private sealed record Totals(DateTimeOffset At, ulong Messages, ulong Bytes);
 
-    // The totals are by the name of the replica, because only the counters of one process can be compared.
-    private sealed record Look(DateTimeOffset At, Dictionary<string, Totals> Counted)
+    // The recent totals of one replica, the oldest first, and the status that the newest is from.
+    private sealed record Counts(ClusterStatus Status, Totals[] Recent)
     {
-        // A counter falls when its process restarts, or a topic is deleted.
-        public double? RateUntil(Look later, Func<Totals, ulong> counter)
+        public double? MessagesPerSecond => RateSince(Recent[0], totals => totals.Messages);
+
+        public double? BytesPerSecond => RateSince(Recent[Math.Max(0, Recent.Length - 2)], totals => totals.Bytes);
+
+        public static Counts After(Counts? earlier, WatchedGroup group, DateTimeOffset at)
         {
-            string[] sources = [.. later.Counted.Keys.Where(Counted.ContainsKey)];
-            if (sources.Length == 0 || later.At <= At)
-                return null;
-            double growth = sources.Sum(id => Math.Max(0, (double)counter(later.Counted[id]) - counter(Counted[id])));
-            return growth / (later.At - At).TotalSeconds;
+            // While one group is slow to respond, the previous statuses of the others are passed again.
+            if (ReferenceEquals(earlier?.Status, group.Status))
+                return earlier!;
+            Totals[] recent = earlier?.Recent ?? [];
+            int oldest = Array.FindLastIndex(recent, one => (at - one.At).Duration() >= MessageSpan);
+            var newest = new Totals(at, group.Topics.Published, group.Source!.Counters.GetValueOrDefault(WrittenBytes));
+            return new Counts(group.Status, [.. recent[Math.Max(0, oldest)..], newest]);
         }
+
+        // A counter falls when its process restarts, or a topic is deleted.
+        private double? RateSince(Totals first, Func<Totals, ulong> counter) => Recent[^1].At > first.At
+            ? Math.Max(0, (double)counter(Recent[^1]) - counter(first)) / (Recent[^1].At - first.At).TotalSeconds
+            : null;
     }
 }

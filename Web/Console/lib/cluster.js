@@ -9,9 +9,21 @@ const EVENTS_MAX = 100;
 const SILENCE_MS = 8_000;
 const RETRY_MS = 2_000;
 
-const nothing = () => ({ link: "connecting", self: "", now: null, usage: null, shards: null, points: [], events: [] });
+const nothing = () => ({
+  link: "connecting",
+  refusal: null,
+  self: "",
+  now: null,
+  usage: null,
+  shards: null,
+  points: [],
+  events: [],
+});
 
-/** What is known. `link` is "connecting", "live" or "no connection"; `now` and `usage` are null until they arrive. */
+/**
+ * What is known. `link` is "connecting", "live" or "no connection"; `now` and `usage` are null until they arrive.
+ * `refusal` is the problem with which the server has refused the stream, if it has.
+ */
 export const cluster = nothing();
 
 const changes = new EventTarget();
@@ -22,6 +34,12 @@ export function watchCluster(listener, signal) {
   listener();
 }
 
+/** A sentence that says why `link` is "no connection". */
+export const lossOfStatus = () =>
+  cluster.refusal
+    ? `This server refuses to send the status: ${cluster.refusal.detail}.`
+    : "This server is not responding.";
+
 /** Keeps `cluster` current until the signal is aborted. */
 export async function followCluster(signal) {
   // The previous token of this tab may have been allowed to see more.
@@ -31,7 +49,9 @@ export async function followCluster(signal) {
     const attempt = childOf(signal);
     // A browser has only six connections to a server for all its tabs, so a hidden tab gives its own back.
     document.addEventListener("visibilitychange", () => attempt.abort(), { signal: attempt.signal });
-    await readStream(attempt).catch(() => attempt.abort());
+    const failure = await readStream(attempt).catch((error) => error);
+    // A proxy answers 502 or 504 for a server that is down.
+    cluster.refusal = [403, 429, 503].includes(failure?.status) ? failure : null;
     attempt.abort();
     if (signal.aborted || document.hidden) continue;
     announce("no connection");
@@ -54,8 +74,10 @@ async function readStream(attempt) {
     watchdog = setTimeout(() => attempt.abort(), SILENCE_MS);
     const blocks = (unread + piece.value).split("\n\n");
     unread = blocks.pop();
+    const before = cluster.now?.at;
     for (const block of blocks) take(block);
-    if (blocks.length > 0) announce("live");
+    // A server whose questions to the cluster hang begins each new stream with the same old picture.
+    if (blocks.length > 0) announce(cluster.now?.at === before ? cluster.link : "live");
   }
 }
 

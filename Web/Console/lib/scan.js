@@ -2,6 +2,7 @@
 // forwards, so going backwards takes one window of offsets after the other, and the partitions are merged here.
 
 import { get, topicPath } from "./api.js";
+import { untilVisible } from "./wait.js";
 
 /** How many bytes of a key or value a list gets. */
 export const PREVIEW_BYTES = 300;
@@ -146,6 +147,7 @@ export class Scan {
         taken++;
       } else if (empty.length > 0) {
         onProgress();
+        if (this.isSearch) await untilVisible(signal);
         await stepAll(empty, signal);
       } else {
         // The Loggers are asked last, so that one which is down does not hold up what the replicas have.

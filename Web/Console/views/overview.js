@@ -1,7 +1,7 @@
 // What is wrong and what to do about it; then how busy, how far replicated and how full the store is.
 
 import { addressOf } from "../lib/address.js";
-import { cluster, watchCluster } from "../lib/cluster.js";
+import { cluster, lossOfStatus, watchCluster } from "../lib/cluster.js";
 import { h, update } from "../lib/dom.js";
 import { clock, count, DASH, duration, sentence, short, size, whole } from "../lib/format.js";
 import { chart } from "../parts/chart.js";
@@ -19,6 +19,7 @@ export function show(page) {
 
 function placeholder() {
   if (cluster.link !== "no connection") return empty("Loading the status of the cluster…");
+  if (cluster.refusal) return problemBox(cluster.refusal);
   const cure = "Open the console of another server. A proxy must pass the stream /events on without buffering it";
   return problemBox({ detail: "this server does not send the status of the cluster", cure });
 }
@@ -50,7 +51,7 @@ function content(page) {
 
 // Unless all is well, the detail repeats the first finding, which stands right below.
 function verdict({ summary }, isStale) {
-  const silent = { kind: "bad", text: "This server is not responding." };
+  const silent = { kind: "bad", text: lossOfStatus() };
   const { kind, text } = isStale ? silent : summary;
   const detail = isStale
     ? "The figures below are out of date. Open the console of another server, or restart this one."
@@ -170,16 +171,16 @@ function consumersCard({ consumers }, page) {
     { title: "Lag", kind: "number", cell: lagOf },
   ];
   const keyOf = (one) => `${one.topic} ${one.consumer}`;
-  // The server puts those with dead jobs first, so that they are among the few which it sends.
-  const rows = consumers.toSorted((one, other) => other.lag - one.lag);
   return card(
     "Furthest behind",
-    table({ label: "Consumers that are furthest behind", columns, rows, keyOf }),
+    table({ label: "Consumers that are furthest behind", columns, rows: consumers, keyOf }),
     page.offers("consumers") && h("p", { class: "hint foot" }, link(addressOf(["consumers"]), "All consumers")),
   );
 }
 
-function topicsCard({ topics, topic_count: total, topic_bytes: bytes }, page) {
+const shardsNamed = (names) => `${names.length === 1 ? "shard" : "shards"} ${names.join(", ")}`;
+
+function topicsCard({ topics, topic_count: total, topic_bytes: bytes, silent_groups: silent }, page) {
   if (topics.length === 0) return null;
   const nameOf = ({ topic }) => (page.offers("topics") ? rowLink(addressOf(["topics", topic]), topic) : topic);
   const columns = [
@@ -188,10 +189,11 @@ function topicsCard({ topics, topic_count: total, topic_bytes: bytes }, page) {
     { title: "Size", kind: "number", cell: (topic) => size(topic.bytes) },
   ];
   const all = `${count(total, "topic")} with ${size(bytes)}`;
+  const missing = silent.length > 0 && `, without those of ${shardsNamed(silent)}`;
   return card(
     "Largest topics",
     table({ label: "Largest topics", columns, rows: topics, keyOf: (topic) => topic.topic }),
-    h("p", { class: "hint foot" }, page.offers("topics") ? link(addressOf(["topics"]), all) : all),
+    h("p", { class: "hint foot" }, page.offers("topics") ? link(addressOf(["topics"]), all) : all, missing),
   );
 }
 
@@ -213,13 +215,18 @@ function capacityCard({ replicas }) {
     { title: "Memory and quota", kind: "number", cell: memoryCell },
     hasDisks && { title: "Free disk", kind: "number", cell: (replica) => size(replica.disk_free_bytes) },
   ];
-  return card("Capacity", table({ label: "Capacity", columns, rows: replicas, keyOf: (replica) => replica.id }));
+  const keyOf = (replica) => `${replica.group} ${replica.id}`;
+  return card("Capacity", table({ label: "Capacity", columns, rows: replicas, keyOf }));
 }
 
-function backupCard({ backups }) {
-  if (backups.length === 0) {
-    return card("Backup", h("p", { class: "hint" }, "No Logger follows this store, so it has no continuous backup."));
-  }
+function backupCard({ backups, silent_groups: silent, groups_without_logger: unrecorded }) {
+  const nameOf = (groups) => (groups[0] === "" ? "this store" : shardsNamed(groups));
+  const remarks = [
+    unrecorded.length > 0 && `No Logger follows ${nameOf(unrecorded)}, so there is no continuous backup of that data.`,
+    silent.length > 0 && `No replica of ${nameOf(silent)} responds, so the state of that backup is unknown.`,
+  ].filter(Boolean);
+  const remarkOf = (text) => h("p", { class: backups.length > 0 ? "hint foot" : "hint" }, text);
+  if (backups.length === 0) return card("Backup", remarks.map(remarkOf));
   const ageOf = (seconds) => (seconds === null || seconds >= 1 ? duration(seconds) : "current");
   const loggerOf = (one) => (one.answers ? ageOf(one.lag_seconds) : badge("no answer", "bad"));
   const hasBucket = backups.some((one) => one.bucket_lag_seconds !== null);
@@ -228,7 +235,8 @@ function backupCard({ backups }) {
     { title: "Age of its copy", kind: "number", cell: loggerOf },
     hasBucket && { title: "In the bucket", kind: "number", cell: (one) => ageOf(one.bucket_lag_seconds) },
   ];
-  return card("Backup", table({ label: "Backup", columns, rows: backups, keyOf: (one) => `${one.group} ${one.id}` }));
+  const keyOf = (one) => `${one.group} ${one.id}`;
+  return card("Backup", table({ label: "Backup", columns, rows: backups, keyOf }), remarks.map(remarkOf));
 }
 
 function eventsCard() {

@@ -60,6 +60,7 @@ public sealed class TopicRuleTests(DoorServers servers)
     [InlineData("POST /consumer/c/retry", null)]
     [InlineData("POST /consumer/c/give-up", """{"offset": 1}""")]
     [InlineData("POST /consumer/c/replay", """{"offset": 0}""")]
+    [InlineData("GET /consumer/c/jobs?state=dead&dead_letters=letters", null)]
     [InlineData("DELETE /consumer/c", null)]
     [InlineData("DELETE ", null)]
     public async Task A_request_with_the_id_of_a_topic_does_not_reach_one_that_was_created_again(

@@ -138,6 +138,48 @@ public sealed class ClusterWatchTests
         Assert.Empty(trends.Describe("a", "c"));
     }
 
+    [Fact]
+    public void A_status_that_is_passed_again_keeps_its_rate_and_leaders_may_have_equal_names()
+    {
+        WatchedGroup slow = LedGroup("b", new() { Published = 20 });
+        WatchedGroup[][] looks =
+        [
+            [LedGroup("a", new()), LedGroup("b", new())],
+            [LedGroup("a", new() { Published = 50 }), slow],
+            [LedGroup("a", new() { Published = 100 }), new WatchedGroup("b", slow.Status)],
+            [LedGroup("a", new() { Published = 150 }), LedGroup("b", new() { Published = 60 })],
+        ];
+        List<StoreUsage> usages = [];
+        foreach (WatchedGroup[] groups in looks)
+        {
+            DateTimeOffset at = DateTimeOffset.UnixEpoch.AddSeconds(10 * usages.Count);
+            usages.Add(StoreUsage.Of(groups, usages.LastOrDefault(), at));
+        }
+
+        Assert.Equal([null, 7, 7, 7], usages.Select(usage => usage.MessagesPerSecond));
+    }
+
+    [Fact]
+    public void The_usage_names_the_consumer_that_lags_and_the_groups_whose_backup_is_missing_or_unknown()
+    {
+        var topics = new TopicSummary { Lags = { new ConsumerLag { Topic = "t", Consumer = "late", Lag = 9 } } };
+        topics.Lags.Add(Enumerable.Range(0, 20)
+            .Select(number => new ConsumerLag { Topic = "t", Consumer = $"q{number}", Progress = new() { Dead = 1 } }));
+        var silent = new WatchedGroup("b", new ClusterStatus { Nodes = [new("n1", "host:2", null)] });
+
+        StoreUsage usage = StoreUsage.Of([LedGroup("a", topics), silent], null, DateTimeOffset.UnixEpoch);
+
+        Assert.Equal(("late", 10), (usage.Consumers[0].Consumer, usage.Consumers.Count));
+        Assert.Equal(["a"], usage.GroupsWithoutLogger);
+        Assert.Equal(["b"], usage.SilentGroups);
+    }
+
+    private static WatchedGroup LedGroup(string name, TopicSummary topics)
+    {
+        var status = new Status { Id = "n1", Role = "leader", Topics = topics.ToByteString() };
+        return new WatchedGroup(name, new ClusterStatus { Nodes = [new("n1", "host:1", status)] });
+    }
+
     private Task<ClusterStatus> AskAsync()
     {
         // Read first: a test changes the leader as soon as the question is counted.

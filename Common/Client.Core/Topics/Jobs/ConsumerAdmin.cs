@@ -52,6 +52,11 @@ internal sealed class ConsumerAdmin(
                     yield return job;
             }
         }
+        else if (TopicId != 0)
+        {
+            // It throws if the topic is another one by now.
+            await DescribeAsync().ConfigureAwait(false);
+        }
         if (state is not (null or ListedJob.Dead))
             yield break;
         await foreach (DeadLetter letter in LettersIn(deadLetters).ReadAsync(0, cancellation).ConfigureAwait(false))
