@@ -15,6 +15,9 @@ internal sealed class FetchHistory
     /// <summary>The topics of the last fetch.</summary>
     public Dictionary<(string, Guid), FoundTopic> Topics { get; } = [];
 
+    /// <summary>Since when the waits for a topic have met a source that is silent or behind.</summary>
+    public Dictionary<string, long> StalledSinceMs { get; } = [];
+
     public FetchPositions Positions { get; } = new();
 
     public uint Turn { get; set; }

@@ -11,9 +11,6 @@ namespace Chorus.Kafka.Topics;
 internal sealed class FetchResponder(
     FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, TimeProvider time)
 {
-    // Its first batch may exceed every limit.
-    private const int ResponseBytesMost = 8 << 20;
-
     // After this time a response takes no further partitions, so that a slow source does not make the client give up.
     private const int FillMs = 1_000;
 
@@ -34,6 +31,11 @@ internal sealed class FetchResponder(
             .ConfigureAwait(false);
         fetch.Open(_port.Store.MayLag);
         await fetch.WaitAsync(call.Closed).ConfigureAwait(false);
+        foreach (FetchSlot slot in fetch.Topics.Where(topic => topic.IsStalled).SelectMany(topic => topic.Slots))
+        {
+            if (slot is { Error: KafkaError.None, HasNews: false })
+                slot.Error = call.Unreachable();
+        }
         FetchSlot[] news = [.. fetch.Topics.SelectMany(topic => topic.Slots).Where(slot => slot.HasNews)];
         // A page that waited for room would be outside the budget, so it is read again.
         if (_port.Responses.ResponseBytesMax == 0)
@@ -41,7 +43,7 @@ internal sealed class FetchResponder(
         if (news.Length > 0)
         {
             long roomBytes = await _port.WaitForResponseRoomAsync(call.Closed).ConfigureAwait(false);
-            _bytesLeft = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(ResponseBytesMost, roomBytes));
+            _bytesLeft = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(KafkaFetch.ResponseBytesMost, roomBytes));
         }
         foreach (FetchSlot slot in news.Where(slot => slot.Page is null))
             _unread.Enqueue(slot);

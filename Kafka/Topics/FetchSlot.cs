@@ -30,6 +30,9 @@ internal sealed class FetchTopic
     public FetchSlot[] Slots { get; }
 
     public FoundTopic Found { get; set; }
+
+    /// <summary>Whether its source has been silent or behind for so long that the client must be told.</summary>
+    public bool IsStalled { get; set; }
 }
 
 /// <summary>A partition of a Fetch, and what is known of it so far.</summary>

@@ -8,6 +8,9 @@ namespace Chorus.Kafka.Topics;
 /// <summary>The rules of one Fetch: when topics are looked up, which offsets are refused, and how it waits.</summary>
 internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, SharedReads reads, TimeProvider time)
 {
+    /// <summary>The limit of a response. Its first batch may exceed every limit.</summary>
+    public const int ResponseBytesMost = 8 << 20;
+
     // How long a change of a topic's settings can go unnoticed by a consumer at the end.
     private const int LookupMs = 2_000;
 
@@ -94,7 +97,7 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
     }
 
     // Null if no partition of the topic waits. The same positions give an equal fetch, in whatever order they came.
-    private static Wait? WaitOf(FetchTopic topic, uint bytesMin)
+    private Wait? WaitOf(FetchTopic topic, uint bytesMin)
     {
         FetchSlot[] slots =
             Array.FindAll(topic.Slots, slot => slot.Error == KafkaError.None && (bytesMin > 1 || !slot.HasNews));
@@ -102,7 +105,9 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
             return null;
         (uint, ulong)[] positions = Array.ConvertAll(slots, slot => slot.Position);
         Array.Sort(positions);
-        uint bytesMax = Math.Max(bytesMin, (uint)slots.Max(slot => slot.BytesMax));
+        // These pages are read before the response has room in the budget, so together they must fit one response.
+        int share = Math.Clamp(request.MaxBytes, 0, ResponseBytesMost) / Topics.Length;
+        uint bytesMax = Math.Max(bytesMin, (uint)Math.Min(share, slots.Max(slot => slot.BytesMax)));
         var limits = new TopicFetch { TopicId = slots[0].Topic.Id, BytesMin = bytesMin, BytesMax = bytesMax };
         return new Wait(topic, limits.At(positions));
     }
@@ -149,11 +154,15 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
         closed.ThrowIfCancellationRequested();
     }
 
-    // Trouble is reported by the lookup of the next fetch, or by the read of a slot that has news.
+    // Most trouble is reported by the lookup of the next fetch. A Logger that lags answers that, however.
     private void Take(FetchTopic topic, ReadResult read)
     {
         if (read.Page.Head.Lagging || read.Outcome is ReadOutcome.TopicGone or ReadOutcome.Wait)
             history.Topics.Remove((topic.Name, topic.Uuid));
+        if (!read.IsStalled)
+            history.StalledSinceMs.Remove(topic.Found.Info!.Name);
+        else if (!history.StalledSinceMs.TryAdd(topic.Found.Info!.Name, time.NowMs()))
+            topic.IsStalled = time.NowMs() - history.StalledSinceMs[topic.Found.Info.Name] >= SharedReads.PatienceMs;
         var pages = read.All.Where(one => one.Page.HasMessages).ToDictionary(one => one.Partition, one => one.Page);
         foreach (FetchSlot slot in topic.Slots)
             slot.Page = pages.GetValueOrDefault((uint)slot.Partition);

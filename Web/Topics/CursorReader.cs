@@ -8,15 +8,13 @@ namespace Chorus.Web;
 /// <summary>Fetches what follows a cursor: one page at a time, from the partitions in turn.</summary>
 internal sealed class CursorReader
 {
-    // How long a server may be cut off or behind before its readers are told.
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(10);
-
     private readonly SharedReads _reads;
     private readonly string _name;
     private readonly ulong[] _firsts;
     private readonly ulong[] _ends;
     private readonly Queue<ReadResult> _pages = [];
-    private long? _troubleSince;
+    private long? _stalledSince;
+    private long _askedAt = Stopwatch.GetTimestamp();
     private int _turn;
 
     public CursorReader(SharedReads reads, string name, TopicInfo topic, TopicCursor cursor)
@@ -53,6 +51,10 @@ internal sealed class CursorReader
     public async ValueTask<(int Index, ReadResult Read)?> NextAsync(
         uint pageBytes, TimeSpan wait, CancellationToken cancellation)
     {
+        // A reader that stays behind in one partition never waits, and must still hear of the others' messages.
+        if (_pages.Count == 0 && HasMore && Stopwatch.GetElapsedTime(_askedAt).TotalMilliseconds >= SharedReads.WaitMs
+            && WaitAtEnds(pageBytes, waitMs: 1) is { } asking)
+            Note(await asking.WaitAsync(cancellation).ConfigureAwait(false));
         for (long start = Stopwatch.GetTimestamp(); ;)
         {
             if (_pages.TryDequeue(out ReadResult? arrived))
@@ -67,9 +69,7 @@ internal sealed class CursorReader
             TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
             if (left < TimeSpan.FromMilliseconds(1))
                 return null;
-            var limits = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes, WaitMs = SharedReads.WaitMs };
-            Task<ReadResult> waiting =
-                _reads.ReadAsync(_name, limits.At([.. Enumerable.Range(0, _ends.Length).Select(PositionAt)]));
+            Task<ReadResult> waiting = WaitAtEnds(pageBytes, SharedReads.WaitMs)!;
             await ((Task)waiting).WaitAsync(left, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             if (waiting.IsCompleted)
@@ -81,6 +81,16 @@ internal sealed class CursorReader
 
     private (uint, ulong) PositionAt(int index) => ((uint)Cursor.PartitionAt(index), Cursor.Offsets[index]);
 
+    // Null if every partition has a backlog.
+    private Task<ReadResult>? WaitAtEnds(uint pageBytes, uint waitMs)
+    {
+        _askedAt = Stopwatch.GetTimestamp();
+        (uint, ulong)[] positions =
+            [.. Enumerable.Range(0, _ends.Length).Where(i => Cursor.Offsets[i] >= _ends[i]).Select(PositionAt)];
+        var limits = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes, WaitMs = waitMs };
+        return positions.Length == 0 ? null : _reads.ReadAsync(_name, limits.At(positions));
+    }
+
     private void Note(ReadResult waited)
     {
         HeldBytes = waited.All.Sum(read => read.Page.Bytes);
@@ -91,9 +101,8 @@ internal sealed class CursorReader
             if (read.Page.HasMessages)
                 _pages.Enqueue(read);
         }
-        bool isTrouble = waited.IsUnreachable || waited is { Outcome: ReadOutcome.AtEnd, Page.Head.Lagging: true };
-        _troubleSince = isTrouble ? _troubleSince ?? Stopwatch.GetTimestamp() : null;
-        if (_troubleSince is { } since && Stopwatch.GetElapsedTime(since) >= Patience)
+        _stalledSince = waited.IsStalled && !HasMore ? _stalledSince ?? Stopwatch.GetTimestamp() : null;
+        if (_stalledSince is { } since && Stopwatch.GetElapsedTime(since).TotalMilliseconds >= SharedReads.PatienceMs)
         {
             throw TopicException.Unavailable(
                 waited.IsUnreachable ? waited.Explanation : "this server is cut off from the cluster, or catching up");

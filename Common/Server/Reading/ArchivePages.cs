@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -13,6 +14,9 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 
     // Reads block on the disk, so the others wait here and not on threads of the pool.
     private readonly SemaphoreSlim _turn = new(1);
+
+    // One for each topic that has been read, so that its readers share their polls.
+    private readonly ConcurrentDictionary<string, SplitSource> _sources = [];
 
     public bool MayLag => true;
 
@@ -52,8 +56,8 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         return Math.Min(latest, bounds.First ?? throw TopicException.Unavailable(NotListed));
     }
 
-    public TieredPartition Open(string topic) => new(new SplitSource(
-        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System));
+    public TieredPartition Open(string topic) => new(_sources.GetOrAdd(topic, _ => new SplitSource(
+        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System)));
 
     // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
     // begins later than the replicas do.

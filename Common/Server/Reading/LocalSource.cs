@@ -15,6 +15,9 @@ internal sealed class LocalSource(TopicReads reads, string topic, SemaphoreSlim 
     private const int PatienceMs = 5_000;
     private const int SparePagesMax = 4;
 
+    // A smaller page is copied, because its reader may never release it, and would hold a buffer of any size.
+    private const int LentBytesMin = 512 << 10;
+
     private static readonly ConcurrentQueue<PageBuilder> SparePages = new();
 
     /// <summary>Continues a reader on another thread than the loop's, or than that of one that reads ahead.</summary>
@@ -30,7 +33,8 @@ internal sealed class LocalSource(TopicReads reads, string topic, SemaphoreSlim 
         try
         {
             var patience = TimeSpan.FromMilliseconds(fetch.WaitMs + PatienceMs);
-            payload ??= await answered.Task.WaitAsync(patience, time, cancellation).ConfigureAwait(false);
+            payload ??= await answered.Task.WaitAsync(patience, time, cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         }
         catch (TimeoutException)
         {
@@ -44,7 +48,11 @@ internal sealed class LocalSource(TopicReads reads, string topic, SemaphoreSlim 
         {
             PageBuilder page = SparePages.TryDequeue(out PageBuilder? spare) ? spare : new PageBuilder();
             reads.ReadFile(topic, own, page);
-            return ReadResult.Of(fetch, new FetchedPage(page.Payload) { Release = () => Keep(page) });
+            if (page.Payload.Length >= LentBytesMin)
+                return ReadResult.Of(fetch, new FetchedPage(page.Payload) { Release = () => Keep(page) });
+            payload = page.Payload.ToArray();
+            Keep(page);
+            return ReadResult.Of(fetch, new FetchedPage(payload));
         }
         finally
         {

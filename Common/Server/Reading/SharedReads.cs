@@ -13,7 +13,10 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
     /// <summary>The longest wait, which must end well within the timeout of a client.</summary>
     public const uint WaitMs = 1_000;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+    /// <summary>How long a source may be cut off or behind before the readers at its end are told.</summary>
+    public const int PatienceMs = 10_000;
+
+    private const uint PauseMs = 50;
 
     private readonly ConcurrentDictionary<(string, TopicFetch), Lazy<Task<ReadResult>>> _running = [];
 
@@ -32,8 +35,9 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
             ReadResult read = await pages.Open(topic).Nearest.ReadAsync(fetch, stop).ConfigureAwait(false);
             // Its readers would ask again at once.
             bool isInVain = read.Outcome == ReadOutcome.AtEnd || read.IsUnreachable || !read.Satisfies(fetch);
-            if (isInVain && time.GetElapsedTime(start) < Pause)
-                await Task.Delay(Pause, time, stop).ConfigureAwait(false);
+            var pause = TimeSpan.FromMilliseconds(Math.Min(PauseMs, fetch.WaitMs));
+            if (isInVain && time.GetElapsedTime(start) < pause)
+                await Task.Delay(pause, time, stop).ConfigureAwait(false);
             return read;
         }
         finally

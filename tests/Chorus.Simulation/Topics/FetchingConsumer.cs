@@ -23,6 +23,7 @@ internal sealed class FetchingConsumer(Cluster cluster, TopicCaller caller)
     private readonly Dictionary<(string Topic, int Partition), (long Offset, ulong Files)> _positions = [];
     private readonly List<SimulatedPort> _ports = [];
     private Task _connection = Task.CompletedTask;
+    private long _waitsUntilMicros = long.MaxValue;
 
     /// <summary>Goes on for as long as the workload runs.</summary>
     public void Think()
@@ -31,6 +32,8 @@ internal sealed class FetchingConsumer(Cluster cluster, TopicCaller caller)
             return;
         caller.After(10_000, Think);
         _ports.LastOrDefault()?.CheckWaits();
+        if (caller.NowMicros > _waitsUntilMicros)
+            throw new Violation("a fetch ends when its time is over", "one of Kafka's consumers still waits");
         if (!_connection.IsCompleted || cluster.Nodes.Where(node => !node.IsRetired).ToArray() is not [_, ..] nodes)
             return;
         PortLink link = caller.Random.Pick([PortLink.Call, PortLink.Call, PortLink.Socket, PortLink.SocketToRelease]);
@@ -80,7 +83,9 @@ internal sealed class FetchingConsumer(Cluster cluster, TopicCaller caller)
             var fetch = new KafkaFetch(request, history, reads, port.Time);
             await Task.WhenAll(fetch.Topics.Select(topic => fetch.FindAsync(topic, one => LookUpAsync(port, one))));
             fetch.Open(port.MayLag);
+            _waitsUntilMicros = caller.NowMicros + (waitMs * 1_000L) + 1_000_000;
             await fetch.WaitAsync(_open);
+            _waitsUntilMicros = long.MaxValue;
             foreach (FetchSlot slot in fetch.Topics.SelectMany(topic => topic.Slots))
                 await TakeAsync(port, history, slot);
             if (fetch.Topics.Any(topic => topic.Found.Info is null))

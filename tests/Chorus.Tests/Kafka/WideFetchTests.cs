@@ -3,6 +3,7 @@ using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
@@ -91,6 +92,27 @@ public sealed class WideFetchTests : IDisposable
         Assert.Empty(ReceiveNews());
     }
 
+    [Fact]
+    public async Task A_source_that_stays_behind_is_reported_after_a_while()
+    {
+        _store.IsLagging = true;
+        (var history, var time) = (new FetchHistory(), new SkippingTime());
+        async Task<bool> IsStalledAsync()
+        {
+            FetchRequest.TopicData topic = new("a", Guid.Empty, [new(0, -1, 0, -1, -1, 1 << 20)]);
+            var request = new FetchRequest(-1, LongWaitMs, 1, 1 << 20, 0, 0, -1, [topic], [], "");
+            var fetch = new KafkaFetch(request, history, new SharedReads(_store, time, default), time);
+            await fetch.FindAsync(fetch.Topics[0], async _ => new(default, await _store.FindAsync("a", default)));
+            fetch.Open(mayLag: true);
+            await fetch.WaitAsync(default);
+            return fetch.Topics[0].IsStalled;
+        }
+
+        Assert.False(await IsStalledAsync());
+        time.SkippedSeconds = 10;
+        Assert.True(await IsStalledAsync());
+    }
+
     public void Dispose()
     {
         _wire.Dispose();
@@ -139,6 +161,13 @@ public sealed class WideFetchTests : IDisposable
 
     private sealed record Fetched(string Topic, int Partition, KafkaError Error, bool HasMessages);
 
+    private sealed class SkippingTime : TimeProvider
+    {
+        public int SkippedSeconds { get; set; }
+
+        public override long GetTimestamp() => base.GetTimestamp() + (SkippedSeconds * TimestampFrequency);
+    }
+
     private sealed class DistantTopics : IKafkaStore
     {
         public const int FilledPartition = 77;
@@ -156,6 +185,8 @@ public sealed class WideFetchTests : IDisposable
         public string? FilledTopic { get; set; }
 
         public string? SilentTopic { get; set; }
+
+        public bool IsLagging { get; set; }
 
         public bool HasHung { get; private set; }
 
@@ -190,7 +221,7 @@ public sealed class WideFetchTests : IDisposable
         private ValueTask<ReadResult> ReadAsync(string topic, TopicFetch fetch)
         {
             Reads.Enqueue((int)fetch.Partition);
-            var page = new TopicPage();
+            var page = new TopicPage { Lagging = IsLagging };
             if (Trouble == KafkaError.NotLeaderOrFollower)
                 return new(ReadResult.Silence(fetch));
             if (Trouble != KafkaError.None || fetch.TopicId != Id)

@@ -46,6 +46,18 @@ public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
         Assert.Equal((503, "unavailable"), (problem.Status, problem.Code));
     }
 
+    [Fact]
+    public async Task A_backlog_in_one_partition_hides_no_later_message_of_another()
+    {
+        var topic = new TopicInfo { Id = 1, Partitions = { new PartitionInfo { End = 1_000 }, new PartitionInfo() } };
+        var reads = new SharedReads(this, TimeProvider.System, _stop.Token);
+        var reader = new CursorReader(reads, "t", topic, new TopicCursor(1, null, [0, 0]));
+        async Task<bool> ReadsSecondAsync() => (await reader.NextAsync(1, TimeSpan.Zero, _stop.Token))?.Index == 1;
+
+        // The cursor never advances, so the first partition keeps its backlog.
+        await Waiting.UntilAsync(ReadsSecondAsync, "a page of the second partition");
+    }
+
     ValueTask<TopicInfo?> ITopicPages.FindAsync(string topic, CancellationToken cancellation) =>
         new(new TopicInfo { Id = 1, Partitions = { Enumerable.Repeat(new PartitionInfo { End = 1_000 }, 8) } });
 

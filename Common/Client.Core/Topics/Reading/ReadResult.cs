@@ -82,6 +82,9 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Whether it waits for something else than the files of the server that was asked first.</summary>
     public bool IsUnreachable => AwaitsLogger || Cause is WaitCause.Silent or WaitCause.Behind;
 
+    /// <summary>Whether a reader at the end cannot rely on this source to tell it of new messages.</summary>
+    public bool IsStalled => IsUnreachable || (Outcome == ReadOutcome.AtEnd && Page.Head.Lagging);
+
     /// <summary>
     /// Whether Loggers may stand in for the source. For a compacted topic they have values whose tombstones are gone.
     /// </summary>

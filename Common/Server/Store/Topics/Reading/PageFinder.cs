@@ -10,8 +10,9 @@ namespace Chorus.Common.Store;
 /// <param name="File">What must run before the page is complete; null: nothing.</param>
 /// <param name="MissingBytes">How much must be appended before the fetch has what it waits for.</param>
 /// <param name="AwaitsProof">Whether its messages are withheld until there is a proof of freshness.</param>
+/// <param name="FurtherBytes">What was copied for further pages, also for those that did not fit.</param>
 internal readonly record struct FoundPage(
-    TopicPage Rest, FileRead? File = null, long MissingBytes = 0, bool AwaitsProof = false);
+    TopicPage Rest, FileRead? File = null, long MissingBytes = 0, bool AwaitsProof = false, int FurtherBytes = 0);
 
 /// <summary>The one rule for what this replica may serve at an offset. Needs the lock of the state.</summary>
 internal sealed class PageFinder(TopicState state, MessageStore store, Freshness freshness)
@@ -43,16 +44,21 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
         bool isAll = offset >= found.Rest.First && page.Next >= found.Rest.End && found.Rest.State == PageState.Ok;
         int roomBytes = isAll ? page.RoomBytes : 0;
         long missingBytes = Math.Max(fetch.BytesMin, 1) - page.Payload.Length;
+        int furtherBytes = 0;
         foreach ((uint number, ulong from) in news.Skip(1))
         {
             Partition partition = topic.Partitions[number];
             TopicPage rest = Label(Describe(partition), fetch, number, from);
-            roomBytes = roomBytes > 0 ? FillFurther(partition, fetch, from, roomBytes) : 0;
+            if (roomBytes > 0)
+            {
+                roomBytes = FillFurther(partition, fetch, from, roomBytes);
+                furtherBytes += _furtherPage.Payload.Length;
+            }
             isAll &= roomBytes > 0;
             missingBytes -= isAll ? _furtherPage.Payload.Length : 0;
             found.Rest.More.Add(isAll ? ByteString.CopyFrom(_furtherPage.Finish(rest)) : rest.ToByteString());
         }
-        return found with { MissingBytes = isAll || found.AwaitsProof ? missingBytes : 0 };
+        return found with { MissingBytes = isAll || found.AwaitsProof ? missingBytes : 0, FurtherBytes = furtherBytes };
     }
 
     /// <summary>Says in a page that its files are damaged or missing.</summary>

@@ -18,6 +18,9 @@ internal sealed class TopicReads(
     // Of the pages of one round, so that thousands of readers do not delay the heartbeats. The others wait a round.
     private const int RoundBytesMax = 4 << 20;
 
+    // Looking at a position takes about as long as copying so many bytes.
+    private const int PositionBytes = 64;
+
     private readonly Queue<PendingFetch> _forDisk = new();
     private readonly Queue<ExtentKey> _damaged = new();
     private readonly ExtentReader _reader = new(port.Storage);
@@ -112,6 +115,7 @@ internal sealed class TopicReads(
     private FoundPage? FindOrWait(PendingFetch pending, PageBuilder page)
     {
         FoundPage found = finder.Find(pending.Topic, pending.Fetch, page);
+        _roundBytes += found.FurtherBytes + (PositionBytes * pending.Fetch.MorePartitions.Count);
         // The proof usually takes one round trip, so even a fetch that does not wait for messages waits for that.
         if (found.AwaitsProof && pending.EndMicros != 0)
             pending.EndMicros = Math.Max(pending.EndMicros, pending.TakenMicros + (port.Compaction.FreshMicros / 20));
