@@ -1,3 +1,4 @@
+using System.Collections.Frozen;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Protocol;
@@ -9,8 +10,8 @@ internal static class StepKinds
     private const StepSender Members = StepSender.Members;
     private const StepSender Leader = StepSender.Leader;
 
-    private static readonly StepKind?[] Rows = ByNumber(
-    [
+    private static readonly FrozenDictionary<Kind, StepKind> Rows = new StepKind[]
+    {
         new(Kind.Publish, Version: 3, StepFamily.Publish, Anywhere, Batches: StepBatches.Compressible),
         new(Kind.Commit, Version: 3, Company: Anywhere),
         new(Kind.Create, Version: 3, StepFamily.Create),
@@ -51,10 +52,10 @@ internal static class StepKinds
         new(Kind.CreateCompacted, Version: 6, StepFamily.Create),
         // Apply cannot verify a block, and a wrong one would destroy messages.
         new(Kind.Keep, Version: 6, Sender: Leader, Batches: StepBatches.Block),
-    ]);
+    }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>
-    public static StepKind? Row(this Kind kind) => (uint)kind < Rows.Length ? Rows[(int)kind] : null;
+    public static StepKind? Row(this Kind kind) => Rows.TryGetValue(kind, out StepKind? row) ? row : null;
 
     /// <summary>Whether steps of a kind have one batch for one partition.</summary>
     public static bool IsPublish(this Kind kind) => kind.Row() is { Family: StepFamily.Publish };
@@ -73,14 +74,6 @@ internal static class StepKinds
 
     /// <summary>Whether their batches may be compressed.</summary>
     public static bool MayBeCompressed(this Kind kind) => kind.Row() is { Batches: StepBatches.Compressed };
-
-    private static StepKind?[] ByNumber(StepKind[] rows)
-    {
-        var table = new StepKind?[rows.Max(row => (int)row.Kind) + 1];
-        foreach (StepKind row in rows)
-            table[(int)row.Kind] = row;
-        return table;
-    }
 }
 
 /// <summary>What one kind of topic step may do.</summary>

@@ -58,17 +58,6 @@ internal static class TopicCommand
     public static Kind KindOf(in StoreCommand command) =>
         KindOf(FieldOf(command.TopicBody, TopicSteps.StepsFieldNumber));
 
-    /// <summary>Whether a step of a command may have compressed batches. Allocates nothing.</summary>
-    public static bool HasCompressed(in StoreCommand command)
-    {
-        for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
-        {
-            if (steps.Field == TopicSteps.StepsFieldNumber && KindOf(steps.Bytes).MayBeCompressed())
-                return true;
-        }
-        return false;
-    }
-
     /// <summary>Whether a command has a step that only a certain sender may send. Allocates nothing.</summary>
     public static bool HasStepOf(in StoreCommand command, StepSender sender)
     {

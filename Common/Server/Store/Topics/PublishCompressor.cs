@@ -88,7 +88,7 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
     private Func<byte[], byte[]?>? WorkFor(in ReplyTarget target, in StoreCommand command)
     {
         // A caller with a key has been checked to be a member.
-        if (TopicCommand.HasCompressed(command))
+        if (TopicCommand.HasStepOf(command, StepSender.Members))
             return target.Connection.Caller is null ? Verify : null;
         return TopicsToCompress(command) is { } topics ? CompressorOf(topics) : null;
     }

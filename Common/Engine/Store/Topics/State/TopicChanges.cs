@@ -24,11 +24,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         TopicResult result = TopicConditions.ResultOf(topic);
         switch (step.Kind)
         {
-            case Kind.Publish or Kind.PublishCompressed:
+            case var kind when kind.IsPublish():
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
-            case Kind.Append or Kind.AppendCompressed or Kind.AppendLarge or Kind.Resume:
+            case var kind when kind.IsAppend():
                 Append(topic.Partitions[result.Partition = step.Partition], step, result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:

@@ -203,7 +203,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return NoPartition(step, topic.Partitions.Length);
         return step.Kind switch
         {
-            Kind.Publish or Kind.PublishCompressed =>
+            _ when step.Kind.IsPublish() =>
                 CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
             _ when step.Kind.IsSetting() => CheckSettings(topic, step),
             Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
