@@ -91,7 +91,7 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
             archive,
             new BucketHistory(() => new MemoryStorage(), CacheBytes, _ => { }, run) { Stored = logger.Stored }));
         // Downloads and listings start on the current scheduler, which makes them events of the run.
-        var serve = new Task<byte[]>(() => reads.Fetch(topic, fetch));
+        var serve = new Task<byte[]>(() => reads.Fetch(topic, fetch, out _));
         serve.RunSynchronously(new EventScheduler(this));
         return serve.GetAwaiter().GetResult();
     }

@@ -33,7 +33,7 @@ internal class ArchiveReader(TopicCaller caller, IReadOnlyList<SimulatedArchive>
     {
         string topic = Target.Topic;
         if (loggers.FirstOrDefault(one => one.Name == address) is { } logger)
-            caller.After(1_000, () => done(Random.Chance(0.05) ? null : logger.Reads?.Fetch(topic, fetch)));
+            caller.After(1_000, () => done(Random.Chance(0.05) ? null : logger.Reads?.Fetch(topic, fetch, out _)));
         else
             caller.Fetch(address, topic, fetch, page => done(page?.ToByteArray()));
     }

@@ -696,7 +696,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         [.. Enumerable.Range(from, until - from).Select(number => $"{number:000}")];
 
     private static TopicPage Fetch(Archive logger, TopicFetch fetch, string topic = "orders") =>
-        TopicPage.Parser.ParseFrom(logger.Reads.Fetch(topic, fetch));
+        TopicPage.Parser.ParseFrom(logger.Reads.Fetch(topic, fetch, out _));
 
     private List<string> Read(Archive logger, ulong offset = 0)
     {

@@ -29,8 +29,29 @@ internal sealed class LoggerTier(ITopicServers servers)
     /// <param name="fetch">It has the id of the topic, because a Logger may have several of one name.</param>
     /// <param name="trimmed">The gap at the replicas.</param>
     /// <param name="cancellation">Ends the wait.</param>
-    public ValueTask<ReadResult> ReadAsync(TopicFetch fetch, ReadResult trimmed, CancellationToken cancellation) =>
-        AwaitBucketAsync(() => AskAllAsync(fetch, trimmed, cancellation), cancellation);
+    public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, ReadResult trimmed, CancellationToken cancellation)
+    {
+        long startMs = servers.NowMs;
+        // While the bucket is down, waiting would only delay the reader's other partitions. Such an attempt must not
+        // prolong the stall, or a request that needs several listings could fail for ever.
+        bool mayWait = startMs >= Volatile.Read(ref _stalledUntilMs);
+        ReadResult result = await AskAllAsync(fetch, trimmed, cancellation).ConfigureAwait(false);
+        while (mayWait && result.Cause == WaitCause.Download)
+        {
+            long waitedMs = servers.NowMs - startMs;
+            if (waitedMs >= DownloadMs)
+            {
+                Volatile.Write(ref _stalledUntilMs, servers.NowMs + DownloadMs);
+                break;
+            }
+            await servers.DelayAsync(Math.Max(PauseMsMin, waitedMs / 20), cancellation).ConfigureAwait(false);
+            result = await AskAllAsync(fetch, trimmed, cancellation).ConfigureAwait(false);
+        }
+        if (result.Outcome != ReadOutcome.Wait)
+            return result;
+        OnObstacle?.Invoke(result.Obstacle);
+        return result with { AwaitsLogger = true };
+    }
 
     /// <summary>Finds the first offset without reading messages: returns the gap before it, or a wait.</summary>
     /// <param name="probe">A fetch of <see cref="TopicLimits.RangeOffset"/>.</param>
@@ -79,31 +100,6 @@ internal sealed class LoggerTier(ITopicServers servers)
         WaitCause.Damaged => $"the copy of the Logger at {logger} is damaged; see its log",
         _ => $"the Logger at {logger} is catching up",
     };
-
-    private async ValueTask<ReadResult> AwaitBucketAsync(
-        Func<ValueTask<ReadResult>> ask, CancellationToken cancellation)
-    {
-        long startMs = servers.NowMs;
-        // While the bucket is down, waiting would only delay the reader's other partitions. Such an attempt must not
-        // prolong the stall, or a request that needs several listings could fail for ever.
-        bool mayWait = startMs >= Volatile.Read(ref _stalledUntilMs);
-        ReadResult result = await ask().ConfigureAwait(false);
-        while (mayWait && result.Cause == WaitCause.Download)
-        {
-            long waitedMs = servers.NowMs - startMs;
-            if (waitedMs >= DownloadMs)
-            {
-                Volatile.Write(ref _stalledUntilMs, servers.NowMs + DownloadMs);
-                break;
-            }
-            await servers.DelayAsync(Math.Max(PauseMsMin, waitedMs / 20), cancellation).ConfigureAwait(false);
-            result = await ask().ConfigureAwait(false);
-        }
-        if (result.Outcome != ReadOutcome.Wait)
-            return result;
-        OnObstacle?.Invoke(result.Obstacle);
-        return result with { AwaitsLogger = true };
-    }
 
     private async ValueTask<ReadResult> AskAllAsync(
         TopicFetch fetch, ReadResult trimmed, CancellationToken cancellation)

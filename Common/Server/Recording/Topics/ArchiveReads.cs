@@ -47,9 +47,6 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     }
 
     /// <summary>A serialized <see cref="TopicPage"/>. It does not wait for messages.</summary>
-    public byte[] Fetch(string name, TopicFetch fetch) => Fetch(name, fetch, out _);
-
-    /// <inheritdoc cref="Fetch(string, TopicFetch)"/>
     /// <param name="name">The topic.</param>
     /// <param name="fetch">What is wanted.</param>
     /// <param name="download">See <see cref="OldPage.Download"/>.</param>
