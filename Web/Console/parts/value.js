@@ -6,8 +6,9 @@ import { dateAndClock, size, whole } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
 import { badge, button, facts, soft } from "./page.js";
 
-// Laying out megabytes of text would freeze the tab, so a long value is shown in growing pieces.
+// Laying out megabytes of text would freeze the tab, so only the beginning of a long value is shown.
 const FIRST_BYTES = 32 << 10;
+const SHOWN_BYTES_MAX = 128 << 10;
 const HEADERS_MAX = 200;
 const INDENT_MAX = 30;
 const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s{}[\],:"]+/g;
@@ -89,7 +90,8 @@ export function valueViewer(title, field, absent = "There is none.") {
       options,
       button("Download", () => download(field)),
     );
-    const more = button("Show more", () => draw(format, 4 * most));
+    const more =
+      most < SHOWN_BYTES_MAX ? button("Show more", () => draw(format, SHOWN_BYTES_MAX)) : "Download has all.";
     update(
       element,
       h("div", { class: "value-head" }, h("h3", null, title, " ", soft(size(field.length))), actions),
