@@ -9,6 +9,7 @@ import { badge, link, meter, soft } from "./page.js";
 import { rowLink } from "./table.js";
 
 const TREND_MS = 15 * 60_000;
+const CHANGE_MS = 60_000;
 const KINDS = { ordered: "Ordered", shared: "Work queue", kafka: "Kafka group", internal: "Internal" };
 
 /** A Kafka group's id may have characters that the name of its consumer only stands for. */
@@ -73,7 +74,17 @@ export class Trend {
 
   lagChart(consumer) {
     const unit = `${consumer.jobs ? "unfinished job" : "message"}${consumer.lag === 1 ? "" : "s"}`;
-    return this.#chart(consumer.jobs ? "Backlog" : "Lag", "lag", "amber", whole(consumer.lag), unit);
+    const note = unit + this.#change();
+    return this.#chart(consumer.jobs ? "Backlog" : "Lag", "lag", "amber", whole(consumer.lag), note);
+  }
+
+  // The chart of a large lag looks flat while that grows slowly.
+  #change() {
+    const last = this.points.at(-1);
+    const first = this.points.find((point) => point.at >= last.at - CHANGE_MS);
+    if (!first || first.lag === last.lag || last.lag === 0) return "";
+    const direction = last.lag > first.lag ? "up" : "down";
+    return `, ${direction} by ${whole(Math.abs(last.lag - first.lag))} in ${Math.round((last.at - first.at) / 1000)} s`;
   }
 
   finishedChart(title) {

@@ -90,7 +90,7 @@ export class JobActions {
   #replay(job) {
     this.#askToReplay(`Replay job ${job.offset}`, "its message", async (fields) => {
       const { offset } = await this.#postReplay(job, fields);
-      return `Replayed job ${job.offset} as job ${offset}.`;
+      return `Replayed job ${job.offset} as job ${offset}. If that dies too, it appears in this list.`;
     });
   }
 

@@ -64,7 +64,9 @@ function partitionsCard({ topic, partitions }) {
 function membersCard({ member_list: rows, members, kind }) {
   if (rows.length === 0) {
     const text =
-      members > 0 ? "Your token may not see the members of this group." : "No process has joined this consumer.";
+      members > 0
+        ? "Your token may not see the members of this group."
+        : "No process has joined this consumer. A program can also move its offsets over HTTP without joining.";
     return card("Members", h("p", { class: "hint" }, text));
   }
   const columns = [

@@ -11,6 +11,7 @@ import { rowLink, table } from "../parts/table.js";
 
 const SPAN_MS = 300_000;
 const FINDINGS_MAX = 20;
+const DEAD_JOBS_ADVICE = "Its jobs have failed too often. See their errors, and replay them when the cause is fixed.";
 const TONES = { critical: "bad", warning: "warn", notice: "plain" };
 
 export function show(page) {
@@ -79,7 +80,9 @@ function messageOf({ message, consumer }) {
 function findings(all, page) {
   function item(finding) {
     const place = placeOf(finding, page);
-    const cure = h("p", null, sentence(finding.cure), " ", h("code", { class: "code" }, finding.code));
+    // The finding's own cure names commands for what the console can do.
+    const advice = place && finding.code === "dead_letters" ? DEAD_JOBS_ADVICE : sentence(finding.cure);
+    const cure = h("p", null, advice, " ", h("code", { class: "code" }, finding.code));
     return h(
       "li",
       { "data-key": [finding.code, finding.group, finding.node, finding.topic, finding.consumer].join(" ") },
