@@ -68,7 +68,8 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
         if (!_waits || Topics.Length == 0)
             return;
         // No source knows the other topics, so each waits for its share.
-        int share = history.IsReadingAhead ? 1 : Math.Min(request.MinBytes, request.MaxBytes) / Topics.Length;
+        int bytesMin = Math.Min(request.MinBytes, Math.Min(request.MaxBytes, ResponseBytesMost));
+        int share = history.IsReadingAhead ? 1 : bytesMin / Topics.Length;
         Wait[] waits = [.. Topics.Select(topic => WaitOf(topic, (uint)Math.Max(share, 1))).OfType<Wait>()];
         int waitingSlots = waits.Sum(wait => 1 + wait.Fetch.MorePartitions.Count);
         bool hasResponse = waitingSlots == 0 || waitingSlots < Topics.Sum(topic => topic.Slots.Length);
@@ -83,6 +84,9 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
                 // A source keeps less than the minimum to itself until its wait ends.
                 uint waitMs = share > 1 ? (uint)Math.Min(leftMs, SharedReads.WaitMs) : SharedReads.WaitMs;
                 TopicInfo info = wait.Topic.Found.Info!;
+                // The read before has not ended the wait, so its source was sound.
+                if (wait.Read is not null)
+                    history.StalledSinceMs.Remove(info.Name);
                 wait.Read = FollowAsync(info, reads.ReadAsync(info.Name, new(wait.Fetch) { WaitMs = waitMs }), closed);
             }
             if (!hasResponse)

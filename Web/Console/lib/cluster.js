@@ -50,8 +50,8 @@ export async function followCluster(signal) {
     // A browser has only six connections to a server for all its tabs, so a hidden tab gives its own back.
     document.addEventListener("visibilitychange", () => attempt.abort(), { signal: attempt.signal });
     const failure = await readStream(attempt).catch((error) => error);
-    // A proxy answers 502 or 504 for a server that is down.
-    cluster.refusal = [403, 429, 503].includes(failure?.status) ? failure : null;
+    // The error with which a proxy answers for a server that is down has no code.
+    cluster.refusal = failure?.status > 0 && failure.code ? failure : null;
     attempt.abort();
     if (signal.aborted || document.hidden) continue;
     announce("no connection");

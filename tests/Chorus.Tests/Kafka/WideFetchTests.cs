@@ -111,6 +111,14 @@ public sealed class WideFetchTests : IDisposable
         Assert.False(await IsStalledAsync());
         time.SkippedSeconds = 10;
         Assert.True(await IsStalledAsync());
+
+        // It recovers for a whole wait, so the next stall is a new one.
+        _store.IsLagging = false;
+        int reads = _store.Reads.Count;
+        Task<bool> waiting = IsStalledAsync();
+        await Waiting.UntilAsync(() => Task.FromResult(_store.Reads.Count > reads), "a sound wait has ended");
+        _store.IsLagging = true;
+        Assert.False(await waiting);
     }
 
     public void Dispose()
@@ -220,8 +228,8 @@ public sealed class WideFetchTests : IDisposable
 
         private ValueTask<ReadResult> ReadAsync(string topic, TopicFetch fetch)
         {
-            Reads.Enqueue((int)fetch.Partition);
             var page = new TopicPage { Lagging = IsLagging };
+            Reads.Enqueue((int)fetch.Partition);
             if (Trouble == KafkaError.NotLeaderOrFollower)
                 return new(ReadResult.Silence(fetch));
             if (Trouble != KafkaError.None || fetch.TopicId != Id)
