@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Confluent.Kafka;
 
 namespace Chorus.Tests.Kafka;
@@ -10,6 +11,26 @@ public sealed class KafkaClients(string servers, params (string Name, string Val
     public IProducer<string?, string?> Producer(params (string, string)[] settings) =>
         new ProducerBuilder<string?, string?>(
             Config([("message.timeout.ms", $"{Waiting.Patience.TotalMilliseconds}"), .. settings])).Build();
+
+    /// <summary>Sends messages as exactly one batch, and returns the error of each.</summary>
+    /// <remarks>
+    /// It must not flush. That ends the lingering, and a producer that is just learning its partitions then sends the
+    /// messages one by one.
+    /// </remarks>
+    public ErrorCode[] ProduceBatch(
+        TopicPartition partition, IReadOnlyList<Message<string?, string?>> messages, params (string, string)[] settings)
+    {
+        ConcurrentQueue<ErrorCode> errors = [];
+        using var producer = Producer(
+        [
+            ("linger.ms", $"{Waiting.Patience.TotalMilliseconds - 1}"), ("batch.num.messages", $"{messages.Count}"),
+            .. settings,
+        ]);
+        foreach (Message<string?, string?> message in messages)
+            producer.Produce(partition, message, report => errors.Enqueue(report.Error.Code));
+        Waiting.Until(() => errors.Count == messages.Count, "the batch is answered");
+        return [.. errors];
+    }
 
     public IConsumer<string?, string?> Consumer(params (string, string)[] settings) =>
         new ConsumerBuilder<string?, string?>(ConsumerConfig(settings)).Build();

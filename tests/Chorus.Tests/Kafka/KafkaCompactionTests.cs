@@ -62,10 +62,7 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     public async Task Messages_keep_their_codec_in_a_pass(string ofTopic, string ofProducer, int codec)
     {
         await CreateAsync("compact", ofTopic);
-        using var producer = server.Clients.Producer(("compression.type", ofProducer), ("linger.ms", "10000"));
-        foreach (string key in (string[])["a", "b", "a", "c"])
-            producer.Produce(_topic, new Message { Key = key, Value = new string('x', 2_000) });
-        producer.Flush(Waiting.Patience);
+        ProduceBatch(ofProducer, ["a", "b", "a", "c"]);
         await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
 
         await CompactAsync(store, holes: 1);
@@ -122,13 +119,8 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
     public async Task Kafka_names_the_records_without_keys_and_stores_none_of_their_batch(string codec)
     {
         await CreateAsync("compact");
-        using var producer = server.Clients.Producer(("compression.type", codec), ("linger.ms", "10000"));
-        var partition = new TopicPartition(_topic, 0);
-        List<ErrorCode> errors = [];
 
-        foreach (string? key in (string?[])["a", null, "", null])
-            producer.Produce(partition, new() { Key = key, Value = new('x', 200) }, one => errors.Add(one.Error.Code));
-        producer.Flush(Waiting.Patience);
+        ErrorCode[] errors = ProduceBatch(codec, ["a", null, "", null]);
 
         Assert.Equal([false, true, false, true], errors.Select(error => error == ErrorCode.InvalidRecord));
         Assert.DoesNotContain(ErrorCode.NoError, errors);
@@ -216,4 +208,8 @@ public sealed class KafkaCompactionTests(KafkaServer server) : IDisposable
 
     private async Task<string> PolicyAsync() =>
         (await _admin.DescribeConfigsAsync([Resource]))[0].Entries["cleanup.policy"].Value;
+
+    private ErrorCode[] ProduceBatch(string codec, string?[] keys) => server.Clients.ProduceBatch(
+        new TopicPartition(_topic, 0), [.. keys.Select(key => new Message { Key = key, Value = new('x', 2_000) })],
+        ("compression.type", codec));
 }

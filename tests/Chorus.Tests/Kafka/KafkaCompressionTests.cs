@@ -73,13 +73,11 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
     {
         await CreateAsync(new() { [name] = value });
         string[] values = [.. Enumerable.Range(0, 600).Select(i => $"{i}".PadRight(10_000))];
-        using (var producer = server.Clients.Producer(
-            ("compression.type", "zstd"), ("linger.ms", "5000"), ("batch.num.messages", $"{values.Length}"),
-            ("batch.size", "8000000"), ("message.max.bytes", "8000000"), ("enable.idempotence", "true")))
-        {
-            await Task.WhenAll(values.Select(one => producer.ProduceAsync(First, new Message { Value = one })));
-        }
+        ErrorCode[] errors = server.Clients.ProduceBatch(
+            First, [.. values.Select(one => new Message { Value = one })], ("compression.type", "zstd"),
+            ("batch.size", "8000000"), ("message.max.bytes", "8000000"), ("enable.idempotence", "true"));
 
+        Assert.All(errors, error => Assert.Equal(ErrorCode.NoError, error));
         Assert.Equal(stored, FetchCodec(version: 10, offset: 0));
         Assert.Equal(values, server.Clients.Read(_topic, values.Length).Select(one => one.Message.Value));
     }
@@ -174,20 +172,11 @@ public sealed class KafkaCompressionTests(KafkaServer server) : IDisposable
         (await _admin.DescribeConfigsAsync([new() { Type = ResourceType.Topic, Name = _topic }]))[0]
             .Entries["compression.type"].Value;
 
-    // As one batch.
-    private List<ErrorCode> Produce(string codec)
+    private ErrorCode[] Produce(string codec)
     {
-        List<ErrorCode> errors = [];
-        using var producer = server.Clients.Producer(
-            ("compression.type", codec), ("linger.ms", "5000"), ("batch.num.messages", $"{Values.Length}"));
-        foreach ((int i, string value) in Values.Index())
-        {
-            var message = new Message { Value = value, Timestamp = new(TimeMsOf(i), TimestampType.CreateTime) };
-            producer.Produce(First, message, report => errors.Add(report.Error.Code));
-        }
-        Assert.Equal(0, producer.Flush(Waiting.Patience));
-        Assert.Equal(Values.Length, errors.Count);
-        return errors;
+        IEnumerable<Message> messages = Values.Select(
+            (value, i) => new Message { Value = value, Timestamp = new(TimeMsOf(i), TimestampType.CreateTime) });
+        return server.Clients.ProduceBatch(First, [.. messages], ("compression.type", codec));
     }
 
     // Of the first record batch in the response.
