@@ -297,6 +297,9 @@ internal sealed class Connection : IDisposable
     /// <summary>Operations sent and not answered.</summary>
     internal int Unanswered { get; set; }
 
+    /// <summary>Those of them that have asked the server to wait for messages.</summary>
+    internal int LongPolls { get; set; }
+
     /// <summary>Since when an answer is waited for without hearing anything.</summary>
     internal long SilentSinceMs { get; set; }
 
@@ -317,6 +320,17 @@ internal sealed class Connection : IDisposable
     /// server that <c>Client chaos</c> has silenced never names. Reads of the map at another group go here, too.
     /// </summary>
     internal Queue<(Operation Operation, uint Stamp)> NodeRequests { get; } = new();
+
+    /// <summary>Counts an operation as unanswered. The time that the server was asked to wait is no silence.</summary>
+    internal void NoteSent(Operation operation, long nowMs)
+    {
+        bool isLongPoll = operation.Traffic == Traffic.LongPoll;
+        if (Unanswered == 0 || (Unanswered == LongPolls && !isLongPoll))
+            SilentSinceMs = nowMs;
+        Unanswered++;
+        if (isLongPoll)
+            LongPolls++;
+    }
 
     /// <summary>The window that an operation needs room in; null if it needs none.</summary>
     internal TransferWindow? WindowOf(Operation operation) => operation.Traffic switch

@@ -468,12 +468,10 @@ internal sealed class Dispatcher(
                 return;
             }
 
-            if (connection.Unanswered == 0)
-                connection.SilentSinceMs = nowMs;
             connection.UsedAtMs = nowMs;
-            connection.Unanswered += _batch.Count;
             foreach (Operation operation in _batch)
             {
+                connection.NoteSent(operation, nowMs);
                 if (operation.Session != 0)
                     session.Used(nowMs);
                 operation.State = OperationState.Sent;
@@ -630,6 +628,8 @@ internal sealed class Dispatcher(
     {
         Unregister(operation);
         operation.Connection!.Unanswered--;
+        if (operation.Traffic == Traffic.LongPoll)
+            operation.Connection.LongPolls--;
         operation.Connection = null;
     }
 

@@ -17,6 +17,9 @@ internal sealed class LeaderSearch(
     /// </summary>
     internal const int SilenceMs = 300;
 
+    // The longest that the library and the ports ask a server to wait for messages.
+    private const int LongPollMs = 1_000;
+
     // A hint is followed at once; when hints go round in a circle, with pauses.
     private const int HintsFollowedAtOnce = 2;
 
@@ -111,6 +114,8 @@ internal sealed class LeaderSearch(
             if (leader.Unanswered == 0)
                 return nowMs < _sendFromMs ? _sendFromMs : long.MaxValue;
             long doubtFromMs = leader.SilentSinceMs + SilenceMs;
+            if (leader.Unanswered == leader.LongPolls)
+                doubtFromMs += LongPollMs;
             if (nowMs < doubtFromMs)
                 return doubtFromMs;
         }

@@ -187,6 +187,24 @@ public sealed class ChorusClientTests
         Assert.Equal(1, hung.Seen);
     }
 
+    [Fact]
+    public async Task A_leader_is_doubted_only_after_the_wait_that_a_fetch_has_asked_for()
+    {
+        long createdMs = Environment.TickCount64;
+        using FakeServer hung = new FakeServer(FakeServer.Ok).Leading();
+        await using ChorusClient client = new(hung.Options() with { Timeout = Waiting.Patience });
+        // The response comes after those to all questions of the start.
+        await client.ReadAsync(Command);
+        hung.Answer = _ => null;
+        int questions = hung.Questions;
+
+        byte[] fetch = TopicCommand.Fetch("t", new TopicFetch { WaitMs = 1_000 });
+        _ = client.SendAsync(OperationKind.Read, fetch, default).AsTask();
+
+        Waiting.Until(() => hung.Questions > questions + 1, "the leader is doubted");
+        Assert.InRange(Environment.TickCount64 - createdMs, 1_000, long.MaxValue);
+    }
+
     [Theory]
     [InlineData(Code.Overloaded)]
     [InlineData(Code.DiskFull)]

@@ -21,6 +21,7 @@ internal sealed class FakeServer : IDisposable
     private volatile Status _status = new() { Role = "follower" };
     private int _seen;
     private int _frames;
+    private int _questions;
 
     internal FakeServer(Func<Request, Response?> answer, Endpoint? endpoint = null, Status? status = null)
     {
@@ -41,6 +42,9 @@ internal sealed class FakeServer : IDisposable
     internal int Seen => Volatile.Read(ref _seen);
 
     internal int Frames => Volatile.Read(ref _frames);
+
+    /// <summary>Requests for its status.</summary>
+    internal int Questions => Volatile.Read(ref _questions);
 
     internal Func<Request, Response?> Answer { set => _answer = value; }
 
@@ -110,6 +114,7 @@ internal sealed class FakeServer : IDisposable
         {
             if (request.BodyCase == Request.BodyOneofCase.Status)
             {
+                Interlocked.Increment(ref _questions);
                 responses.Responses_.Add(new Response { Id = request.Id, Payload = _status.ToByteString() });
                 continue;
             }
