@@ -107,13 +107,14 @@ def measure_idle(programs: str, seconds: int) -> Result:
         home.run("shards", "wait", "-timeout", 600)
         topics = {group: create_topics(home, group) for group in ("own", "other")}
         result: Result = {}
-        # The groups also ask each other.
+        p99_ms()
+        # The groups also ask each other, and do so more often just after a join.
+        time.sleep(SETTLE_SECONDS)
         unread = requests_per_second(other, seconds)
         with dotnet_reader(home, topics["other"][0]):
             result["requests a second of a reader in .NET"] = requests_per_second(other, seconds) - unread
         with kafka_consumers(home, topics["other"][:1], 1):
             result["requests a second through Kafka, other shard"] = requests_per_second(other, seconds) - unread
-        p99_ms()
         alone = result["key writes alone, p99, ms"] = p99_ms()
         for group, crowded in topics.items():
             with kafka_consumers(home, crowded, CROWD_CONSUMERS):

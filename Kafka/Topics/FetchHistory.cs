@@ -6,14 +6,17 @@ using Chorus.Common.Storage;
 namespace Chorus.Kafka.Topics;
 
 /// <summary>What the fetches of a connection leave for the next one.</summary>
-internal sealed class FetchHistory
+internal sealed class FetchHistory(RecentTopics recent)
 {
     private static readonly TimeSpan AheadTime = TimeSpan.FromSeconds(1);
 
     private readonly ConcurrentDictionary<(string, uint), Ahead> _ahead = [];
 
     /// <summary>The topics of the last fetch.</summary>
-    public Dictionary<(string, Guid), FoundTopic> Topics { get; } = [];
+    public Dictionary<(string, Guid), FetchTopic> Topics { get; } = [];
+
+    /// <summary>Shared with the other connections.</summary>
+    public RecentTopics Recent => recent;
 
     /// <summary>Since when the waits for a topic have met a source that is silent or behind.</summary>
     public Dictionary<string, long> StalledSinceMs { get; } = [];

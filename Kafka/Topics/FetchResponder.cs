@@ -9,13 +9,14 @@ namespace Chorus.Kafka.Topics;
 
 /// <summary>Answers one Fetch by the rules of <see cref="KafkaFetch"/>: reads the backlogs, and writes.</summary>
 internal sealed class FetchResponder(
-    FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, TimeProvider time)
+    FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, RecentTopics recent,
+    TimeProvider time)
 {
     // After this time a response takes no further partitions, so that a slow source does not make the client give up.
     private const int FillMs = 1_000;
 
     private readonly KafkaPort _port = call.Connection.Port;
-    private readonly FetchHistory _history = call.Connection.State<FetchHistory>();
+    private readonly FetchHistory _history = call.Connection.State(() => new FetchHistory(recent));
     private readonly Queue<FetchSlot> _unread = [];
     private int _bytesLeft;
     private int _bytesUnderWay;
@@ -33,10 +34,10 @@ internal sealed class FetchResponder(
         await fetch.WaitAsync(call.Closed).ConfigureAwait(false);
         foreach (FetchSlot slot in fetch.Topics.Where(topic => topic.IsStalled).SelectMany(topic => topic.Slots))
         {
-            if (slot is { Error: KafkaError.None, HasNews: false })
+            if (slot.IsAtEnd)
                 slot.Error = call.Unreachable();
         }
-        FetchSlot[] news = [.. fetch.Topics.SelectMany(topic => topic.Slots).Where(slot => slot.HasNews)];
+        FetchSlot[] news = [.. fetch.Topics.SelectMany(topic => Array.FindAll(topic.Slots, slot => slot.HasNews))];
         // A page that waited for room would be outside the budget, so it is read again.
         if (_port.Responses.ResponseBytesMax == 0)
             Array.ForEach(news, slot => slot.Page = null);
@@ -138,7 +139,7 @@ internal sealed class FetchResponder(
 
     private void BeginReads()
     {
-        if (_hasMessages && time.NowMs() >= _fillUntilMs)
+        if (_unread.Count == 0 || (_hasMessages && time.NowMs() >= _fillUntilMs))
             return;
         while (_bytesUnderWay < _bytesLeft && _unread.TryDequeue(out FetchSlot? next))
         {
@@ -162,10 +163,18 @@ internal sealed class FetchResponder(
         var partition = new FetchResponseWriter.Partition(slot.Partition, slot.Error, end, end, (long)slot.Range.First);
         long next = slot.Offset;
         if (slot.Page is { } page && _bytesLeft > 0)
-            response.WritePartition(partition, page.Bytes, output => next = WriteRecords(output, slot, page));
+            next = WriteMessages(partition, slot, page);
         else
             response.WritePartition(partition);
         _history.Positions.Note(slot.Topic, slot.Partition, slot.Offset, next);
+    }
+
+    // A method of its own, so that only a partition with messages allocates the closure.
+    private long WriteMessages(FetchResponseWriter.Partition partition, FetchSlot slot, FetchedPage page)
+    {
+        long next = 0;
+        response.WritePartition(partition, page.Bytes, output => next = WriteRecords(output, slot, page));
+        return next;
     }
 
     // Returns the offset after them.

@@ -16,10 +16,11 @@ internal readonly record struct FoundTopic(KafkaError Error, TopicInfo? Info = n
 internal sealed class FetchTopic
 {
     /// <summary>A partition that is listed several times counts once.</summary>
-    public FetchTopic(string name, Guid uuid, IEnumerable<FetchRequest.PartitionData> partitions)
+    public FetchTopic(string name, Guid uuid, FetchRequest.PartitionData[] partitions)
     {
         Name = name;
         Uuid = uuid;
+        Asked = partitions;
         Slots = [.. partitions.DistinctBy(asked => asked.Partition).Select(asked => new FetchSlot(this, asked))];
     }
 
@@ -27,7 +28,12 @@ internal sealed class FetchTopic
 
     public Guid Uuid { get; }
 
+    public FetchRequest.PartitionData[] Asked { get; }
+
     public FetchSlot[] Slots { get; }
+
+    /// <summary>What its last wait has asked the source for, if that has named all slots.</summary>
+    public TopicFetch? Waited { get; set; }
 
     public FoundTopic Found { get; set; }
 
@@ -63,6 +69,8 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
 
     public bool HasNews => Error == KafkaError.None && (ulong)Offset < Range!.End;
 
+    public bool IsAtEnd => Error == KafkaError.None && !HasNews;
+
     public Task<ReadResult>? Reading { get; set; }
 
     public FetchedPage? Page { get; set; }
@@ -79,9 +87,9 @@ internal sealed class FetchSlot(FetchTopic topic, FetchRequest.PartitionData ask
     public void Open(bool mayLag)
     {
         Error = topic.Found.ErrorOf(Partition);
-        if (Error != KafkaError.None)
+        Range = Error == KafkaError.None ? Topic.Partitions[Partition] : null;
+        if (Range is null)
             return;
-        Range = Topic.Partitions[Partition];
         if (Offset < (long)Range.First || (Offset > (long)Range.End && !mayLag))
             Error = KafkaError.OffsetOutOfRange;
     }

@@ -19,13 +19,7 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
 
     private readonly bool _waits = request.MaxWaitMs > 0 && request.MinBytes > 0;
 
-    /// <summary>Clients may list a topic in several pieces.</summary>
-    public FetchTopic[] Topics { get; } =
-    [
-        .. request.Topics.GroupBy(
-            topic => (topic.Topic, topic.TopicId),
-            (id, pieces) => new FetchTopic(id.Topic, id.TopicId, pieces.SelectMany(piece => piece.Partitions))),
-    ];
+    public FetchTopic[] Topics { get; } = TopicsOf(request, history);
 
     /// <summary>
     /// Finds one of <see cref="Topics"/>. A lookup costs a round among the voters. A client that is behind needs no
@@ -33,11 +27,15 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
     /// </summary>
     public async Task<FoundTopic> FindAsync(FetchTopic topic, Func<FetchTopic, Task<FoundTopic>> lookUp)
     {
-        topic.Found = history.Topics.GetValueOrDefault((topic.Name, topic.Uuid));
         long nowMs = time.NowMs();
-        bool isFresh = _waits && nowMs - topic.Found.AtMs < LookupMs;
-        if (topic.Found.Info is not { } known || !topic.Slots.All(slot => Suffices(known, slot, isFresh)))
-            topic.Found = await lookUp(topic).ConfigureAwait(false) with { AtMs = nowMs };
+        if (Suffices(topic, nowMs))
+            return topic.Found;
+        if (topic.Found.Info is { } known)
+            topic.Found = history.Recent.LatestOf(known);
+        if (Suffices(topic, nowMs))
+            return topic.Found;
+        topic.Found = await lookUp(topic).ConfigureAwait(false) with { AtMs = nowMs };
+        history.Recent.Note(topic.Found);
         return topic.Found;
     }
 
@@ -46,16 +44,14 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
     public void Open(bool mayLag)
     {
         history.Topics.Clear();
-        // The first partition may fill the response, so each gets its turn.
-        Rotate(Topics, ++history.Turn);
+        long nowMs = time.NowMs();
         foreach (FetchTopic topic in Topics)
         {
-            if (topic.Found.Info is not null)
-                history.Topics[(topic.Name, topic.Uuid)] = topic.Found;
+            if (topic.Asked.Length <= topic.Found.Info?.Partitions.Count)
+                history.Topics[(topic.Name, topic.Uuid)] = topic;
             bool mayBeAhead = mayLag && topic.Found.Info is { } info && !history.Positions.IsReplaced(info);
-            Rotate(topic.Slots, history.Turn / (uint)Topics.Length);
             foreach (FetchSlot slot in topic.Slots)
-                Open(slot, mayBeAhead, hasEpochs: !mayLag);
+                Open(slot, mayBeAhead, hasEpochs: !mayLag, nowMs);
         }
     }
 
@@ -100,6 +96,26 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
             Take(wait.Topic, await wait.Read!.ConfigureAwait(false));
     }
 
+    private static FetchTopic[] TopicsOf(FetchRequest request, FetchHistory history)
+    {
+        // Clients may list a topic in several pieces.
+        var listed = request.Topics.ToLookup(piece => (piece.Topic, piece.TopicId), piece => piece.Partitions);
+        FetchTopic[] topics = [.. listed.Select(pieces =>
+        {
+            FetchRequest.PartitionData[] asked =
+                pieces.Count() == 1 ? pieces.First() : [.. pieces.SelectMany(piece => piece)];
+            FetchTopic? last = history.Topics.GetValueOrDefault(pieces.Key);
+            // An idle consumer repeats its fetch. New slots for each would keep the garbage collector busy.
+            if (last is not null && last.Asked.SequenceEqual(asked) && last.Slots.All(slot => slot.IsAtEnd))
+                return last;
+            var topic = new FetchTopic(pieces.Key.Topic, pieces.Key.TopicId, asked) { Found = last?.Found ?? default };
+            Rotate(topic.Slots, history.Turn / (uint)listed.Count);
+            return topic;
+        })];
+        Rotate(topics, history.Turn++);
+        return topics;
+    }
+
     // Null if no partition of the topic waits. The same positions give an equal fetch, in whatever order they came.
     private Wait? WaitOf(FetchTopic topic, uint bytesMin)
     {
@@ -107,13 +123,19 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
             Array.FindAll(topic.Slots, slot => slot.Error == KafkaError.None && (bytesMin > 1 || !slot.HasNews));
         if (slots.Length == 0)
             return null;
-        (uint, ulong)[] positions = Array.ConvertAll(slots, slot => slot.Position);
-        Array.Sort(positions);
         // These pages are read before the response has room in the budget, so together they must fit one response.
         int share = Math.Clamp(request.MaxBytes, 0, ResponseBytesMost) / Topics.Length;
         uint bytesMax = Math.Max(bytesMin, (uint)Math.Min(share, slots.Max(slot => slot.BytesMax)));
-        var limits = new TopicFetch { TopicId = slots[0].Topic.Id, BytesMin = bytesMin, BytesMax = bytesMax };
-        return new Wait(topic, limits.At(positions));
+        ulong id = slots[0].Topic.Id;
+        bool isWhole = slots.Length == topic.Slots.Length;
+        if (isWhole && topic.Waited is { } last
+            && (last.TopicId, last.BytesMin, last.BytesMax) == (id, bytesMin, bytesMax))
+            return new Wait(topic, last);
+        (uint, ulong)[] positions = Array.ConvertAll(slots, slot => slot.Position);
+        Array.Sort(positions);
+        TopicFetch fetch = new TopicFetch { TopicId = id, BytesMin = bytesMin, BytesMax = bytesMax }.At(positions);
+        topic.Waited = isWhole ? fetch : null;
+        return new Wait(topic, fetch);
     }
 
     // A read may outlast its fetch. The next one then joins it, or finds the ends that it has raised.
@@ -125,13 +147,20 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
         return result;
     }
 
-    private static bool Suffices(TopicInfo known, FetchSlot slot, bool isFresh)
+    private bool Suffices(FetchTopic topic, long nowMs)
     {
-        if (known.Partitions.ElementAtOrDefault(slot.Partition) is not { } range || slot.Offset < (long)range.First)
-            return false;
-        return (ulong)slot.Offset < range.End || ((ulong)slot.Offset == range.End && isFresh);
+        bool isFresh = _waits && nowMs - topic.Found.AtMs < LookupMs;
+        return topic.Found.Info is { } known && topic.Slots.All(slot =>
+        {
+            if ((uint)slot.Partition >= known.Partitions.Count)
+                return false;
+            PartitionInfo range = known.Partitions[slot.Partition];
+            ulong offset = (ulong)slot.Offset;
+            return offset >= range.First && (offset < range.End || (offset == range.End && isFresh));
+        });
     }
 
+    // The first partition may fill the response, so each gets its turn.
     private static void Rotate<T>(T[] items, uint turn)
     {
         int first = items.Length == 0 ? 0 : (int)(turn % items.Length);
@@ -139,13 +168,13 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
         rotated.CopyTo(items, 0);
     }
 
-    private void Open(FetchSlot slot, bool mayBeAhead, bool hasEpochs)
+    private void Open(FetchSlot slot, bool mayBeAhead, bool hasEpochs, long nowMs)
     {
         slot.Open(mayBeAhead);
         if (slot.Range is null)
             return;
         // The epoch comes first: it leads to the right offset, whereas "out of range" may lead to the end.
-        if (hasEpochs && history.Positions.IsFenced(slot.Topic, slot.Epoch, time.NowMs()))
+        if (hasEpochs && history.Positions.IsFenced(slot.Topic, slot.Epoch, nowMs))
             slot.Error = KafkaError.FencedLeaderEpoch;
         else if (history.Positions.Check(slot.Topic, slot.Partition, slot.Offset) is not KafkaError.None and var error)
             slot.Error = error;

@@ -17,7 +17,8 @@ internal static class KafkaReads
         if (topics.HasEpochs)
             port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
         var reads = new SharedReads(port.Store, TimeProvider.System, port.Stop);
+        var recent = new RecentTopics();
         port.AddFetch((request, response, call) =>
-            new FetchResponder(request, response, call, topics, TimeProvider.System).AnswerAsync(reads));
+            new FetchResponder(request, response, call, topics, recent, TimeProvider.System).AnswerAsync(reads));
     }
 }

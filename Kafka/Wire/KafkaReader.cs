@@ -1,3 +1,4 @@
+using System.Runtime.CompilerServices;
 using System.Text;
 using Chorus.Common.Protocol;
 using static System.Buffers.Binary.BinaryPrimitives;
@@ -16,9 +17,10 @@ internal sealed class KafkaReader(ReadOnlyMemory<byte> bytes, bool isFlexible)
     public const int ElementsMax = 131_072;
 
     private int _elementsLeft = ElementsMax;
+    private int _position;
 
     /// <summary>What has not been read yet.</summary>
-    public ReadOnlyMemory<byte> Rest { get; private set; } = bytes;
+    public ReadOnlyMemory<byte> Rest => bytes[_position..];
 
     public bool Boolean() => Int8() != 0;
 
@@ -97,12 +99,13 @@ internal sealed class KafkaReader(ReadOnlyMemory<byte> bytes, bool isFlexible)
         return (int)value;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ReadOnlyMemory<byte> Take(int length)
     {
-        if (length > Rest.Length)
+        if (length > bytes.Length - _position)
             throw CutShort();
-        ReadOnlyMemory<byte> taken = Rest[..length];
-        Rest = Rest[length..];
+        ReadOnlyMemory<byte> taken = bytes.Slice(_position, length);
+        _position += length;
         return taken;
     }
 }

@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 using Chorus.Common.Storage;
 
 namespace Chorus.Kafka.Wire;
@@ -24,9 +25,11 @@ internal sealed class PooledBuffer(MemoryBudget budget) : IBufferWriter<byte>, I
     public Memory<byte> Written => _bytes.AsMemory(0, Length);
 
     /// <summary>Adds bytes, which the caller fills.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public Span<byte> Append(int length)
     {
-        Span<byte> added = GetSpan(length)[..length];
+        Reserve(length);
+        Span<byte> added = _bytes.AsSpan(Length, length);
         Length += length;
         return added;
     }
@@ -52,6 +55,7 @@ internal sealed class PooledBuffer(MemoryBudget budget) : IBufferWriter<byte>, I
         Length = 0;
     }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private void Reserve(int more)
     {
         if (Math.Max(more, 1) > _bytes.Length - Length)

@@ -48,7 +48,7 @@ internal sealed record FetchRequest(
 
     internal sealed record TopicData(string Topic, Guid TopicId, PartitionData[] Partitions);
 
-    internal sealed record PartitionData(
+    internal readonly record struct PartitionData(
         int Partition, int CurrentLeaderEpoch, long FetchOffset, int LastFetchedEpoch, long LogStartOffset,
         int PartitionMaxBytes);
 
@@ -83,7 +83,7 @@ internal sealed class FetchResponseWriter(KafkaWriter writer, short version)
     }
 
     /// <summary>Writes a partition without messages.</summary>
-    public void WritePartition(Partition partition) => WriteFields(partition).Bytes([]).Tags();
+    public void WritePartition(Partition partition) => WriteFields(partition).Length(0).Tags();
 
     /// <summary>Writes a partition with messages.</summary>
     /// <param name="partition">Its other fields.</param>

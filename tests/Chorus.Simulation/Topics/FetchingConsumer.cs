@@ -71,7 +71,7 @@ internal sealed class FetchingConsumer(Cluster cluster, TopicCaller caller)
 
     private async Task ConsumeAsync(SimulatedPort port)
     {
-        var history = new FetchHistory();
+        var history = new FetchHistory(new RecentTopics());
         var reads = new SharedReads(port, port.Time, _open);
         ModelTopic[] subscribed = [.. caller.Ledger.Topics.Where(_ => caller.Random.Chance(0.5))];
         (int waitMs, int bytesMin) = (caller.Random.Pick([0, 100, 500, 500]), caller.Random.Pick([1, 1, 1, 2_000]));

@@ -96,7 +96,7 @@ public sealed class WideFetchTests : IDisposable
     public async Task A_source_that_stays_behind_is_reported_after_a_while()
     {
         _store.IsLagging = true;
-        (var history, var time) = (new FetchHistory(), new SkippingTime());
+        (var history, var time) = (new FetchHistory(new RecentTopics()), new SkippingTime());
         async Task<bool> IsStalledAsync()
         {
             FetchRequest.TopicData topic = new("a", Guid.Empty, [new(0, -1, 0, -1, -1, 1 << 20)]);
@@ -121,10 +121,50 @@ public sealed class WideFetchTests : IDisposable
         Assert.False(await waiting);
     }
 
+    [Fact]
+    public async Task Idle_consumers_share_their_lookups_but_each_makes_its_first_one()
+    {
+        (var recent, var time) = (new RecentTopics(), new StoppedTime());
+        FetchHistory[] consumers = [new(recent), new(recent), new(recent)];
+
+        foreach (FetchHistory consumer in consumers)
+            await OpenAsync(consumer, time);
+        Assert.Equal(3, _store.Lookups);
+
+        time.Seconds = 10;
+        foreach (FetchHistory consumer in consumers)
+            await OpenAsync(consumer, time);
+        Assert.Equal(4, _store.Lookups);
+    }
+
+    [Fact]
+    public async Task A_repeated_fetch_keeps_its_slots_and_still_learns_that_its_topic_is_gone()
+    {
+        (var history, var time) = (new FetchHistory(new RecentTopics()), new StoppedTime());
+        FetchSlot first = await OpenAsync(history, time);
+
+        _store.Trouble = KafkaError.UnknownTopicOrPartition;
+        time.Seconds = 10;
+        FetchSlot second = await OpenAsync(history, time);
+
+        Assert.Same(first, second);
+        Assert.Equal(KafkaError.UnknownTopicOrPartition, second.Error);
+    }
+
     public void Dispose()
     {
         _wire.Dispose();
         _port.Dispose();
+    }
+
+    private async Task<FetchSlot> OpenAsync(FetchHistory history, TimeProvider time)
+    {
+        FetchRequest.TopicData topic = new("a", Guid.Empty, [new(0, -1, 0, -1, -1, 1 << 20)]);
+        var request = new FetchRequest(-1, LongWaitMs, 1, 1 << 20, 0, 0, -1, [topic], [], "");
+        var fetch = new KafkaFetch(request, history, new SharedReads(_store, time, default), time);
+        await fetch.FindAsync(fetch.Topics[0], async _ => new(_store.Trouble, await _store.FindAsync("a", default)));
+        fetch.Open(mayLag: false);
+        return fetch.Topics[0].Slots[0];
     }
 
     private void BeginWait()
@@ -168,6 +208,13 @@ public sealed class WideFetchTests : IDisposable
     }
 
     private sealed record Fetched(string Topic, int Partition, KafkaError Error, bool HasMessages);
+
+    private sealed class StoppedTime : TimeProvider
+    {
+        public int Seconds { get; set; }
+
+        public override long GetTimestamp() => Seconds * TimestampFrequency;
+    }
 
     private sealed class SkippingTime : TimeProvider
     {

@@ -1,0 +1,31 @@
+using System.Collections.Concurrent;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>
+/// What the fetches of a port have lately looked up, so that one lookup of a topic serves all its idle consumers.
+/// Thread-safe.
+/// </summary>
+internal sealed class RecentTopics
+{
+    // Deleted topics would stay for ever, so all are forgotten from time to time.
+    private const long ForgetMs = 60_000;
+
+    private readonly ConcurrentDictionary<(string Name, ulong Id), FoundTopic> _topics = [];
+    private long _forgottenAtMs;
+
+    /// <summary>The latest lookup of a topic that the caller has found before, and thus has the rights for.</summary>
+    public FoundTopic LatestOf(TopicInfo known) => _topics.GetValueOrDefault((known.Name, known.Id));
+
+    public void Note(FoundTopic found)
+    {
+        if (found.AtMs - _forgottenAtMs >= ForgetMs)
+        {
+            _forgottenAtMs = found.AtMs;
+            _topics.Clear();
+        }
+        if (found.Info is { } topic)
+            _topics[(topic.Name, topic.Id)] = found;
+    }
+}
