@@ -93,6 +93,8 @@ internal sealed class CursorReader
 
     private void Note(ReadResult waited)
     {
+        if (waited.Outcome == ReadOutcome.TopicGone && !HasMore)
+            throw TopicProblems.Gone(_name);
         HeldBytes = waited.All.Sum(read => read.Page.Bytes);
         foreach (ReadResult read in waited.All.Where(one => one.Outcome != ReadOutcome.AtEnd && !waited.IsUnreachable))
         {

@@ -96,16 +96,7 @@ public sealed class KafkaPositionTests(KafkaServer server) : IDisposable
             await producer.ProduceAsync(new TopicPartition(_topic, 0), new Message { Value = value });
     }
 
-    private long EndOf(int epoch)
-    {
-        KafkaReader response = _wire.Ask(
-            KafkaApi.OffsetForLeaderEpoch, 2,
-            request => request.Length(1).String(_topic).Length(1).Int32(0).Int32(-1).Int32(epoch));
-        Assert.Equal((0, 1, _topic, 1), (response.Int32(), response.Int32(), response.String(), response.Int32()));
-        Assert.Equal((0, 0), (response.Int16(), response.Int32()));
-        Assert.True(response.Int32() > epoch);
-        return response.Int64();
-    }
+    private long? EndOf(int epoch) => _wire.AskForEndOfEpoch(_topic, epoch);
 
     private KafkaError Fetch(int offset)
     {

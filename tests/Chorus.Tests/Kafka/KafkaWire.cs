@@ -38,6 +38,20 @@ internal sealed class KafkaWire : IDisposable
         return (KafkaError)response.Int16();
     }
 
+    /// <summary>Asks where an earlier epoch of a topic's first partition ends; null after an error.</summary>
+    public long? AskForEndOfEpoch(string topic, int epoch)
+    {
+        KafkaReader response = Ask(
+            KafkaApi.OffsetForLeaderEpoch, 2,
+            request => request.Length(1).String(topic).Length(1).Int32(0).Int32(-1).Int32(epoch));
+        Assert.Equal((0, 1, topic, 1), (response.Int32(), response.Int32(), response.String(), response.Int32()));
+        if ((KafkaError)response.Int16() != KafkaError.None)
+            return null;
+        Assert.Equal(0, response.Int32());
+        Assert.True(response.Int32() > epoch);
+        return response.Int64();
+    }
+
     /// <summary>Asks for up to 4 MiB of each of a topic's first partitions.</summary>
     public void SendFetch(string topic, long offset, int partitions = 1, int waitMs = 0) => Send(
         KafkaApi.Fetch, 4,

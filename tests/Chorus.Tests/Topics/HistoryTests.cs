@@ -7,10 +7,12 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
+using Chorus.Kafka.Topics;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Kafka;
 using Chorus.Tests.Log;
 using Chorus.Tests.LoggerProgram;
+using Chorus.Web;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using Microsoft.Extensions.DependencyInjection;
@@ -292,7 +294,64 @@ public sealed class HistoryTests : IDisposable
         var probe = new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset };
 
         Assert.Equal("the topic may have just changed", (await loggers.ReadAsync(fetch, trimmed, default)).Obstacle);
-        Assert.Equal("the topic may have just changed", (await loggers.FindFirstAsync(probe, 1, default)).Obstacle);
+        Assert.Equal("the topic may have just changed", (await loggers.ReadAsync(probe, trimmed, default)).Obstacle);
+    }
+
+    [Fact]
+    public async Task A_subscriber_at_a_logger_gets_the_rest_of_a_replaced_topic_and_then_hears_that_it_is_gone()
+    {
+        await StartAsync();
+        StartLogger();
+        await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
+        await TrimWhenArchivedAsync(0);
+        using var pages = new ArchivePages(_logger!.View);
+        TopicInfo old = (await pages.FindAsync(Name, default))!;
+        var reader = new CursorReader(
+            new SharedReads(pages, TimeProvider.System, default), Name, old, new TopicCursor(old.Id, null, [0, 0]));
+        await PublishAsync(0, "a");
+        await TrimWhenArchivedAsync(0);
+        await Topic.DeleteAsync();
+        await Topic.CreateAsync();
+        await TrimWhenArchivedAsync(0);
+
+        (int index, ReadResult rest) = (await reader.NextAsync(1, Waiting.Patience, default))!.Value;
+        Assert.Single(rest.Messages());
+        reader.Cursor.Offsets[index] = rest.Next;
+
+        ProblemException error = await Assert.ThrowsAsync<ProblemException>(
+            () => reader.NextAsync(1, Waiting.Patience, default).AsTask());
+        Assert.Equal("topic_gone", error.Problem.Code);
+    }
+
+    [Fact]
+    public async Task The_end_of_an_epoch_needs_a_logger_only_if_it_may_lie_among_trimmed_messages()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        int epoch = KafkaEpochs.Of((await Topic.Requests.FindAsync(Name, false, default))!);
+        // Epochs are whole seconds of the log's time.
+        DateTimeOffset next = DateTimeOffset.UtcNow.AddMilliseconds(1_100);
+        Waiting.Poll(() => DateTimeOffset.UtcNow > next, "the next epoch");
+        using (IAdminClient admin = Clients.Admin())
+            await admin.CreatePartitionsAsync([new() { Topic = Name, IncreaseTo = 2 }]);
+        using (IProducer<string?, string?> producer = Clients.Producer())
+        {
+            await producer.ProduceAsync(First, new() { Value = "c" });
+            await producer.ProduceAsync(First, new() { Value = "d" });
+        }
+        await TrimWhenArchivedAsync(1);
+        using var wire = new KafkaWire(Clients.Servers);
+
+        _logger!.Dispose();
+        Assert.Equal(2, wire.AskForEndOfEpoch(Name, epoch));
+
+        StartLogger();
+        await TrimWhenArchivedAsync(3);
+        long? end = null;
+        // On a busy machine the Logger may seem silent at first.
+        Waiting.Poll(() => (end = wire.AskForEndOfEpoch(Name, epoch)) is not null, "the Logger responds");
+        Assert.Equal(2, end);
     }
 
     [Fact]

@@ -11,7 +11,7 @@ internal sealed class RemoteSource(ICommandClient client, string topic, TimeProv
     private bool _takesMany;
     private long _splitsUntilMs = long.MinValue;
 
-    private SplitSource Split => field ??= new SplitSource(ReadAsync, DescribeAsync, time);
+    private SplitSource Split => field ??= new SplitSource(ReadAsync, DescribeAsync, time) { IdlePauseMs = 250 };
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {

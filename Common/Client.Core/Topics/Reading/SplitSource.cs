@@ -13,26 +13,32 @@ internal sealed class SplitSource(
     Func<TopicFetch, CancellationToken, ValueTask<ReadResult>> read, Func<ValueTask<TopicInfo?>> describe,
     TimeProvider time) : IPageSource
 {
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(50);
+    private const int PauseMs = 50;
+    private const int IdleAfterMs = 1_000;
 
     // Shared by all fetches that wait.
     private Task<TopicInfo?>? _poll;
+    private long _newsAtMs = time.NowMs();
+
+    /// <summary>The pause between polls once no fetch has found news for a second.</summary>
+    public int IdlePauseMs { get; init; } = PauseMs;
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         if (fetch is { WaitMs: 0, MorePartitions.Count: 0 })
             return await read(fetch, cancellation).ConfigureAwait(false);
         long untilMs = time.NowMs() + fetch.WaitMs;
-        Task<TopicInfo?> poll = DescribeAfterAsync(TimeSpan.Zero);
-        ReadResult[] news = NewsIn(await poll.WaitAsync(cancellation).ConfigureAwait(false), fetch);
-        while (news.Length == 0 && time.NowMs() < untilMs)
-        {
-            poll = _poll = _poll is { IsCompleted: false } running ? running : DescribeAfterAsync(Pause);
-            news = NewsIn(await poll.WaitAsync(cancellation).ConfigureAwait(false), fetch);
-        }
+        TopicInfo? topic = await DescribeAfterAsync(0).WaitAsync(cancellation).ConfigureAwait(false);
+        while (NewsIn(topic, fetch).Length == 0 && time.NowMs() < untilMs)
+            topic = await PollAsync(untilMs).WaitAsync(cancellation).ConfigureAwait(false);
+        var prompt = new TopicFetch(fetch) { WaitMs = 0 };
+        if (fetch.TopicId != 0 && topic?.Id > fetch.TopicId)
+            return await ReadReplacedAsync(prompt, cancellation).ConfigureAwait(false);
+        ReadResult[] news = NewsIn(topic, fetch);
+        if (news.Length > 0)
+            _newsAtMs = time.NowMs();
         // Even without news it reads a page, because only that says whether the server lags.
-        TopicFetch first = fetch.At(news is [{ } one, ..] ? (one.Partition, one.Offset) : fetch.Positions().First());
-        first.WaitMs = 0;
+        TopicFetch first = prompt.At(news is [{ } one, ..] ? (one.Partition, one.Offset) : fetch.Positions().First());
         return await read(first, cancellation).ConfigureAwait(false) with { Further = [.. news.Skip(1)] };
     }
 
@@ -45,9 +51,28 @@ internal sealed class SplitSource(
            select new ReadResult(ReadOutcome.Deferred, position.Partition, position.Offset) { End = range?.End ?? 0 },
     ];
 
-    private async Task<TopicInfo?> DescribeAfterAsync(TimeSpan pause)
+    // A Logger still serves a topic whose name a newer one has taken, but a reader at its end would wait for ever.
+    private async ValueTask<ReadResult> ReadReplacedAsync(TopicFetch fetch, CancellationToken cancellation)
     {
-        await Task.Delay(pause, time, CancellationToken.None).ConfigureAwait(false);
+        foreach ((uint, ulong) position in fetch.Positions())
+        {
+            ReadResult rest = await read(fetch.At(position), cancellation).ConfigureAwait(false);
+            if (rest.Outcome != ReadOutcome.AtEnd || rest.IsStalled)
+                return rest;
+        }
+        return new ReadResult(ReadOutcome.TopicGone, fetch.Partition, fetch.Offset);
+    }
+
+    private Task<TopicInfo?> PollAsync(long untilMs)
+    {
+        long nowMs = time.NowMs();
+        long pauseMs = nowMs - _newsAtMs < IdleAfterMs ? PauseMs : Math.Clamp(untilMs - nowMs, PauseMs, IdlePauseMs);
+        return _poll = _poll is { IsCompleted: false } running ? running : DescribeAfterAsync(pauseMs);
+    }
+
+    private async Task<TopicInfo?> DescribeAfterAsync(long pauseMs)
+    {
+        await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), time, CancellationToken.None).ConfigureAwait(false);
         try
         {
             return await describe().ConfigureAwait(false);

@@ -1,0 +1,86 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Kafka;
+using Google.Protobuf;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Waiting for two partitions at a server that takes only one at a time.</summary>
+public sealed class SplitSourceTests : ICommandClient
+{
+    private readonly ManualTime _time = new();
+    private readonly TopicInfo _topic = new() { Id = 1, Partitions = { new PartitionInfo(), new PartitionInfo() } };
+    private int _polls;
+
+    [Fact]
+    public async Task A_released_replica_is_polled_less_often_while_its_topic_is_idle()
+    {
+        var source = new RemoteSource(this, "t", _time);
+        await WaitAsync(source, offset: 0);
+        await WaitAsync(source, offset: 0);
+        Assert.Equal(1 + 4, _polls);
+
+        _topic.Partitions[1].End = 1;
+        Assert.Equal(ReadOutcome.Messages, (await WaitAsync(source, offset: 0)).Outcome);
+        await WaitAsync(source, offset: 1);
+        Assert.Equal(1 + 20, _polls);
+    }
+
+    [Fact]
+    public async Task A_logger_polls_its_own_archive_at_the_full_rate()
+    {
+        SplitSource source = OpenArchive();
+        await WaitAsync(source, offset: 0);
+        await WaitAsync(source, offset: 0);
+
+        Assert.Equal(1 + 20, _polls);
+    }
+
+    [Fact]
+    public async Task A_replaced_topic_is_gone_only_after_its_last_message()
+    {
+        _topic.Partitions[1].End = 1;
+        _topic.Id++;
+
+        ReadResult last = await WaitAsync(OpenArchive(), offset: 0);
+
+        Assert.Equal((ReadOutcome.Messages, 1u), (last.Outcome, last.Partition));
+        Assert.Equal(ReadOutcome.TopicGone, (await WaitAsync(OpenArchive(), offset: 1)).Outcome);
+    }
+
+    ValueTask<ClientResult> ICommandClient.WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
+        throw new NotSupportedException();
+
+    ValueTask<ClientResult> ICommandClient.ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
+    {
+        var command = new StoreCommand(query.Span);
+        byte[] payload = command.Operation == KvCommand.Types.Operation.TopicFetch
+            ? PageOf(TopicFetch.Parser.ParseFrom(command.TopicBody))
+            : new TopicList { Topics = { Describe() } }.ToByteArray();
+        return new(new ClientResult(Code.Ok, payload, 0, "", ""));
+    }
+
+    private SplitSource OpenArchive() =>
+        new((fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()), _time);
+
+    private byte[] PageOf(TopicFetch fetch) =>
+        new TopicPage { Next = _topic.Partitions[(int)fetch.Partition].End }.ToByteArray();
+
+    private TopicInfo Describe()
+    {
+        _polls++;
+        return _topic;
+    }
+
+    // Without a synchronization context, the source continues within the call that advances the clock.
+    private Task<ReadResult> WaitAsync(IPageSource source, ulong offset) => Task.Run(() =>
+    {
+        _polls = 0;
+        TopicFetch fetch = new TopicFetch { TopicId = 1, WaitMs = 1_000 }.At((0u, 0ul), (1u, offset));
+        Task<ReadResult> read = source.ReadAsync(fetch, default).AsTask();
+        for (int elapsedMs = 0; elapsedMs < fetch.WaitMs && !read.IsCompleted; elapsedMs++)
+            _time.Advance(TimeSpan.FromMilliseconds(1));
+        Assert.True(read.IsCompleted);
+        return read;
+    });
+}
