@@ -15,7 +15,7 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
 {
     private const string Starting = "the Logger has not opened its archive yet";
 
-    public bool MayLag => true;
+    public bool IsArchive => true;
 
     public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) =>
         view.Records.FirstOrDefault(one => one.Id == record)?.Describe() is { } log

@@ -20,8 +20,6 @@ internal sealed class KafkaClusterStore(
 {
     private volatile string[] _listed = [];
 
-    public bool MayLag => false;
-
     public bool IsCutOff => brokers.IsCutOff;
 
     public ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation) => brokers.DescribeAsync(cancellation);

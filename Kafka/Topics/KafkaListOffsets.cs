@@ -103,33 +103,16 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
             return new(KafkaError.None, partition, epoch, EndOffset: long.MaxValue);
         try
         {
+            PartitionInfo range = topic.Partitions[partition];
             long sinceMicros = KafkaEpochs.EndMicrosOf(asked.LeaderEpoch, topic);
-            ulong end = await FindFirstSinceAsync(call, topic, partition, sinceMicros).ConfigureAwait(false);
-            return new(KafkaError.None, partition, epoch, (long)end);
+            var fetch =
+                new TopicFetch { Partition = (uint)partition, Offset = range.First, NotBeforeMicros = sinceMicros };
+            Place first = await FindFirstAsync(call, topic, fetch).ConfigureAwait(false);
+            return new(KafkaError.None, partition, epoch, first == Nowhere ? (long)range.End : first.Offset);
         }
         catch (Exception failure) when (KafkaCall.IsStoreFailure(failure))
         {
             return new(call.Unreachable(), partition);
-        }
-    }
-
-    // The messages that the replicas keep come first, so that a consumer of those does not depend on a Logger.
-    private async ValueTask<ulong> FindFirstSinceAsync(KafkaCall call, TopicInfo topic, int partition, long micros)
-    {
-        PartitionInfo range = topic.Partitions[partition];
-        PartitionBounds kept =
-            await store.Open(topic.Name).FindKeptAsync(topic.Id, partition, call.Closed).ConfigureAwait(false);
-        ulong firstKept = kept.RequireFirst();
-        ulong found = await SearchFromAsync(firstKept).ConfigureAwait(false);
-        return found > firstKept || range.First >= firstKept
-            ? found
-            : await SearchFromAsync(range.First).ConfigureAwait(false);
-
-        async ValueTask<ulong> SearchFromAsync(ulong offset)
-        {
-            var fetch = new TopicFetch { Partition = (uint)partition, Offset = offset, NotBeforeMicros = micros };
-            Place first = await FindFirstAsync(call, topic, fetch).ConfigureAwait(false);
-            return first == Nowhere ? range.End : (ulong)first.Offset;
         }
     }
 

@@ -69,9 +69,10 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
         await sources.LoggersAsync(cancellation).ConfigureAwait(false);
         if (!sources.ExpectsLogger)
             return null;
-        PartitionBounds[] all = await FindBoundsAsync(topic, sources, cancellation).ConfigureAwait(false);
-        long count = all.Sum(bounds => (long)(bounds.FirstAtReplicas - (bounds.First ?? 0)));
-        string limit = all.Any(bounds => bounds.First is null) ? "up to " : "";
+        ulong?[] firsts = await FindFirstsAsync(topic, sources, cancellation).ConfigureAwait(false);
+        long count = topic.Partitions.Zip(firsts, (kept, first) => (long)kept.First - (long)(first ?? 0))
+            .Sum(older => Math.Max(older, 0));
+        string limit = firsts.Contains(null) ? "up to " : "";
         return count == 0 ? null : $"{limit}{count} older {(count == 1 ? "message" : "messages")}";
     }
 
@@ -107,19 +108,20 @@ internal sealed class NewConsumer(TopicRequests requests, string name, string co
             .ConfigureAwait(false);
     }
 
-    private async Task<PartitionBounds[]> FindBoundsAsync(
-        TopicInfo topic, TopicSources sources, CancellationToken cancellation)
+    // Null for a partition whose first offset is not known.
+    private async Task<ulong?[]> FindFirstsAsync(TopicInfo topic, TopicSources sources, CancellationToken cancellation)
     {
         using var timeout = new CancellationTokenSource(CountTime, requests.Time);
         using var ended = CancellationTokenSource.CreateLinkedTokenSource(cancellation, timeout.Token);
         try
         {
-            return await ForEachPartitionAsync(
-                topic, number => sources.Open().FindBoundsAsync(topic.Id, number, ended.Token)).ConfigureAwait(false);
+            ReadResult[] starts = await ForEachPartitionAsync(
+                topic, number => sources.Open().FindFirstAsync(topic.Id, number, ended.Token)).ConfigureAwait(false);
+            return [.. starts.Select(start => start.GapEnd)];
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
         {
-            return [.. topic.Partitions.Select(range => new PartitionBounds(null, range.First, range.End, null))];
+            return new ulong?[topic.Partitions.Count];
         }
     }
 

@@ -18,8 +18,6 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     // One for each topic that has been read, so that its readers share their polls.
     private readonly ConcurrentDictionary<string, SplitSource> _sources = [];
 
-    public bool MayLag => true;
-
     public bool IsArchive => true;
 
     /// <summary>Whether a topic that is not found is really not here.</summary>
@@ -51,9 +49,8 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         ulong latest = LatestStartOf(topic, topic.Partitions[partition]);
         if (!HasBucket || latest == 0)
             return topic.Partitions[partition].First;
-        PartitionBounds bounds =
-            await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
-        return Math.Min(latest, bounds.First ?? throw TopicException.Unavailable(NotListed));
+        ReadResult gap = await Open(topic.Name).FindFirstAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
+        return Math.Min(latest, gap.GapEnd ?? throw TopicException.Unavailable(NotListed));
     }
 
     public TieredPartition Open(string topic) => new(_sources.GetOrAdd(topic, _ => new SplitSource(

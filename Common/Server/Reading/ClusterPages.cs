@@ -22,8 +22,6 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     private readonly SemaphoreSlim _diskTurn = new(1);
     private long _warnsAgainAtMs;
 
-    public bool MayLag => false;
-
     public bool ServesHistory { get; set; }
 
     /// <summary>Gives the replica in this process; null while that starts, when only a client waits for it.</summary>
@@ -44,9 +42,8 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     {
         if (!ServesHistory || topic.Compacted)
             return topic.Partitions[partition].First;
-        PartitionBounds bounds =
-            await Open(topic.Name).FindBoundsAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
-        return bounds.RequireFirst();
+        ReadResult gap = await Open(topic.Name).FindFirstAsync(topic.Id, partition, cancellation).ConfigureAwait(false);
+        return gap.GapEnd ?? throw gap.ToException();
     }
 
     public TieredPartition Open(string topic)

@@ -13,7 +13,7 @@ internal interface ITopicPages
     const int PartitionsAtOnce = 8;
 
     /// <summary>Whether a reader may know offsets that <see cref="FindAsync"/> does not show yet.</summary>
-    bool MayLag { get; }
+    bool MayLag => IsArchive;
 
     /// <summary>Whether it is a Logger, which has the messages as they were published, and compacts nothing.</summary>
     bool IsArchive => false;

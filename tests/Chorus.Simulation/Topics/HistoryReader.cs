@@ -146,9 +146,8 @@ internal abstract class HistoryReader(SeededRandom random) : ITopicServers
     private async Task FindStartAsync(TieredPartition partition)
     {
         ExtentPrefix[] held = FindHeld();
-        PartitionBounds bounds =
-            await partition.FindBoundsAsync(Target.Id, Target.Partition, default).ConfigureAwait(false);
-        CheckSkipped("the start", held, 0, bounds.First ?? 0);
+        ReadResult gap = await partition.FindFirstAsync(Target.Id, Target.Partition, default).ConfigureAwait(false);
+        CheckSkipped("the start", held, 0, gap.GapEnd ?? 0);
     }
 
     private async Task SeekAsync(TieredPartition partition, StoredMessage wanted)

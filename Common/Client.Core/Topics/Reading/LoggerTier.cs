@@ -25,7 +25,7 @@ internal sealed class LoggerTier(ITopicServers servers)
     /// <summary>Hears why a reader must wait.</summary>
     public Action<string>? OnObstacle { get; init; }
 
-    /// <summary>Returns messages, a gap or a wait.</summary>
+    /// <summary>Returns messages, a gap or a wait; for <see cref="TopicLimits.RangeOffset"/>, no messages.</summary>
     /// <param name="fetch">It has the id of the topic, because a Logger may have several of one name.</param>
     /// <param name="trimmed">The gap at the replicas.</param>
     /// <param name="cancellation">Ends the wait.</param>
@@ -52,14 +52,6 @@ internal sealed class LoggerTier(ITopicServers servers)
         OnObstacle?.Invoke(result.Obstacle);
         return result with { AwaitsLogger = true };
     }
-
-    /// <summary>Finds the first offset without reading messages: returns the gap before it, or a wait.</summary>
-    /// <param name="probe">A fetch of <see cref="TopicLimits.RangeOffset"/>.</param>
-    /// <param name="firstAtReplicas">Above 0.</param>
-    /// <param name="cancellation">Ends the wait.</param>
-    public ValueTask<ReadResult> FindFirstAsync(
-        TopicFetch probe, ulong firstAtReplicas, CancellationToken cancellation) =>
-        ReadAsync(probe, new(ReadOutcome.Gap, probe.Partition, Offset: 0) { Next = firstAtReplicas }, cancellation);
 
     /// <summary>
     /// Asks one Logger. While that is silent, it fails at once: otherwise every read would wait for a timeout, and with

@@ -57,6 +57,9 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Where reading continues. For a trimmed offset that waits: where it would, if it gave up.</summary>
     public ulong Next { get; init; } = Offset;
 
+    /// <summary>The first offset after a gap; null for other outcomes.</summary>
+    public ulong? GapEnd => Outcome == ReadOutcome.Gap ? Next : null;
+
     /// <summary>The end of the partition, as far as the sources know it.</summary>
     public ulong End { get; init; }
 
@@ -185,18 +188,4 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
 
     private static ReadResult DeferredBy(TopicPage page) =>
         new(ReadOutcome.Deferred, page.Position.Partition, page.Position.Offset) { End = page.End };
-}
-
-/// <summary>Where a partition begins and ends.</summary>
-/// <param name="First">The first offset that any source has; null if that is not known.</param>
-/// <param name="FirstAtReplicas">The first that the nearest source has; 0 if it has not said so.</param>
-/// <param name="End">The offset of the next message.</param>
-/// <param name="Obstacle">Why the first offset is not known.</param>
-internal readonly record struct PartitionBounds(ulong? First, ulong FirstAtReplicas, ulong End, ReadResult? Obstacle)
-{
-    /// <summary>See <see cref="ReadResult.AllowsLoggers"/>.</summary>
-    public bool AllowsLoggers { get; init; }
-
-    /// <exception cref="ChorusClientException">It is not known.</exception>
-    public ulong RequireFirst() => First ?? throw Obstacle!.ToException();
 }

@@ -51,31 +51,18 @@ internal sealed class TieredPartition(IPageSource nearest)
             : kept;
     }
 
-    /// <summary>Finds where the partition begins at the nearest source, without asking a Logger.</summary>
-    public async ValueTask<PartitionBounds> FindKeptAsync(ulong topicId, int partition, CancellationToken cancellation)
+    /// <summary>Finds where the partition begins at any source, without reading messages.</summary>
+    /// <returns>The gap from 0 to that offset, which may be empty. Any other result says why it is not known.</returns>
+    public async ValueTask<ReadResult> FindFirstAsync(ulong topicId, int partition, CancellationToken cancellation)
     {
-        ReadResult range = await nearest.ReadAsync(ProbeOf(topicId, partition), cancellation).ConfigureAwait(false);
-        return range switch
-        {
-            { Outcome: not ReadOutcome.AtEnd } => new(null, 0, 0, range),
-            { Page.Head.TopicId: 0 } => new(null, 0, 0, range.WaitFor(WaitCause.Behind, Behind)),
-            { Page.Head: var page } =>
-                new(page.First, page.First, page.End, null) { AllowsLoggers = range.AllowsLoggers },
-        };
-    }
-
-    /// <summary>Finds where the partition begins at any source.</summary>
-    public async ValueTask<PartitionBounds> FindBoundsAsync(
-        ulong topicId, int partition, CancellationToken cancellation)
-    {
-        PartitionBounds kept = await FindKeptAsync(topicId, partition, cancellation).ConfigureAwait(false);
-        if (Loggers is null || kept.FirstAtReplicas == 0 || !kept.AllowsLoggers)
-            return kept;
-        ReadResult gap = await Loggers.FindFirstAsync(ProbeOf(topicId, partition), kept.FirstAtReplicas, cancellation)
-            .ConfigureAwait(false);
-        return gap.Outcome == ReadOutcome.Gap
-            ? kept with { First = gap.Next }
-            : kept with { First = null, Obstacle = gap };
+        var probe = new TopicFetch { TopicId = topicId, Partition = (uint)partition, Offset = TopicLimits.RangeOffset };
+        ReadResult range = await nearest.ReadAsync(probe, cancellation).ConfigureAwait(false);
+        if (range.Outcome != ReadOutcome.AtEnd)
+            return range;
+        if (range.Page.Head.TopicId == 0)
+            return range.WaitFor(WaitCause.Behind, Behind);
+        ReadResult trimmed = range with { Outcome = ReadOutcome.Gap, Offset = 0, Next = range.Page.Head.First };
+        return trimmed.Next == 0 ? trimmed : await ReadTrimmedAsync(probe, trimmed, cancellation).ConfigureAwait(false);
     }
 
     /// <summary>Finds the first message at or after the offset and the time of a fetch. It passes gaps.</summary>
@@ -133,9 +120,6 @@ internal sealed class TieredPartition(IPageSource nearest)
         // A replica that has not applied the trim yet would leave the messages before it out of both searches.
         return fetch.Offset >= firstKept ? null : throw TopicException.Unavailable(Behind);
     }
-
-    private static TopicFetch ProbeOf(ulong topicId, int partition) =>
-        new() { TopicId = topicId, Partition = (uint)partition, Offset = TopicLimits.RangeOffset };
 
     private static ulong FirstOffsetIn(ReadResult read) =>
         read.Messages().Select(message => (ulong)message.Offset).FirstOrDefault(read.Next);
