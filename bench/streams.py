@@ -151,15 +151,16 @@ def measure_all(options: Options) -> None:
         print(f"skipped the stream: {obstacle}", file=sys.stderr)
         return
     versions = runner.versions(options.old)
+    loads = options.loads or list(LOADS)
 
     def measure_loads(name: str) -> Result:
         result: Result = {}
-        for load in options.loads:
+        for load in loads:
             if name in versions:
                 result |= measure(versions[name], load, options.mib << 20)
             else:
                 result |= measure_kafka(name, load, options.mib << 20)
-        if {"small-batches", "1024"} <= set(options.loads):
+        if {"small-batches", "1024"} <= set(loads):
             result["publish: small-batches against 1024"] = result["small-batches: publish, MB/s"] / result["1024: publish, MB/s"]
         return result
 

@@ -1,0 +1,173 @@
+"""Loads that last until the message files reach the disk: a long stream beside its floor, and a steady load over a snapshot."""
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import harness
+import kafka_peer
+import peers
+import runner
+import steady
+import streams
+from replicas import PORT, Replicas
+from runner import Options, Result
+
+FLOOR = "floor"
+FLOOR_PORT = PORT + 440
+REST_SECONDS = 3
+MESSAGE_BYTES = 1024
+
+
+class Floor(harness.Cluster):
+    """The three processes of streamfloor.c."""
+
+    def start(self) -> str:
+        """Returns its address."""
+        leader = subprocess.Popen([os.path.join(harness.B, "streamfloor"), self.dir, f"{FLOOR_PORT}"], stdout=subprocess.PIPE)
+        self.procs.append(leader)
+        assert leader.stdout
+        self.pids = [int(word) for word in leader.stdout.readline().split()]
+        if not self.pids:
+            raise RuntimeError("bench/streamfloor.c has failed; it needs a file system with O_DIRECT")
+        return peers.loopback(FLOOR_PORT)
+
+    def cpu(self) -> float:
+        return sum(harness.cpu(pid) for pid in self.pids)
+
+
+def rest() -> None:
+    """The deletion of the last cluster's files would delay the flushes of the next."""
+    os.sync()
+    time.sleep(REST_SECONDS)
+
+
+def evict(folder: str) -> None:
+    """Drops the flushed files of a folder from the page cache."""
+    for path in Path(folder).rglob("*"):
+        try:
+            with open(path, "rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        except (FileNotFoundError, IsADirectoryError):
+            continue
+
+
+def publish(command: list[str]) -> float:
+    """Runs stream.c without its replay, and returns the rate in MB/s."""
+    with subprocess.Popen([*command, "publish"], stdout=subprocess.PIPE, text=True) as client:
+        rate, _ = streams.read_phase(client)
+    return rate
+
+
+def run_stream(cluster: harness.Cluster, broker: str, topic: str, load: str, total_bytes: int) -> Result:
+    command = [streams.PROGRAM, broker, *streams.client_arguments(topic, load, total_bytes)]
+    megabytes = total_bytes / 1e6
+    cpu_at_start = cluster.cpu()
+    rate = publish(command)
+    cpu = cluster.cpu() - cpu_at_start
+    began = time.monotonic()
+    os.sync()
+    flushed_rate = megabytes / (megabytes / rate + time.monotonic() - began)
+    evict(cluster.dir)
+    with subprocess.Popen([*command, "again"], stdout=subprocess.PIPE, text=True) as client:
+        try:
+            cold_rate, _ = streams.read_phase(client)
+            cpu_at_start = cluster.cpu()
+            cached_rate, _ = streams.read_phase(client)
+            replay_cpu = cluster.cpu() - cpu_at_start
+        finally:
+            client.kill()
+    return {
+        "publish, MB/s": rate,
+        "publish until all files are flushed, MB/s": flushed_rate,
+        "publish, servers' CPU s/GB": cpu / megabytes * 1000,
+        "replay from the disk, MB/s": cold_rate,
+        "replay from the page cache, MB/s": cached_rate,
+        "replay from the page cache, servers' CPU s/GB": replay_cpu / megabytes * 1000,
+    }
+
+
+def compare_streams(options: Options) -> None:
+    if obstacle := streams.compile_client():
+        print(f"skipped the long stream: {obstacle}", file=sys.stderr)
+        return
+    versions = runner.versions(options.old)
+    total_bytes = 2 * options.mib << 20
+    has_floor = streams.compile_client("streamfloor") is None
+    if not has_floor:
+        print("skipped the floor: bench/streamfloor.c needs gcc on x64", file=sys.stderr)
+
+    def measure(name: str, load: str) -> Result:
+        _, _, partitions, _ = streams.LOADS[load]
+        if name == FLOOR and partitions > 1:
+            return {}
+        rest()
+        if name == FLOOR:
+            with Floor("streamfloor") as floor:
+                return run_stream(floor, floor.start(), "events", load, total_bytes)
+        if name not in versions:
+            kafka = kafka_peer.cluster()
+            with kafka.topics(name, partitions) as (topic,):
+                return run_stream(kafka, kafka.address, topic, load, total_bytes)
+        with Replicas("sustained", programs=versions[name]) as cluster:
+            cluster.start(doors=["-kafka"])
+            cluster.run("topic", "create", "events", "-size", "none", "-partitions", partitions,
+                        *streams.compression_flags(versions[name]))
+            found = run_stream(cluster, peers.loopback(cluster.door("-kafka")), "events", load, total_bytes)
+            return found | {"the leader's largest resident size, MiB": harness.peak_rss_mb(cluster.leader)}
+
+    def measure_loads(name: str) -> Result:
+        return {f"{load}: {figure}": value for load in options.loads or ["1024"] for figure, value in measure(name, load).items()}
+
+    names = [*versions, *([FLOOR] if has_floor else []), *kafka_peer.warm_variants(measure_loads)]
+    runner.print_versions(runner.repeat(options, names, measure_loads))
+
+
+def measure_snapshot(programs: str, partitions: int, options: Options) -> Result:
+    rest()
+    with Replicas("sustained", programs=programs) as cluster:
+        def count_snapshots() -> int:
+            return len(list(Path(cluster.dir).glob("node*/snapshot-*")))
+
+        def fill(total_bytes: int) -> None:
+            publish([streams.PROGRAM, broker, *streams.client_arguments("filler", "1024", total_bytes)])
+
+        def log_bytes() -> int:
+            """About so much: the message files are as long as the records of their publishes."""
+            return sum(path.stat().st_size for path in Path(cluster.dir, "node0", "topics").iterdir())
+
+        cluster.start("-snapshot", f"{options.mib}M", doors=["-kafka"])
+        broker = peers.loopback(cluster.door("-kafka"))
+        cluster.run("topic", "create", "filler", "-size", "none")
+        for topic in "without", "over":
+            cluster.run("topic", "create", topic, "-partitions", partitions)
+        without = steady.run_client(cluster, broker, ["without"], partitions, options.dur)
+
+        # The snapshot is due in the middle of the measurement. The second fill allows for the overhead of the first.
+        start_bytes = (options.mib << 20) - steady.measured_messages(options.dur) * MESSAGE_BYTES
+        for share in 0.9, 1:
+            fill(max(0, int(share * (start_bytes - log_bytes()))))
+            time.sleep(0.2)
+        before: list[int] = []
+        over = steady.run_client(cluster, broker, ["over"], partitions, options.dur,
+                                 at_start=lambda: before.append(count_snapshots()))
+        if before[0] > 0 or count_snapshots() == 0:
+            raise RuntimeError("the snapshot did not fall into the measurement; raise --mib or --dur")
+    return {
+        "p50 without a snapshot, ms": without["p50, ms"],
+        "p99 without a snapshot, ms": without["p99, ms"],
+        "p99 over a snapshot, ms": over["p99, ms"],
+        "p99 over a snapshot, against none": over["p99, ms"] / without["p99, ms"],
+    }
+
+
+def compare_snapshots(options: Options) -> None:
+    if obstacle := streams.compile_client() or streams.compile_client("steady"):
+        print(f"skipped the load over a snapshot: {obstacle}", file=sys.stderr)
+        return
+    versions = runner.versions(options.old)
+    runner.print_versions(runner.repeat(options, versions, lambda name: {
+        f"{steady.name_of(partitions)}: {figure}": value
+        for partitions in options.partitions or (1, 100)
+        for figure, value in measure_snapshot(versions[name], partitions, options).items()}))
