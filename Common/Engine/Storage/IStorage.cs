@@ -128,6 +128,13 @@ public interface IStorageFile : IDisposable
 
     /// <summary>Makes everything written so far durable (fdatasync, or fsync where the length changed).</summary>
     void Sync();
+
+    /// <summary>
+    /// Makes the system begin to write its cached changes to the device. Makes nothing durable, but a failure is as
+    /// final as that of <see cref="Sync"/>.
+    /// </summary>
+    /// <returns>False if the system has no such call.</returns>
+    internal bool TryStartWriteBack() => false;
 }
 
 /// <summary>The device has no room. Thrown by any call of an <see cref="IStorage"/> but a sync.</summary>

@@ -11,6 +11,7 @@ internal static partial class LibC
     private const int OpenCloseOnExec = 0x80000;
     private const int AdviceNotNeeded = 4;
     private const nint LargePageBytes = 2 << 20;
+    private const uint StartWrite = 2;
     private const int PriorityOfThread = 0;
     private const int Interrupted = 4;
     private const int InvalidArgument = 22;
@@ -79,6 +80,20 @@ internal static partial class LibC
         // macOS: .NET asks for F_FULLFSYNC there; a plain fsync would stop at the drive's cache.
         // Windows: FlushFileBuffers, which also flushes the drive's cache.
         RandomAccess.FlushToDisk(file);
+    }
+
+    /// <summary>See <see cref="IStorageFile.TryStartWriteBack"/>.</summary>
+    public static bool TryStartWriteBack(SafeFileHandle file, string path)
+    {
+        if (!OperatingSystem.IsLinux() || !Environment.Is64BitProcess)
+            return false;
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Write, path);
+        // It must not wait for the writes: that would take their errors away from the next sync.
+        if (Uninterrupted(() => SyncRange(file, 0, 0, StartWrite)) == 0)
+            return true;
+        return Marshal.GetLastPInvokeError() is InvalidArgument or NotSupported or NotImplemented or NotPermitted
+            ? false
+            : throw Failure("sync_file_range", path, Marshal.GetLastPInvokeError());
     }
 
     /// <summary>Makes names in a directory durable.</summary>
@@ -244,6 +259,9 @@ internal static partial class LibC
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int DataSync(SafeFileHandle file);
+
+    [LibraryImport("libc", EntryPoint = "sync_file_range", SetLastError = true)]
+    private static partial int SyncRange(SafeFileHandle file, long offset, long length, uint flags);
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     private static partial int FileSync(SafeFileHandle file);

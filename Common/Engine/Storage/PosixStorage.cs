@@ -361,6 +361,9 @@ internal sealed class PosixFile(string path, SafeFileHandle handle) : IStorageFi
     public void Sync() => LibC.SyncData(handle, path);
 
     /// <inheritdoc/>
+    bool IStorageFile.TryStartWriteBack() => LibC.TryStartWriteBack(handle, path);
+
+    /// <inheritdoc/>
     public void Dispose()
     {
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);

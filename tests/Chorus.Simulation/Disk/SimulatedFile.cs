@@ -63,6 +63,17 @@ internal sealed class SimulatedFile(SimulatedStorage storage, FileImage image, s
         image.Sync();
     }
 
+    // The sectors stay dirty, since the disk's own cache may still lose each of them.
+    bool IStorageFile.TryStartWriteBack()
+    {
+        RequireWritable();
+        if (!storage.CanStartWriteBack)
+            return false;
+        storage.DieIf(storage.CountOperation());
+        storage.DropPerhaps(image);
+        return true;
+    }
+
     public void Dispose()
     {
         storage.NoteCall();

@@ -71,6 +71,9 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     // Of every other machine blocks are longer than a sector, so that one which is written again can be torn.
     public int SequentialBytes { get; } = location.Sum(character => character) % 2 == 0 ? 256 : 8_192;
 
+    /// <summary>Some systems can write a file back only by a sync.</summary>
+    public bool CanStartWriteBack { get; } = location.Sum(character => character) % 3 != 0;
+
     public long FreeBytes
     {
         get

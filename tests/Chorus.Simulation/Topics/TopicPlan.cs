@@ -36,6 +36,8 @@ internal sealed class TopicPlan(SeededRandom random)
         BlockBytes = _blockBytes,
         CacheBytes = _cacheBytes,
         WriteMicros = _writeMicros,
+        WriteBackBytes = _blockBytes / 16,
+        DeletedBytesPerSecond = _blockBytes * (64L << 10),
         ReserveBytes = _reserveBytes,
         GraceMicros = _graceMicros,
         LeaseGraceMicros = _graceMicros,

@@ -42,6 +42,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void Kafka_clients_go_on_in_every_cell_of_the_table()
     {
         Situations seen = Sweep(RunKind.KafkaClients, 24);
+        // Few seeds pause a coordinator during a commit.
+        seen.Add(Run(RunKind.KafkaClients, 61).Situations);
 
         Assert.All(Situations.Of(RunKind.KafkaClients), situation => Assert.NotEqual(0, seen[situation]));
     }

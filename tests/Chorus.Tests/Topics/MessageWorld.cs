@@ -134,11 +134,16 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
 
     public bool IsHung { get; set; }
 
-    /// <summary>The next sync of a message file throws it.</summary>
+    /// <summary>The next sync or write-back of a message file throws it.</summary>
     public IOException? SyncError { get; set; }
 
     /// <summary>Syncs of message files so far.</summary>
     public int Syncs { get; private set; }
+
+    public bool CanStartWriteBack { get; set; } = true;
+
+    /// <summary>The bytes of each file that were neither synced nor written back.</summary>
+    public Dictionary<string, long> DirtyBytes { get; } = [];
 
     /// <summary>Writes to message files so far.</summary>
     public int Writes { get; private set; }
@@ -217,6 +222,7 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
         {
             file.Write(offset, bytes);
             disk.Writes += ExtentKey.TryParse(Name, out _) ? 1 : 0;
+            disk.DirtyBytes[Name] = disk.DirtyBytes.GetValueOrDefault(Name) + bytes.Length;
             if (offset == 0)
                 disk.LostOnDisk.Remove(Name);
             disk.BadSectors.ExceptWith(BadIn(offset, bytes.Length));
@@ -233,12 +239,25 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
                 return;
             disk.Syncs++;
             disk._busyRounds += disk.RoundsPerSync;
+            WriteBack();
+        }
+
+        bool IStorageFile.TryStartWriteBack()
+        {
+            if (disk.CanStartWriteBack)
+                WriteBack();
+            return disk.CanStartWriteBack;
+        }
+
+        public void Dispose() => file.Dispose();
+
+        private void WriteBack()
+        {
+            disk.DirtyBytes.Remove(Name);
             (IOException? error, disk.SyncError) = (disk.SyncError, null);
             if (error is not null)
                 throw error;
         }
-
-        public void Dispose() => file.Dispose();
 
         private long[] BadIn(long from, int count) => [.. disk.BadSectors.Where(at => at >= from && at < from + count)];
     }

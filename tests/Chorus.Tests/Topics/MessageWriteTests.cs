@@ -26,6 +26,17 @@ public sealed class MessageWriteTests : IDisposable
     }
 
     [Fact]
+    public void Files_reach_the_disk_without_a_snapshot_or_a_sync()
+    {
+        for (int i = 0; i < 400; i++)
+            _world.Do(MessageWorld.Publish("t", 1_000));
+        _world.Cluster.Run(100);
+
+        Assert.InRange(Disk.DirtyBytes.Values.Sum(), 0, 256 << 10);
+        Assert.Equal(0, Disk.Syncs);
+    }
+
+    [Fact]
     public void Many_partitions_are_written_within_a_second_and_each_file_once()
     {
         for (uint i = 0; i < 2 * Partitions; i++)

@@ -33,4 +33,29 @@ public sealed class TrimmedFilesTests
         Assert.Null(files.TakeDeletable(new LogIndex(20), nowMicros: 29, freeBytes, isShortOfSpace: false));
         Assert.Equal(isDeleted, files.TakeDeletable(new LogIndex(20), 30, freeBytes, false) is not null);
     }
+
+    [Theory]
+    [InlineData(0, 1L << 40, false, 64)]
+    [InlineData(1 << 20, 1L << 40, false, 64 + 250)]
+    [InlineData(0, 1L << 30, false, 1_000)]
+    [InlineData(0, 1L << 40, true, 1_000)]
+    public void Deletions_are_paced_but_keep_up_with_appends_and_hurry_when_room_is_short(
+        int appendedBytesPerMs, long freeBytes, bool isShortOfSpace, int deletedInASecond)
+    {
+        var port = new TopicPort { Storage = new MemoryStorage(), Executor = new InlineDiskExecutor() };
+        var files = new TrimmedFiles(port, () => new Configuration([]), reports: null);
+        var index = new LogIndex(10);
+        for (ulong first = 0; first < 1_000; first++)
+            files.Add(new Extent(new ExtentKey(1, 0, first)) { Bytes = 4 << 20 }, index, untilMicros: 0);
+
+        int deleted = 0;
+        for (long micros = 0; micros < 1_000_000; micros += 1_000)
+        {
+            files.NoteAppend(appendedBytesPerMs);
+            while (files.Count > 0 && files.TakeDeletable(index, micros, freeBytes, isShortOfSpace) is not null)
+                deleted++;
+        }
+
+        Assert.InRange(deleted, deletedInASecond, deletedInASecond + 2);
+    }
 }

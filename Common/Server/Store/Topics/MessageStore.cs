@@ -25,6 +25,7 @@ internal sealed class MessageStore : IMessageSink
     private readonly TopicState _state;
     private readonly TopicDisk _disk;
     private readonly MessageFlush _flush;
+    private readonly MessageWriteBack _writeBack;
     private readonly PieceWriter _pieces;
     private readonly FreeSpaceProbe _freeSpace;
     private readonly IDiskExecutor _reader;
@@ -55,6 +56,7 @@ internal sealed class MessageStore : IMessageSink
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
         _pieces = new PieceWriter(Writer);
+        _writeBack = new MessageWriteBack(Writer, disk, port.WriteBackBytes);
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
@@ -186,6 +188,7 @@ internal sealed class MessageStore : IMessageSink
         if (!Cache.HasUnwritten)
             _unwrittenSinceMicros = _clock.MonotonicMicros;
         Cache.Add(key, position, header, messages);
+        _trimmed.NoteAppend(end - position);
     }
 
     /// <inheritdoc/>
@@ -216,6 +219,7 @@ internal sealed class MessageStore : IMessageSink
         if (_isWriting)
             return;
         long now = _clock.MonotonicMicros;
+        _writeBack.Work(now);
         while (_trimmed.Count > 0 && _trimmed.TakeDeletable(durable, now, FreeBytes, IsShortOfSpace) is { } key)
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
@@ -282,5 +286,6 @@ internal sealed class MessageStore : IMessageSink
             if (!gone.Contains(file.Key))
                 _pieces.Write(file.Key, file, cut);
         }
+        _writeBack.Limit();
     }
 }

@@ -53,6 +53,12 @@ internal sealed record TopicPort
     /// </summary>
     public long WriteMicros { get; init; } = 50_000;
 
+    /// <summary>How much of the files is handed to the disk at once; see <see cref="MessageWriteBack"/>.</summary>
+    public int WriteBackBytes { get; init; } = 256 << 10;
+
+    /// <summary>How much faster trimmed files are deleted than new ones grow, while the disk has room.</summary>
+    public long DeletedBytesPerSecond { get; init; } = 256 << 20;
+
     /// <summary>Free space that publishes leave for the log, so that keys can still be written.</summary>
     public long ReserveBytes { get; init; } = 256 << 20;
 

@@ -24,8 +24,14 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     // Files that wait for a Logger leave this multiple of the reserve free, and as much again as they take.
     private const int ReservesFree = 4;
 
+    // A file system that discards what is freed delays all flushes meanwhile, so deletions are paced. They may make up
+    // for this much time at once, and even a small file costs the disk something.
+    private const long BurstMicros = 20_000;
+    private const int DeletedBytesMin = 64 << 10;
+
     private readonly Queue<(Extent Extent, LogIndex Index, long UntilMicros)> _files = new();
     private long _bytes;
+    private double _pauseUntilMicros = double.NegativeInfinity;
 
     // The index that the files of an earlier process carry. They were trimmed at any time before it.
     private LogIndex _recovered;
@@ -49,6 +55,9 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         _files.Enqueue((extent, index, untilMicros));
         _bytes += extent.Bytes;
     }
+
+    /// <summary>Lets as much more be deleted as was appended, so that deletions keep up with any load.</summary>
+    public void NoteAppend(int bytes) => _pauseUntilMicros -= MicrosToDelete(bytes);
 
     /// <summary>A file that was trimmed at an index is not here.</summary>
     public void NoteLacking(LogIndex index) => CompleteFrom = LogIndex.Max(CompleteFrom, index.Next);
@@ -117,12 +126,25 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         bool hasRoom = Count <= CountMax && freeBytes - _bytes > ReservesFree * port.ReserveBytes;
         if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))
             return null;
+        if (hasRoom && !isShortOfSpace && !TryPace(extent, nowMicros))
+            return null;
         _files.Dequeue();
         _bytes -= extent.Bytes;
         if (IsAwaited(index))
             NoteLacking(index);
         return extent.Key;
     }
+
+    private bool TryPace(Extent extent, long nowMicros)
+    {
+        if (nowMicros < _pauseUntilMicros)
+            return false;
+        _pauseUntilMicros = Math.Max(_pauseUntilMicros, nowMicros - BurstMicros)
+            + MicrosToDelete(Math.Max(extent.Bytes, DeletedBytesMin));
+        return true;
+    }
+
+    private double MicrosToDelete(int bytes) => 1e6 * bytes / port.DeletedBytesPerSecond;
 
     private bool IsAwaited(LogIndex trim)
     {

@@ -27,6 +27,12 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
     /// <summary>Whether a sync has failed.</summary>
     public bool HasFailed => _failure is not null;
 
+    /// <summary>What was written, and neither synced nor written back.</summary>
+    public DirtyFiles Dirty { get; } = new();
+
+    /// <summary>Whether <see cref="WriteBackOldest"/> has found that it needs a sync.</summary>
+    public bool WritesBackBySync { get; private set; }
+
     /// <summary>Writes at a position, and creates the file if it is missing.</summary>
     /// <returns>False if the file ended before the position.</returns>
     public bool Write(ExtentKey key, int position, ReadOnlySpan<byte> bytes)
@@ -34,7 +40,19 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
         IStorageFile file = Open(key);
         bool isContinued = file.Length >= position;
         file.Write(position, bytes);
+        Dirty.Add(key, bytes.Length);
         return isContinued;
+    }
+
+    /// <summary>Hands the oldest of the <see cref="Dirty"/> files to the disk. It still needs a sync.</summary>
+    /// <exception cref="IOException">As for <see cref="Sync"/>.</exception>
+    public void WriteBackOldest()
+    {
+        ExtentKey key = Dirty.Oldest;
+        SyncOnce(() => WritesBackBySync = !_open[key].Value.File.TryStartWriteBack());
+        if (WritesBackBySync)
+            SyncAndClose(key);
+        Dirty.Remove(key);
     }
 
     /// <summary>
@@ -175,6 +193,7 @@ internal sealed class ExtentWriter(IStorage storage, int openMax = 0) : IDisposa
         if (!_open.Remove(key, out var node))
             return;
         _byLastWrite.Remove(node);
+        Dirty.Remove(key);
         node.Value.File.Dispose();
     }
 }
