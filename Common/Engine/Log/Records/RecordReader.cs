@@ -61,10 +61,7 @@ public ref struct RecordReader
         ReadOnlySpan<byte> record = rest[..(int)RecordCodec.Length(rest)];
         if (_verify)
         {
-            _sums.Compute(_header.Chain, record, rest[record.Length..], out uint crc, out ulong chain);
-            Error = RecordCheck.Content(record, crc);
-            if (_expected != _first)
-                Error ??= RecordCheck.Continues(record, _header, chain);
+            Error = Verify(record, rest[record.Length..]);
             if (Error is not null)
                 return false;
         }
@@ -72,5 +69,13 @@ public ref struct RecordReader
         _expected = _expected.Next;
         _next += record.Length;
         return true;
+    }
+
+    private string? Verify(ReadOnlySpan<byte> record, ReadOnlySpan<byte> behind)
+    {
+        if (_expected == _first)
+            return RecordCheck.Content(record);
+        _sums.Compute(_header.Chain, record, behind, out uint crc, out ulong chain);
+        return RecordCheck.Content(record, crc) ?? RecordCheck.Continues(record, _header, chain);
     }
 }
