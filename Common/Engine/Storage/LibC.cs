@@ -6,11 +6,14 @@ namespace Chorus.Common.Log;
 /// <summary>The calls of the C library for which .NET has no counterpart.</summary>
 internal static partial class LibC
 {
+    /// <summary>The usual size of a huge page.</summary>
+    public const int LargePageBytes = 2 << 20;
+
     private const int OpenReadOnly = 0;
     private const int OpenReadWrite = 2;
     private const int OpenCloseOnExec = 0x80000;
     private const int AdviceNotNeeded = 4;
-    private const nint LargePageBytes = 2 << 20;
+    private const int AdviceLargePages = 14;
     private const uint StartWrite = 2;
     private const int PriorityOfThread = 0;
     private const int Interrupted = 4;
@@ -191,6 +194,16 @@ internal static partial class LibC
         nint end = (address + length) & ~(LargePageBytes - 1);
         if (OperatingSystem.IsLinux() && end > first)
             _ = AdviseMemory(first, end - first, AdviceNotNeeded);
+    }
+
+    /// <summary>Asks for huge pages, which the system may refuse. The contents of the memory are lost.</summary>
+    /// <param name="address">A multiple of <see cref="LargePageBytes"/>; the memory does not move.</param>
+    /// <param name="length">Its length in bytes.</param>
+    public static void PreferLargePages(nint address, nint length)
+    {
+        // Small pages that are there already would stay.
+        if (OperatingSystem.IsLinux() && AdviseMemory(address, length, AdviceLargePages) == 0)
+            DiscardContents(address, length);
     }
 
     /// <summary>Whether a path leads to a file that is open; null where the system does not say.</summary>

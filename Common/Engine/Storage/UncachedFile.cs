@@ -18,6 +18,21 @@ internal static class UncachedFile
         return memory;
     }
 
+    /// <summary>
+    /// The same for long transfers, with any contents. It lies in huge pages where the system grants them, because a
+    /// device takes only so many separate pages in one request.
+    /// </summary>
+    public static byte[] AllocateContiguous(int bytes, out int start)
+    {
+        if (bytes < LibC.LargePageBytes)
+            return Allocate(bytes, out start);
+        byte[] memory = GC.AllocateUninitializedArray<byte>(bytes + LibC.LargePageBytes, pinned: true);
+        nint address = Marshal.UnsafeAddrOfPinnedArrayElement(memory, 0);
+        start = (int)(-address & (LibC.LargePageBytes - 1));
+        LibC.PreferLargePages(address + start, bytes);
+        return memory;
+    }
+
     /// <summary>Opens a file, and tries a block: some file systems open it and transfer nothing.</summary>
     /// <param name="path">The file; it stays as it is.</param>
     /// <param name="writable">Whether it is to be written, too.</param>

@@ -56,14 +56,14 @@ public sealed class SegmentWriterTests
     public void What_is_longer_than_the_memory_for_it_goes_piece_by_piece()
     {
         var options = new LogOptions();
-        int staging = ((IStorage)_storage).SequentialBytes;
+        int staging = SegmentWriter.Growth * ((IStorage)_storage).SequentialBytes;
         using (LogDriver driver = Begin(_storage, options))
         {
             for (int i = 0; i < 7; i++)
-                driver.Append(1, new string((char)('a' + i), (staging / 2) + 1000));
+                driver.Append(1, new string((char)('a' + i), (staging / 3) + 1000));
             Assert.True(driver.Settle());
         }
-        Assert.All(_storage.Writes, write => Assert.InRange(write.Length, Block, staging));
+        Assert.Equal(staging, _storage.Writes.Max(write => write.Length));
         Assert.Equal(["a", "b", "c", "d", "e", "f", "g"], Initials(options));
     }
 
@@ -102,6 +102,24 @@ public sealed class SegmentWriterTests
         }
         using var again = new LogDriver(storage);
         Assert.Equal(payloads, again.All());
+    }
+
+    [Fact]
+    public void The_buffer_grows_in_the_middle_of_a_block_without_losing_what_is_there()
+    {
+        using var folder = TemporaryDirectory.OnDisk();
+        var storage = new PosixStorage(folder.Path);
+        string[] payloads = ["before", new string('x', 1_000_000), "after"];
+        using (LogDriver driver = Begin(storage, new LogOptions()))
+        {
+            foreach (string payload in payloads)
+            {
+                driver.Append(1, payload);
+                Assert.True(driver.Settle());
+            }
+        }
+        using var again = new LogDriver(storage, new LogOptions());
+        Assert.Equal(payloads.Select(payload => $"1:{payload}"), again.All());
     }
 
     private static LogDriver Begin(IStorage storage, LogOptions? options = null)

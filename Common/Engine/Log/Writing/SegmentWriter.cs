@@ -9,11 +9,14 @@ namespace Chorus.Common.Log;
 /// </summary>
 internal sealed class SegmentWriter : IDisposable
 {
+    /// <summary>The buffer grows once by this factor, at the first batch that fills it.</summary>
+    public const int Growth = 16;
+
     private readonly IStorage _storage;
-    private readonly byte[] _staging;
-    private readonly int _start;
-    private readonly int _stagingBytes;
     private readonly int _block;
+    private byte[] _staging;
+    private int _start;
+    private int _stagingBytes;
     private IStorageFile? _file;
     private long _stagedAt;
     private int _staged;
@@ -104,8 +107,21 @@ internal sealed class SegmentWriter : IDisposable
             _isWritten = false;
             bytes = bytes[part..];
             if (_staged == _stagingBytes)
-                Drain();
+                MakeRoom();
         }
+    }
+
+    private void MakeRoom()
+    {
+        if (_stagingBytes > _storage.SequentialBytes)
+        {
+            Drain();
+            return;
+        }
+        ReadOnlySpan<byte> staged = Staging;
+        _stagingBytes *= Growth;
+        _staging = UncachedFile.AllocateContiguous(_stagingBytes, out _start);
+        staged.CopyTo(Staging);
     }
 
     private void Start(in DiskOperation operation)
