@@ -13,6 +13,8 @@ namespace Chorus.Common.Log;
 /// The processor's own instruction waits three cycles for each word. Long runs are folded instead, where carry-less
 /// multiplication is there: four lanes of 128 bits, each multiplied by the power of x by which the next 64 bytes lie
 /// behind it, modulo the polynomial. What is left of them has the same checksum as all bytes before.
+/// Some processors multiply at half the rate at which they can begin that instruction. So the longest runs use the
+/// instruction after all, on three stripes side by side, and multiply only to join those.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class Crc32C
@@ -20,10 +22,14 @@ public static class Crc32C
     private const int LaneBytes = 16;
     private const int Lanes = 4;
     private const int FoldedBytesMin = 256;
+    private const int StripeBytes = 4096;
     private const uint Polynomial = 0x82F63B78;
 
     private static readonly Vector128<ulong> FourLanes = Factors(Lanes * LaneBytes);
     private static readonly Vector128<ulong> OneLane = Factors(LaneBytes);
+
+    // The instruction that reduces a product multiplies it by another 32 bits.
+    private static readonly Vector128<ulong> OneStripe = Vector128.CreateScalar(Power((8 * StripeBytes) - 33) >> 32);
 
     /// <summary>Checksum of some bytes.</summary>
     /// <param name="bytes">The bytes.</param>
@@ -31,6 +37,11 @@ public static class Crc32C
     public static uint Compute(ReadOnlySpan<byte> bytes, uint previous = 0)
     {
         uint crc = ~previous;
+        while (bytes.Length >= 3 * StripeBytes && Sse42.X64.IsSupported && Pclmulqdq.IsSupported)
+        {
+            crc = ThreeStripes(bytes, crc);
+            bytes = bytes[(3 * StripeBytes)..];
+        }
         if (bytes.Length >= FoldedBytesMin && Pclmulqdq.IsSupported)
             crc = Fold(ref bytes, crc);
         return ~OneByOne(bytes, crc);
@@ -49,6 +60,29 @@ public static class Crc32C
             crc = BitOperations.Crc32C(crc, b);
         return crc;
     }
+
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
+    private static uint ThreeStripes(ReadOnlySpan<byte> bytes, uint crc)
+    {
+        const int Words = StripeBytes / sizeof(ulong);
+        ReadOnlySpan<ulong> words = MemoryMarshal.Cast<byte, ulong>(bytes);
+        ReadOnlySpan<ulong> first = words[..Words];
+        ReadOnlySpan<ulong> second = words.Slice(Words, Words);
+        ReadOnlySpan<ulong> third = words.Slice(2 * Words, Words);
+        ulong a = crc, b = 0, c = 0;
+        for (int i = 0; i < Words; i++)
+        {
+            a = Sse42.X64.Crc32(a, first[i]);
+            b = Sse42.X64.Crc32(b, second[i]);
+            c = Sse42.X64.Crc32(c, third[i]);
+        }
+        return PassStripe(PassStripe(a) ^ b) ^ (uint)c;
+    }
+
+    /// <summary>The checksum after another stripe of zeros.</summary>
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static uint PassStripe(ulong crc) =>
+        BitOperations.Crc32C(0, Pclmulqdq.CarrylessMultiply(Vector128.CreateScalar(crc), OneStripe, 0x00).ToScalar());
 
     /// <summary>Takes in all whole blocks of four lanes, and leaves the rest.</summary>
     [MethodImpl(MethodImplOptions.AggressiveOptimization)]

@@ -24,8 +24,10 @@ internal static class WideProduct
     public static ulong UpperHalf(ulong a, ulong b)
     {
         (ulong aLow, ulong aHigh, ulong bLow, ulong bHigh) = ((uint)a, a >> 32, (uint)b, b >> 32);
-        ulong first = aHigh * bLow + (aLow * bLow >> 32);
-        ulong second = aLow * bHigh + (uint)first;
-        return aHigh * bHigh + (first >> 32) + (second >> 32);
+        // The products begin one after the other, so the one with the most steps after it comes first.
+        ulong carry = aLow * bLow >> 32;
+        ulong cross = aLow * bHigh;
+        ulong middle = carry + (uint)cross + aHigh * bLow;
+        return (cross >> 32) + aHigh * bHigh + (middle >> 32);
     }
 }

@@ -16,6 +16,20 @@ public sealed class Crc32CTests
         }
     }
 
+    [Fact]
+    public void So_have_runs_that_are_long_enough_for_stripes()
+    {
+        var bytes = new byte[100_000];
+        var random = new Random(3);
+        random.NextBytes(bytes);
+        foreach (int length in (int[])[12_287, 12_288, 12_289, 12_544, 24_575, 24_576, 99_000])
+        {
+            ReadOnlySpan<byte> run = bytes.AsSpan(length % 61, length);
+            uint previous = (uint)random.NextInt64();
+            Assert.Equal(~Crc32C.OneByOne(run, ~previous), Crc32C.Compute(run, previous));
+        }
+    }
+
     [Theory]
     [InlineData(0)]
     [InlineData(1)]
