@@ -54,11 +54,13 @@ internal static class TopicRules
     /// <summary>Checks a TOPIC_WRITE, or the steps of an EDIT.</summary>
     /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
+    /// <param name="messages">Their messages.</param>
     /// <param name="enabledVersion">The command version that is switched on; it raises the limit of a message.</param>
     /// <param name="batches">Gets the batches of all steps as they are stored, to spare <c>Apply</c> a walk.</param>
     /// <param name="code">The code of the error.</param>
     public static string? Check(
-        in StoreCommand command, TopicSteps? steps, byte enabledVersion, Queue<BatchSummary> batches, out Code code)
+        in StoreCommand command, TopicSteps? steps, StepMessages messages, byte enabledVersion,
+        Queue<BatchSummary> batches, out Code code)
     {
         batches.Clear();
         code = Code.BadRequest;
@@ -73,20 +75,21 @@ internal static class TopicRules
         for (int i = 0; i < steps.Steps.Count; i++)
         {
             TopicStep step = steps.Steps[i];
+            ReadOnlySpan<byte> own = messages.Of(step);
             int messageBytesMax = enabledVersion >= CommandVersions.LargeMessages || step.Kind == Kind.AppendLarge
                 ? TopicLimits.LargeMessageBytesMax
                 : TopicLimits.BatchBytesMax;
             int bytesMax = step.Kind.IsAppend() ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
             // Dead letters and their replay publish the large messages of Kafka's producers again.
-            if (step.Messages.Length > bytesMax && IsLoneMessage(step))
+            if (own.Length > bytesMax && IsLoneMessage(step))
                 bytesMax = messageBytesMax;
-            if (step.Messages.Length > bytesMax)
+            if (own.Length > bytesMax)
             {
                 code = Code.TooLarge;
-                return $"the messages have {step.Messages.Length} bytes and the limit is {bytesMax}; "
+                return $"the messages have {own.Length} bytes and the limit is {bytesMax}; "
                     + "publish less at once, or store the data elsewhere and publish its address";
             }
-            if (Check(step, messageBytesMax, batches) is { } error)
+            if (Check(step, own, messageBytesMax, batches) is { } error)
                 return error;
         }
         if (!isEdit && !Ascii.Equals(command.Key, steps.Steps[0].Topic))
@@ -114,7 +117,8 @@ internal static class TopicRules
     private static bool IsLoneMessage(TopicStep step) => step.Kind is Kind.Publish or Kind.Keep
         && MessageBatch.Measure(step.Messages.Span, countMax: 1).Length == step.Messages.Length;
 
-    private static string? Check(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
+    private static string? Check(
+        TopicStep step, ReadOnlySpan<byte> messages, int messageBytesMax, Queue<BatchSummary> batches)
     {
         if (CheckName("topic", step.Topic) is { } error)
             return error;
@@ -122,7 +126,7 @@ internal static class TopicRules
         {
             null => UnknownStep,
             { Family: StepFamily.Publish } => CheckPublish(step, batches),
-            { Family: StepFamily.Append } => CheckAppend(step, messageBytesMax, batches),
+            { Family: StepFamily.Append } => CheckAppend(step, messages, messageBytesMax, batches),
             { Batches: StepBatches.Block } => CheckKeep(step, batches),
             _ => CheckOther(step),
         };
@@ -182,11 +186,12 @@ internal static class TopicRules
             : "the block of a KEEP must be one message, and end within the step";
     }
 
-    private static string? CheckAppend(TopicStep step, int messageBytesMax, Queue<BatchSummary> batches)
+    private static string? CheckAppend(
+        TopicStep step, ReadOnlySpan<byte> messages, int messageBytesMax, Queue<BatchSummary> batches)
     {
         if (step.Batches.Count is 0 or > TopicLimits.AppendBatchesMax)
             return BadAppendText;
-        ReadOnlySpan<byte> rest = step.Messages.Span;
+        ReadOnlySpan<byte> rest = messages;
         for (int i = 0; i < step.Batches.Count; i++)
         {
             if (step.Batches[i] is { Count: 0 or > int.MaxValue } or { Sequence: > int.MaxValue })

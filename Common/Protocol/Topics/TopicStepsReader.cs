@@ -15,13 +15,22 @@ internal sealed class TopicStepsReader
     private byte[] _messages = [];
 
     /// <summary>Reads the steps of a command; they are valid until the next call.</summary>
-    public TopicSteps? Read(in StoreCommand command)
+    /// <param name="command">The command.</param>
+    /// <param name="messages">Gives the messages of each step. Those of an APPEND may be missing in the step.</param>
+    public TopicSteps? Read(scoped in StoreCommand command, out StepMessages messages)
     {
+        messages = default;
         var steps = new WireReader(command.TopicBody);
         bool isLoneStep = command.Operation == KvCommand.Types.Operation.TopicWrite
             && steps.Read() && steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true }
             && WireWriter.FieldLength(steps.Bytes.Length) == command.TopicBody.Length;
-        return isLoneStep && TryReadPublish(steps.Bytes, _steps.Steps[0]) ? _steps : command.ReadTopicSteps();
+        TopicStep step = _steps.Steps[0];
+        if (!isLoneStep || !TryReadPublish(steps.Bytes, step, out ReadOnlySpan<byte> inPlace))
+            return command.ReadTopicSteps();
+        // The conditions of a PUBLISH look for keys in its step.
+        step.Messages = step.Kind == Kind.Publish ? Copy(inPlace) : ByteString.Empty;
+        messages = new StepMessages(inPlace);
+        return _steps;
     }
 
     private static bool IsUsual(ulong kind) =>
@@ -31,9 +40,10 @@ internal sealed class TopicStepsReader
         Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
 
     // False for all that a client does not usually send.
-    private bool TryReadPublish(ReadOnlySpan<byte> bytes, TopicStep step)
+    private static bool TryReadPublish(ReadOnlySpan<byte> bytes, TopicStep step, out ReadOnlySpan<byte> messages)
     {
-        ReadOnlySpan<byte> topic = default, producer = default, messages = default;
+        ReadOnlySpan<byte> topic = default, producer = default;
+        messages = default;
         (step.Kind, step.TopicId, step.After, step.Lasting) = (Kind.Unknown, 0, 0, false);
         step.ClearPartition();
         step.Sequences.Clear();
@@ -86,11 +96,15 @@ internal sealed class TopicStepsReader
         if (length != bytes.Length || step.Kind == Kind.Unknown)
             return false;
         (step.Topic, step.Producer) = (TextOf(topic, step.Topic), TextOf(producer, step.Producer));
+        return true;
+    }
+
+    private ByteString Copy(ReadOnlySpan<byte> messages)
+    {
         if (_messages.Length < messages.Length)
             _messages = new byte[Math.Min(2 * messages.Length, TopicLimits.AppendBytesMax)];
         messages.CopyTo(_messages);
-        step.Messages = UnsafeByteOperations.UnsafeWrap(_messages.AsMemory(0, messages.Length));
-        return true;
+        return UnsafeByteOperations.UnsafeWrap(_messages.AsMemory(0, messages.Length));
     }
 
     private static bool TryAddSequences(ReadOnlySpan<byte> packed, TopicStep step)
@@ -103,4 +117,14 @@ internal sealed class TopicStepsReader
         }
         return true;
     }
+}
+
+/// <summary>The messages of a command's steps. A step cannot hold a span, and a copy of megabytes is costly.</summary>
+/// <param name="inPlace">Those of a lone step, within the command; empty if the steps have their own.</param>
+internal readonly ref struct StepMessages(ReadOnlySpan<byte> inPlace)
+{
+    private readonly ReadOnlySpan<byte> _inPlace = inPlace;
+
+    /// <summary>The messages of one of the steps.</summary>
+    public ReadOnlySpan<byte> Of(TopicStep step) => _inPlace.IsEmpty ? step.Messages.Span : _inPlace;
 }

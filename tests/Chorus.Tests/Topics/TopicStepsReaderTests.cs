@@ -23,15 +23,32 @@ public sealed class TopicStepsReaderTests
         Lasting = true,
     };
 
+    private static readonly TopicStep Append = new(Plain)
+    {
+        Kind = TopicStep.Types.Kind.Append,
+        Batches = { new KafkaBatch { Count = 1 } },
+    };
+
+    [Fact]
+    public void The_messages_of_an_append_stay_in_its_command()
+    {
+        byte[] command = TopicCommand.Write(Append);
+
+        TopicStep step = new TopicStepsReader().Read(new StoreCommand(command), out StepMessages messages)!.Steps[0];
+
+        Assert.Empty(step.Messages);
+        Assert.True(messages.Of(step).Overlaps(command));
+    }
+
     [Fact]
     public void Publishes_are_read_into_the_same_objects_and_leave_nothing_behind()
     {
         var reader = new TopicStepsReader();
 
-        TopicSteps? first = reader.Read(new StoreCommand(TopicCommand.Write(Full)));
+        TopicSteps? first = reader.Read(new StoreCommand(TopicCommand.Write(Full)), out _);
         Assert.Equal([Full], first!.Steps);
 
-        Assert.Same(first, reader.Read(new StoreCommand(TopicCommand.Write(Plain))));
+        Assert.Same(first, reader.Read(new StoreCommand(TopicCommand.Write(Plain)), out _));
         Assert.Equal([Plain], first.Steps);
     }
 
@@ -39,7 +56,8 @@ public sealed class TopicStepsReaderTests
     public void Mutated_steps_are_read_as_the_protobuf_library_reads_them()
     {
         var (random, reader, accepted) = (new Random(7), new TopicStepsReader(), 0);
-        TopicStep[][] samples = [[Plain], [Full], [new(Full) { Offset = 3 }], [Plain, Plain]];
+        TopicStep[][] samples =
+            [[Plain], [Full], [Append], [Append, Plain], [new(Full) { Offset = 3 }], [Plain, Plain]];
         for (int i = 0; i < 10_000; i++)
         {
             byte[] body = new TopicSteps { Steps = { samples[random.Next(samples.Length)] } }.ToByteArray();
@@ -53,7 +71,10 @@ public sealed class TopicStepsReaderTests
             }.ToByteArray());
 
             TopicSteps? expected = TopicSteps.Parser.ParseOrNull(body) is { Steps.Count: > 0 } steps ? steps : null;
-            Assert.True(Equals(expected, reader.Read(command)), Convert.ToHexString(body));
+            TopicSteps? actual = reader.Read(command, out StepMessages messages)?.Clone();
+            foreach (TopicStep step in actual?.Steps ?? [])
+                step.Messages = ByteString.CopyFrom(messages.Of(step));
+            Assert.True(Equals(expected, actual), Convert.ToHexString(body));
             accepted += expected is null ? 0 : 1;
         }
         Assert.InRange(accepted, 5_000, 9_500);

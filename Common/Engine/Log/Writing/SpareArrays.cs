@@ -1,8 +1,8 @@
 namespace Chorus.Common.Log;
 
 /// <summary>
-/// The pinned arrays of long records that have left the memory, for the next long ones. A new array would cost a page
-/// fault for each of its pages.
+/// The pinned arrays of long records or batches that have left the memory, for the next long ones. A new array would
+/// cost a page fault for each of its pages.
 /// </summary>
 /// <param name="bytesMax">How much it keeps.</param>
 internal sealed class SpareArrays(long bytesMax)

@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 
 namespace Chorus.Common.Store;
 
@@ -12,6 +13,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     private readonly Queue<Block> _byAge = new();
     private readonly List<Block> _unwritten = [];
     private readonly HashSet<ExtentKey> _unwrittenExtents = [];
+    private readonly SpareArrays _spares = new(bytesMax / 16);
     private long _bytes;
     private int _lastWrittenExtents;
 
@@ -103,9 +105,13 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             if (siblings.Count == 0)
                 _byExtent.Remove(oldest.Key);
             _bytes -= oldest.Buffer.Length;
-            buffer = oldest.Buffer.Length >= length && oldest.Buffer.Length <= 2 * length ? oldest.Buffer : buffer;
+            if (IsLong(oldest.Buffer.Length))
+                _spares.Add(oldest.Buffer);
+            else if (oldest.Buffer.Length >= length && oldest.Buffer.Length <= 2 * length)
+                buffer = oldest.Buffer;
         }
-        var block = new Block(key, position, buffer ?? GC.AllocateUninitializedArray<byte>(length));
+        buffer ??= IsLong(length) ? _spares.Take(length) : GC.AllocateUninitializedArray<byte>(length);
+        var block = new Block(key, position, buffer);
         if (!_byExtent.TryGetValue(key, out List<Block>? blocks))
             _byExtent[key] = blocks = [];
         blocks.Add(block);
@@ -113,6 +119,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         _bytes += block.Buffer.Length;
         return block;
     }
+
+    // Long batches differ in length, so the block that has just left seldom fits the next one.
+    private bool IsLong(int length) => length > 2 * blockBytes;
 
     /// <summary>A part of a block.</summary>
     internal readonly record struct Piece(Block Block, int From, int Until)

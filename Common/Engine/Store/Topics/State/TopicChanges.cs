@@ -13,7 +13,7 @@ namespace Chorus.Common.KeyValue;
 internal readonly struct TopicChanges(TopicState state, LogIndex index, long timeMicros, Queue<BatchSummary> batches)
 {
     /// <summary>Carries out a step.</summary>
-    public TopicResult Apply(TopicStep step)
+    public TopicResult Apply(TopicStep step, StepMessages messages = default)
     {
         if (step.Kind == Kind.NewProducer)
             return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
@@ -29,7 +29,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
             case var kind when kind.IsAppend():
-                Append(topic.Partitions[result.Partition = step.Partition], step, result);
+                Append(topic.Partitions[result.Partition = step.Partition], step, messages.Of(step), result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
                 Configure(topic, TopicState.Merge(topic.Settings, step.Settings));
@@ -152,9 +152,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             state.Producers.Note(partition, step, timeMicros);
     }
 
-    private void Append(Partition partition, TopicStep step, TopicResult result)
+    private void Append(Partition partition, TopicStep step, ReadOnlySpan<byte> messages, TopicResult result)
     {
-        ReadOnlySpan<byte> rest = step.Messages.Span;
+        ReadOnlySpan<byte> rest = messages;
         foreach (KafkaBatch batch in step.Batches)
         {
             bool resumes = step.Kind == Kind.Resume && result.Batches.Count == 0;

@@ -62,8 +62,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return KafkaOffsets.Validate(command, out message);
         if (command.Operation == Operation.EnableVersion)
             return ValidateSwitch(command, out message);
-        TopicSteps? steps = _validated.Read(command);
-        message = TopicRules.Check(command, steps, _state.EnabledVersion, _validatedBatches, out Code code) ?? "";
+        TopicSteps? steps = _validated.Read(command, out StepMessages messages);
+        message =
+            TopicRules.Check(command, steps, messages, _state.EnabledVersion, _validatedBatches, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { } settings
             && Math.Max(settings.Bytes, settings.PartitionBytes) is > 0 and var bytes
             && bytes < (ulong)options.TopicBytesMin)
@@ -84,8 +85,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 _state.Adopt(command.Version);
             return Code.Ok;
         }
-        TopicSteps? steps = _applied.Read(command);
-        if (TopicRules.Check(command, steps, _state.EnabledVersion, _appliedBatches, out Code code) is not null)
+        TopicSteps? steps = _applied.Read(command, out StepMessages messages);
+        if (TopicRules.Check(command, steps, messages, _state.EnabledVersion, _appliedBatches, out Code code)
+            is not null)
             return code;
         lock (_state.Lock)
         {
@@ -102,7 +104,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             var changes = new TopicChanges(_state, index, timeMicros, _appliedBatches);
             var reply = new TopicReply();
             for (int i = 0; i < steps!.Steps.Count; i++)
-                reply.Results.Add(changes.Apply(steps.Steps[i]));
+                reply.Results.Add(changes.Apply(steps.Steps[i], messages));
             if (code == Code.Ok)
                 reply.WriteTo(response);
             return code;

@@ -35,11 +35,11 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
         LogIndex index = replica.Log.LastIndex.Next;
         // A command is judged as a whole: no pass could make room if its later steps had to wait for its earlier ones.
         _commandBytes.Clear();
-        foreach (TopicStep step in _reader.Read(command)!.Steps)
+        foreach (TopicStep step in _reader.Read(command, out StepMessages messages)!.Steps)
         {
             if (LimitOf(step, index) is not { } limit)
                 continue;
-            long bytes = step.Messages.Length + ((long)BatchFrame.HeaderBytes * Math.Max(1, step.Batches.Count));
+            long bytes = messages.Of(step).Length + ((long)BatchFrame.HeaderBytes * Math.Max(1, step.Batches.Count));
             _commandBytes[limit] = _commandBytes.GetValueOrDefault(limit) + bytes;
         }
         foreach ((SizeLimit limit, long bytes) in _commandBytes)
