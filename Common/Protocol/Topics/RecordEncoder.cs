@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Runtime.CompilerServices;
 
 namespace Chorus.Common.Protocol;
 
@@ -68,11 +69,20 @@ internal readonly ref struct RecordEncoder
 
     private static ulong ZigZag(long value) => (ulong)((value << 1) ^ (value >> 63));
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static int LengthOf(long value) => WireWriter.VarintLength(ZigZag(value));
 
-    private static void Put(Span<byte> into, ref int at, long value) =>
-        at += WireWriter.WriteVarint(into[at..], ZigZag(value));
+    // A record has seven numbers, mostly of one byte, and a call for each would cost more than they do.
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    private static void Put(Span<byte> into, ref int at, long value)
+    {
+        ulong rest = ZigZag(value);
+        for (; rest >= 0x80; rest >>= 7)
+            into[at++] = (byte)(rest | 0x80);
+        into[at++] = (byte)rest;
+    }
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private static void Put(Span<byte> into, ref int at, Field field)
     {
         Put(into, ref at, field.Length);

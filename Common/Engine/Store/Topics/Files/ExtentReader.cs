@@ -68,6 +68,7 @@ internal sealed class ExtentReader(IStorage storage)
     public bool TryFill(ExtentKey key, int bytes, PageBuilder page)
     {
         (ulong offset, int position) = LastPositionUpTo(key, page.Next);
+        page.Reserve(bytes - position);
         bool isSound = true;
         for (int needed = 0; position < bytes && !page.IsFull;)
         {

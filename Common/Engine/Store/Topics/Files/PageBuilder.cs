@@ -44,6 +44,9 @@ internal sealed class PageBuilder
         _bytesMax = (int)Math.Min(fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : fetch.BytesMax, roomBytes);
     }
 
+    /// <summary>Makes room for batches of about a length at once, since growing would copy them.</summary>
+    public void Reserve(int bytes) => _output.GetSpan(Math.Clamp(bytes, 0, RoomBytes));
+
     /// <summary>Adds a valid batch, or skips one that was not asked for.</summary>
     /// <returns>False if it does not fit.</returns>
     public bool TryAdd(in BatchFrame batch)
