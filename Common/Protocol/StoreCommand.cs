@@ -169,7 +169,8 @@ internal readonly ref struct StoreCommand
             : null;
 
     /// <summary>Whether the steps of an EDIT or a TOPIC_WRITE name keys or topics of more than one slot.</summary>
-    public bool SpansSlots()
+    /// <param name="isValid">Whether the command has been validated, so that its steps need not be parsed.</param>
+    public bool SpansSlots(bool isValid = false)
     {
         if (Part != StorePart.Topics && !(Operation == Operation.Edit && KvEditReader.HasMore(Bytes)))
             return false;
@@ -179,12 +180,31 @@ internal readonly ref struct StoreCommand
             if (ShardSlots.Of(steps.Step.Key) != slot)
                 return true;
         }
+        if (NamesOnlyTopicsOf(slot))
+            return false;
+        if (isValid)
+            return ChangesTopics;
         foreach (TopicStep step in ReadTopicSteps()?.Steps ?? Enumerable.Empty<TopicStep>())
         {
             if (ShardSlots.Of(Encoding.UTF8.GetBytes(step.Topic)) != slot)
                 return true;
         }
         return false;
+    }
+
+    // Reads in place, since the parser would copy all messages. False if in doubt.
+    private bool NamesOnlyTopicsOf(int slot)
+    {
+        var steps = new WireReader(TopicBody);
+        while (steps.Read())
+        {
+            if (steps.Field != TopicSteps.StepsFieldNumber)
+                continue;
+            ReadOnlySpan<byte> topic = TopicCommand.FieldOf(steps.Bytes, TopicStep.TopicFieldNumber);
+            if (topic.IsEmpty || !Ascii.IsValid(topic) || ShardSlots.Of(topic) != slot)
+                return false;
+        }
+        return !steps.IsMalformed;
     }
 
     // Most writes are an operation, a short key and one more field of bytes. A leader reads each at least six times on

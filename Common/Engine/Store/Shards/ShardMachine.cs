@@ -86,7 +86,7 @@ internal sealed class ShardMachine(
         if (Table is not { } table)
         {
             // An operator is warned of the transactions that sharding would refuse.
-            if (command.Part == StorePart.Keys && command.SpansSlots() && !command.IsExpiry)
+            if (command.Part == StorePart.Keys && command.SpansSlots(isValid: true) && !command.IsExpiry)
                 _spanningTransactions++;
             return true;
         }
