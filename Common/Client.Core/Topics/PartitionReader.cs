@@ -77,7 +77,8 @@ internal sealed class PartitionReader(
         }
         if (read.Outcome == ReadOutcome.Wait || (read.Outcome == ReadOutcome.Gap && (IsConsumer || !_beginsAnywhere)))
             ReportGap(read);
-        List<StoredMessage> messages = [.. read.Messages()];
+        var messages = new List<StoredMessage>(EstimateCount(read));
+        messages.AddRange(read.Messages());
         PageBytes = read.Page.Bytes;
         _failingSinceMs = null;
         fetch.Offset = read.Next;
@@ -104,6 +105,11 @@ internal sealed class PartitionReader(
             await FailAsync(found, cancellation).ConfigureAwait(false);
         }
     }
+
+    // The offsets of a compacted topic have holes, and so say nothing. A message takes at least two bytes.
+    private static int EstimateCount(ReadResult read) => read.Page is { HasMessages: true, Head.Compacted: false } page
+        ? (int)Math.Min(read.Next - Math.Max(read.Offset, page.Batches[0].Offset), (ulong)page.Bytes / 2)
+        : 0;
 
     // Only a fetch that does not wait counts against the connection's window.
     private async ValueTask<ReadResult> FetchAsync(CancellationToken cancellation)

@@ -30,7 +30,7 @@ public class ReceivedMessage<T>
 
     /// <summary>The producer's time; null if it gave none.</summary>
     public DateTimeOffset? Time =>
-        Parsed.TimeMs is not 0 and >= -62_135_596_800_000 and <= 253_402_300_799_999 and var ms
+        ReadTimeMs() is not 0 and >= -62_135_596_800_000 and <= 253_402_300_799_999 and var ms
         ? DateTimeOffset.FromUnixTimeMilliseconds(ms)
         : null;
 
@@ -43,10 +43,7 @@ public class ReceivedMessage<T>
     public ReadOnlyMemory<byte>? KeyData => _stored.Field(TopicMessage.KeyFieldNumber);
 
     /// <summary>Its headers, as UTF-8. Of several with one name, the last counts.</summary>
-    public IReadOnlyDictionary<string, string> Headers => field ??= Parsed.Headers.Count == 0
-        ? ReadOnlyDictionary<string, string>.Empty
-        : Parsed.Headers.GroupBy(header => header.Name.ToStringUtf8())
-            .ToDictionary(named => named.Key, named => named.Last().Value.ToStringUtf8());
+    public IReadOnlyDictionary<string, string> Headers => field ??= ReadHeaders();
 
     /// <summary>The bytes of its value; null if it has none.</summary>
     public ReadOnlyMemory<byte>? Data => _stored.Field(TopicMessage.ValueFieldNumber);
@@ -59,11 +56,34 @@ public class ReceivedMessage<T>
     /// </exception>
     public T Value => _value.IsDecoded ? _value.Value! : Decode(isStrict: false);
 
-    /// <summary>All its fields.</summary>
-    internal TopicMessage Parsed => field ??= TopicMessage.Parser.ParseFrom(_stored.Bytes.Span);
-
     /// <summary>Converts its value anew; see <see cref="ValueCodec.Decode"/>.</summary>
     internal T Decode(bool isStrict) => (_value = (_topic.Decode(this, isStrict), true)).Value!;
+
+    // In place, since the parser would copy the value.
+    private long ReadTimeMs()
+    {
+        long timeMs = 0;
+        for (var fields = new WireReader(_stored.Bytes.Span); fields.Read();)
+        {
+            if (fields.Field == TopicMessage.TimeMsFieldNumber)
+                timeMs = (long)fields.Number;
+        }
+        return timeMs;
+    }
+
+    private IReadOnlyDictionary<string, string> ReadHeaders()
+    {
+        Dictionary<string, string>? headers = null;
+        for (var fields = new WireReader(_stored.Bytes.Span); fields.Read();)
+        {
+            if (fields.Field != TopicMessage.HeadersFieldNumber)
+                continue;
+            TopicHeader header = TopicHeader.Parser.ParseFrom(fields.Bytes);
+            headers ??= [];
+            headers[header.Name.ToStringUtf8()] = header.Value.ToStringUtf8();
+        }
+        return headers is null ? ReadOnlyDictionary<string, string>.Empty : headers;
+    }
 }
 
 /// <summary>A message that a consumer has received. It is delivered again unless it is committed.</summary>
