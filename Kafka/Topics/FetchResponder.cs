@@ -18,6 +18,7 @@ internal sealed class FetchResponder(
     private readonly KafkaPort _port = call.Connection.Port;
     private readonly FetchHistory _history = call.Connection.State(() => new FetchHistory(recent));
     private readonly Queue<FetchSlot> _unread = [];
+    private int _bytesMax;
     private int _bytesLeft;
     private int _bytesUnderWay;
     private bool _hasMessages;
@@ -44,7 +45,8 @@ internal sealed class FetchResponder(
         if (news.Length > 0)
         {
             long roomBytes = await _port.WaitForResponseRoomAsync(call.Closed).ConfigureAwait(false);
-            _bytesLeft = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(KafkaFetch.ResponseBytesMost, roomBytes));
+            _bytesMax = (int)Math.Clamp(request.MaxBytes, 1, Math.Min(KafkaFetch.ResponseBytesMost, roomBytes));
+            _bytesLeft = _bytesMax;
         }
         foreach (FetchSlot slot in news.Where(slot => slot.Page is null))
             _unread.Enqueue(slot);
@@ -141,13 +143,18 @@ internal sealed class FetchResponder(
     {
         if (_unread.Count == 0 || (_hasMessages && time.NowMs() >= _fillUntilMs))
             return;
-        while (_bytesUnderWay < _bytesLeft && _unread.TryDequeue(out FetchSlot? next))
+        while (_unread.TryPeek(out FetchSlot? next) && HasRoomFor(next))
         {
+            _unread.Dequeue();
             _bytesUnderWay += next.PageBytes;
             TopicFetch fetch = next.FetchOf(Math.Min(next.BytesMax, _bytesLeft));
             next.Reading = _history.TakeAhead(next.Topic.Name, fetch) ?? ReadAsync(next, fetch);
         }
     }
+
+    // A page that was read ahead and fits only in part would be read again, so a response that is nearly full ends.
+    private bool HasRoomFor(FetchSlot slot) =>
+        _bytesLeft - _bytesUnderWay >= Math.Clamp(_bytesMax / 8, 1, slot.BytesMax);
 
     private void WritePartition(FetchSlot slot)
     {
@@ -186,6 +193,9 @@ internal sealed class FetchResponder(
             page.Head.Compacted ? StepCompression.CodecOf(settings) : BatchCodec.None);
         int firstBytesMax = _hasMessages ? _bytesLeft : int.MaxValue;
         int start = output.Length;
+        // After two large pages the others are likely to be large, too. Growing in steps would copy them all.
+        if (Math.Min(start, page.Bytes) >= FetchSlot.PageBytesLeast)
+            output.GetSpan(Math.Min(_bytesLeft, page.Bytes + _bytesUnderWay));
         ulong end = RecordBatchWriter.Write(
             output, page, (ulong)slot.Offset, Math.Min(slot.BytesMax, _bytesLeft), firstBytesMax, labels);
         int length = output.Length - start;
