@@ -29,30 +29,42 @@ internal sealed class LocalSource(TopicReads reads, string topic, SemaphoreSlim 
         if (TopicMutants.LocalReadsIgnoreIds)
             own.TopicId = 0;
         var answered = new TaskCompletionSource<byte[]?>();
-        byte[]? payload = reads.Take(topic, own, later => Post(() => answered.SetResult(later)));
+        if (reads.Take(topic, own, later => Post(() => answered.SetResult(later))) is { } payload)
+            return ReadResult.Of(fetch, new FetchedPage(payload));
         try
         {
-            var patience = TimeSpan.FromMilliseconds(fetch.WaitMs + PatienceMs);
-            payload ??= await answered.Task.WaitAsync(patience, time, cancellation)
-                .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            // The loop, the disk's turn and the read each get their time, so a long queue wastes no read.
+            var patience = TimeSpan.FromMilliseconds(fetch.WaitMs + (3 * PatienceMs));
+            FetchedPage page = await ReceiveAsync(own, answered.Task, cancellation)
+                .WaitAsync(patience, time, cancellation).ConfigureAwait(false);
+            return ReadResult.Of(fetch, page);
         }
         catch (TimeoutException)
         {
-            return ReadResult.Silence(fetch);
+            string silent = answered.Task.IsCompleted ? "the disk of this server" : "the server";
+            return ReadResult.Silence(fetch).WaitFor(WaitCause.Silent, $"{silent} does not respond");
         }
+    }
+
+    // It never reads on the caller's thread, so the caller can give up on a file that hangs.
+    private async Task<FetchedPage> ReceiveAsync(TopicFetch fetch, Task<byte[]?> answer, CancellationToken cancellation)
+    {
+        var patience = TimeSpan.FromMilliseconds(fetch.WaitMs + PatienceMs);
+        byte[]? payload =
+            await answer.WaitAsync(patience, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
         if (payload is not null)
-            return ReadResult.Of(fetch, new FetchedPage(payload));
+            return new FetchedPage(payload);
         if (!await diskTurn.WaitAsync(PatienceMs, cancellation).ConfigureAwait(false))
-            return ReadResult.Silence(fetch).WaitFor(WaitCause.Silent, "the disk of this server does not respond");
+            throw new TimeoutException();
         try
         {
             PageBuilder page = SparePages.TryDequeue(out PageBuilder? spare) ? spare : new PageBuilder();
-            reads.ReadFile(topic, own, page);
+            reads.ReadFile(topic, fetch, page);
             if (page.Payload.Length >= LentBytesMin)
-                return ReadResult.Of(fetch, new FetchedPage(page.Payload) { Release = () => Keep(page) });
+                return new FetchedPage(page.Payload) { Release = () => Keep(page) };
             payload = page.Payload.ToArray();
             Keep(page);
-            return ReadResult.Of(fetch, new FetchedPage(payload));
+            return new FetchedPage(payload);
         }
         finally
         {

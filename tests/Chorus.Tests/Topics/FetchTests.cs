@@ -106,6 +106,17 @@ public sealed class FetchTests : IDisposable
         Assert.Equal(WaitCause.Silent, read()!.Cause);
     }
 
+    [Fact]
+    public void A_call_gives_up_on_a_file_that_hangs()
+    {
+        _world[Leader].BeforeOpen = () => _time.Advance(TimeSpan.FromMinutes(1));
+
+        Func<ReadResult?> read = Begin(new TopicFetch { TopicId = _topicId }, isCall: true);
+
+        Waiting.Until(() => read() is not null, "the call ends");
+        Assert.Equal("the disk of this server does not respond", read()!.Obstacle);
+    }
+
     [Theory]
     [MemberData(nameof(Entrances))]
     public void An_append_ends_the_waits_for_its_partition_and_no_others(bool isCall)
@@ -206,6 +217,18 @@ public sealed class FetchTests : IDisposable
 
         Assert.InRange(reads.Sum(read => read()?.Page.Bytes ?? 0), 3 << 20, 4 << 20);
         Assert.All(reads.Select(Await), read => Assert.Equal(ReadOutcome.Messages, read.Outcome));
+    }
+
+    [Fact]
+    public void A_backlog_is_read_although_other_readers_use_up_every_round()
+    {
+        var newest = new TopicFetch { TopicId = _topicId, Offset = Messages - 1 };
+        void ReadAgain(byte[]? _) => Reads.Waits.Ready.Enqueue(new PendingFetch("t", newest, 0) { Answer = ReadAgain });
+        ReadAgain(null);
+
+        ReadResult read = Await(Begin(new TopicFetch { TopicId = _topicId }, isCall: false));
+
+        Assert.Equal(ReadOutcome.Messages, read.Outcome);
     }
 
     private static Request RequestOf(TopicFetch fetch) =>

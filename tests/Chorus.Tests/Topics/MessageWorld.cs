@@ -134,6 +134,8 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
 
     public bool IsHung { get; set; }
 
+    public Action? BeforeOpen { get; set; }
+
     /// <summary>The next sync or write-back of a message file throws it.</summary>
     public IOException? SyncError { get; set; }
 
@@ -197,7 +199,11 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
 
     public IStorageFile Create(string name) => new MessageFile(this, storage.Create(name));
 
-    public IStorageFile Open(string name, bool writable) => new MessageFile(this, storage.Open(name, writable));
+    public IStorageFile Open(string name, bool writable)
+    {
+        BeforeOpen?.Invoke();
+        return new MessageFile(this, storage.Open(name, writable));
+    }
 
     public IStorageFile OpenCold(string name) =>
         LostOnDisk.Contains(name) ? new MemoryStorage().Create(name) : Open(name, writable: false);

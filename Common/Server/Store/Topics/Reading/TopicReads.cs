@@ -107,7 +107,9 @@ internal sealed class TopicReads(
         bool worked = HasWork;
         for (_roundBytes = 0; _roundBytes < RoundBytesMax && Waits.Ready.TryDequeue(out PendingFetch? pending);)
             Serve(pending, _page);
-        while (!_isReading && _roundBytes < RoundBytesMax && _forDisk.TryDequeue(out PendingFetch? pending))
+        // An allowance of their own, or many readers of the cache would keep those of a backlog waiting for ever.
+        int bytesMax = _roundBytes + RoundBytesMax;
+        while (!_isReading && _roundBytes < bytesMax && _forDisk.TryDequeue(out PendingFetch? pending))
             Serve(pending, _diskPage);
         return worked;
     }
