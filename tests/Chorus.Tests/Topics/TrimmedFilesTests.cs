@@ -37,10 +37,11 @@ public sealed class TrimmedFilesTests
     [Theory]
     [InlineData(0, 1L << 40, false, 64)]
     [InlineData(1 << 20, 1L << 40, false, 64 + 250)]
+    [InlineData(256 << 10, 1L << 40, false, 20 + 62, 100)]
     [InlineData(0, 1L << 30, false, 1_000)]
     [InlineData(0, 1L << 40, true, 1_000)]
     public void Deletions_are_paced_but_keep_up_with_appends_and_hurry_when_room_is_short(
-        int appendedBytesPerMs, long freeBytes, bool isShortOfSpace, int deletedInASecond)
+        int appendedBytesPerMs, long freeBytes, bool isShortOfSpace, int deletedInASecond, int roundMs = 1)
     {
         var port = new TopicPort { Storage = new MemoryStorage(), Executor = new InlineDiskExecutor() };
         var files = new TrimmedFiles(port, () => new Configuration([]), reports: null);
@@ -49,9 +50,9 @@ public sealed class TrimmedFilesTests
             files.Add(new Extent(new ExtentKey(1, 0, first)) { Bytes = 4 << 20 }, index, untilMicros: 0);
 
         int deleted = 0;
-        for (long micros = 0; micros < 1_000_000; micros += 1_000)
+        for (long micros = 0; micros < 1_000_000; micros += roundMs * 1_000)
         {
-            files.NoteAppend(appendedBytesPerMs);
+            files.NoteAppend(appendedBytesPerMs * roundMs);
             while (files.Count > 0 && files.TakeDeletable(index, micros, freeBytes, isShortOfSpace) is not null)
                 deleted++;
         }
