@@ -16,7 +16,14 @@ internal sealed class RecentTopics
     private long _forgottenAtMs;
 
     /// <summary>The latest lookup of a topic that the caller has found before, and thus has the rights for.</summary>
-    public FoundTopic LatestOf(TopicInfo known) => _topics.GetValueOrDefault((known.Name, known.Id));
+    public FoundTopic LatestOf(TopicInfo known)
+    {
+        FoundTopic latest = _topics.GetValueOrDefault((known.Name, known.Id));
+        // The caller's waits may have brought newer ends, and its client must not see those go back.
+        for (int i = 0; i < latest.Info?.Partitions.Count; i++)
+            FetchSlot.RaiseEnd(latest.Info.Partitions[i], known.Partitions[i].End);
+        return latest;
+    }
 
     public void Note(FoundTopic found)
     {

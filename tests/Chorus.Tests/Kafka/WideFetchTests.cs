@@ -138,6 +138,18 @@ public sealed class WideFetchTests : IDisposable
     }
 
     [Fact]
+    public async Task The_lookup_of_another_consumer_takes_no_end_back()
+    {
+        var recent = new RecentTopics();
+        recent.Note(new FoundTopic(KafkaError.None, await _store.FindAsync("a", default)));
+        _store.FilledTopic = "a";
+
+        FoundTopic latest = recent.LatestOf((await _store.FindAsync("a", default))!);
+
+        Assert.Equal(1ul, latest.Info!.Partitions[DistantTopics.FilledPartition].End);
+    }
+
+    [Fact]
     public async Task A_repeated_fetch_keeps_its_slots_and_still_learns_that_its_topic_is_gone()
     {
         (var history, var time) = (new FetchHistory(new RecentTopics()), new StoppedTime());
