@@ -62,8 +62,15 @@ public sealed class RoutingTests : IDisposable
             string.Concat(Enumerable.Repeat($"set {High} h\n", 200)), "repl", "-servers", A, "-timeout", "30"));
         memcached.Ask("flush_all\r\n", "OK\r\n");
         Assert.Equal("", _store.Run("ls"));
-        string metrics = await _store["b"].Http.GetStringAsync("metrics");
-        Assert.Contains("chorus_shard_slots{group=\"b\"} 512\n", metrics, StringComparison.Ordinal);
+        // Metrics come from a status that may be a moment old.
+        string metrics = "";
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                metrics = await _store["b"].Http.GetStringAsync("metrics");
+                return metrics.Contains("chorus_shard_slots{group=\"b\"} 512\n", StringComparison.Ordinal);
+            },
+            "the metrics show the slots");
         Assert.Contains("chorus_shard_misrouted_writes_total 0\n", metrics, StringComparison.Ordinal);
         using var events = new StreamReader(await _store["b"].Http.GetStreamAsync("events"));
         await Waiting.UntilAsync(async () => await events.ReadLineAsync() == "event: shards", "the page has groups");
