@@ -43,6 +43,9 @@ internal static class CommandVersions
     /// <summary>A job that has failed keeps its last error.</summary>
     public const byte JobErrors = 7;
 
+    /// <summary>Kafka's transactions.</summary>
+    public const byte Transactions = 7;
+
     /// <summary>The size limit of a compacted topic removes messages only after a pass.</summary>
     public const byte LimitsAwaitPasses = 7;
 
@@ -79,9 +82,10 @@ internal static class CommandVersions
         Operation.TopicWrite => Topics,
         Operation.KafkaGroupWrite or Operation.KafkaCommit => Kafka,
         Operation.EnableVersion => Settings,
+        Operation.KafkaTransaction => Transactions,
         Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => 0,
         Operation.ShardReport or Operation.ShardExport or Operation.TopicQuery or Operation.TopicFetch => 0,
-        Operation.KafkaGroupQuery or Operation.KafkaHeartbeat => 0,
+        Operation.KafkaGroupQuery or Operation.KafkaHeartbeat or Operation.KafkaTransactionQuery => 0,
         _ => null,
     };
 

@@ -67,6 +67,7 @@ internal static class Permissions
         Operation.KafkaGroupQuery => Rights.Read,
         // Kafka's port checks its callers, and sends these as a member.
         Operation.KafkaGroupWrite or Operation.KafkaHeartbeat or Operation.KafkaCommit => Rights.Member,
+        Operation.KafkaTransaction or Operation.KafkaTransactionQuery => Rights.Member,
         // The shard map holds no key, and every client that routes needs it.
         Operation.ShardReport => Rights.Status,
         Operation.ShardChange or Operation.EnableVersion => Rights.Administer,

@@ -94,6 +94,7 @@ internal sealed class IdleGroups(IKafkaGroupStore store)
     {
         IEnumerable<ConsumerInfo> candidates = topic.Consumers
             .Where(consumer => consumer.Kafka is { Expires: true, Members: 0 })
+            .Where(consumer => !consumer.Positions.Any(position => position.Held))
             .OrderBy(consumer => consumer.Kafka.UsedMicros)
             .Take(CandidatesMax);
         KafkaCommit? returning = null;

@@ -14,6 +14,9 @@ internal sealed class KafkaPartition(string topic, KafkaOffset offset)
 
     /// <summary>A partition that has one already is left out.</summary>
     public Error Error { get; set; }
+
+    /// <summary>Whether an open transaction may replace the offset that was found.</summary>
+    public bool IsHeld { get; set; }
 }
 
 /// <summary>
@@ -109,8 +112,10 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             Fail(ofTopic, error);
             foreach (KafkaPartition one in ofTopic)
             {
-                if (ConsumerOf(topic, group) is { } consumer && one.Offset.Partition < consumer.Positions.Count)
-                    one.Offset = OffsetOf(consumer.Positions[(int)one.Offset.Partition]);
+                if (ConsumerOf(topic, group)?.Positions.ElementAtOrDefault((int)one.Offset.Partition) is not { } found)
+                    continue;
+                one.Offset = OffsetOf(found);
+                one.IsHeld = found.Held;
             }
             return true;
         });
@@ -138,7 +143,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     private bool IsStored(KafkaCommit commit, ConsumerInfo? consumer, ulong leastFence) =>
         consumer is not null && _idleGroups.IsFresh(consumer) && !KafkaGroupMutants.UnchangedCommitsWritten
         && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
-            && position.Kafka?.Fence >= leastFence && OffsetOf(position).Equals(offset));
+            && !position.Held && position.Kafka?.Fence >= leastFence && OffsetOf(position).Equals(offset));
 
     // False if a write was applied without a check of the caller.
     private async Task<bool> StoreAsync(

@@ -33,10 +33,8 @@ internal static class KafkaCoordinators
 
     private static KafkaOutcome Check(FindCoordinatorRequest request, KafkaCall call, string key)
     {
-        if (request.KeyType == CoordinatorType.Transaction)
-            return RefuseTransactions(request, call, "Chorus has no Kafka transactions; remove transactional.id");
         if (request.KeyType != CoordinatorType.Group)
-            return new(KafkaError.InvalidRequest, "Chorus has only consumer groups");
+            return new(KafkaError.InvalidRequest, "Chorus has only consumer groups and transactions");
         string group = KafkaGroupNames.NameOf(key);
         if ((call.Refuse(Rights.Read, group) ?? call.Refuse(Rights.Read, key)) is { } denial)
             return new(KafkaError.GroupAuthorizationFailed, denial);

@@ -22,7 +22,7 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     public long NowMicros => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
 
     /// <summary>Adds the requests to a port, and removes dead groups until it is closed.</summary>
-    public static void AddTo(KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs)
+    public static KafkaGroups AddTo(KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs)
     {
         var store = new KafkaGroups(port, client, lookups);
         var topics = new TopicRequests(client);
@@ -36,7 +36,6 @@ internal sealed class KafkaGroups : IKafkaGroupStore
         var members = new KafkaMemberRequests(ConnectionOf);
         var offsets = new KafkaOffsetRequests(store, topics, ConnectionOf);
         var admin = new KafkaGroupAdmin(store, port.Store, topics);
-        port.Add(KafkaApi.FindCoordinator, FindCoordinatorRequest.Read, KafkaCoordinators.FindAsync);
         port.Add(KafkaApi.JoinGroup, JoinGroupRequest.Read, members.JoinAsync);
         port.Add(KafkaApi.SyncGroup, SyncGroupRequest.Read, members.SyncAsync);
         port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, members.HeartbeatAsync);
@@ -50,6 +49,7 @@ internal sealed class KafkaGroups : IKafkaGroupStore
         port.Add(KafkaApi.ListGroups, ListGroupsRequest.Read, admin.ListAsync);
         port.Add(KafkaApi.DeleteGroups, DeleteGroupsRequest.Read, admin.DeleteAsync);
         _ = SweepAsync(port, new IdleGroups(store), topics);
+        return store;
     }
 
     /// <summary>Whether the caller may use a group, and the group may have that name.</summary>

@@ -47,6 +47,13 @@ internal sealed class KafkaOffsetRequests(
         foreach (OffsetFetchRequest.Group asked in request.Groups.DistinctBy(group => group.GroupId))
         {
             (KafkaPartition[] partitions, Error error) = await FindAsync(call, asked).ConfigureAwait(false);
+            foreach (KafkaPartition held in partitions.Where(one => one.IsHeld && request.RequireStable))
+            {
+                held.Offset = NoOffset((int)held.Offset.Partition);
+                held.Error = Error.UnstableOffsetCommit;
+            }
+            if (asked.Topics is null)
+                partitions = Array.FindAll(partitions, one => one.Offset.Offset >= 0 || one.Error != Error.None);
             // Older Java clients give up at error 15 here.
             KafkaError shown = error == Error.CoordinatorNotAvailable
                 ? call.Unreachable(KafkaError.NotCoordinator)
@@ -73,7 +80,7 @@ internal sealed class KafkaOffsetRequests(
 
     private static KafkaOffset NoOffset(int partition) => new() { Partition = (uint)partition, Offset = -1 };
 
-    private static KafkaOffset OffsetOf(OffsetCommitRequest.Partition partition)
+    public static KafkaOffset OffsetOf(OffsetCommitRequest.Partition partition)
     {
         var offset = new KafkaOffset
         {
@@ -158,8 +165,8 @@ internal sealed class KafkaOffsetRequests(
             return ([], Error.CoordinatorNotAvailable);
         IEnumerable<KafkaPartition> stored = all.SelectMany(
             topic => KafkaCommits.ConsumerOf(topic, group)?.Positions ?? [],
-            (topic, position) => new KafkaPartition(topic.Name, KafkaCommits.OffsetOf(position)));
-        return ([.. stored.Where(one => one.Offset.Offset >= 0)], Error.None);
+            (topic, one) => new KafkaPartition(topic.Name, KafkaCommits.OffsetOf(one)) { IsHeld = one.Held });
+        return ([.. stored], Error.None);
     }
 
     private async Task<Error> ForgetAsync(KafkaCall call, string group, KafkaPartition[] partitions)

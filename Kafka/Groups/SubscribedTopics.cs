@@ -152,7 +152,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         };
         for (int partition = 0; partition < topic.Partitions.Count; partition++)
         {
-            if (!isToRewind(consumer?.Positions[partition]))
+            ConsumerPosition? position = consumer?.Positions[partition];
+            if (position is { Held: true } || !isToRewind(position))
                 continue;
             if (await store.FindFirstAsync(topic, partition, cancellation).ConfigureAwait(false) is not { } first)
                 return false;

@@ -64,6 +64,13 @@ internal sealed class KafkaClusterStore(
         return reply.Failure is Failure.None or Failure.Exists ? true : throw TopicException.Of(reply);
     }
 
+    public async ValueTask<TopicInfo?> FindWithDoubtsAsync(string topic, CancellationToken cancellation)
+    {
+        byte[] query = TopicCommand.Query(topic, new TopicQuery { EndsInDoubt = true });
+        ClientResult result = await requests.Client.ReadAsync(query, cancellation).ConfigureAwait(false);
+        return TopicList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span).Topics.FirstOrDefault();
+    }
+
     public async ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation)
     {
         byte[] query = TopicCommand.Query(topic, new TopicQuery { Search = search });

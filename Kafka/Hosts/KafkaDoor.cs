@@ -4,6 +4,7 @@ using Chorus.Common.Reading;
 using Chorus.Kafka.Groups;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Topics;
+using Chorus.Kafka.Transactions;
 using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Hosts;
@@ -28,11 +29,12 @@ internal static class KafkaDoor
         KafkaReads.AddTo(port, topics);
         var rounds = new AppendRounds(requests.Client, TimeProvider.System);
         var appends = new AppendStore(rounds, port.Budget, TimeProvider.System);
-        var produce = new KafkaProduce(appends, new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
+        var produce = new KafkaProduce(
+            appends, new StageStore(rounds, appends, port.Budget),
+            new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
         port.AddPipelined(
             KafkaApi.Produce, ProduceRequest.Read,
             (request, call) => rounds.Gather(() => produce.BeginAsync(request, call)));
-        port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, produce.InitProducerAsync);
         var settings = new SettingsWriter(requests.Client, appends, () => replica.View.Newest?.Status);
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
         port.Add(KafkaApi.CreateTopics, CreateTopicsRequest.Read, creation.CreateAsync);
@@ -44,7 +46,15 @@ internal static class KafkaDoor
         port.Add(KafkaApi.DescribeConfigs, DescribeConfigsRequest.Read, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, AlterConfigsRequest.Read, configs.ReplaceAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, IncrementalAlterConfigsRequest.Read, configs.AlterAsync);
-        KafkaGroups.AddTo(port, store.Routed, lookups, options.GroupDelayMs);
+        var groups = KafkaGroups.AddTo(port, store.Routed, lookups, options.GroupDelayMs);
+        var transactions = new KafkaTransactions(requests.Client, groups, produce, () => replica.View.Newest?.Status);
+        transactions.AddTo(port);
+        port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, (request, call) =>
+            request.TransactionalId is null ? produce.InitProducerAsync(call) : transactions.InitAsync(request, call));
+        port.Add(KafkaApi.FindCoordinator, FindCoordinatorRequest.Read, (request, call) =>
+            request.KeyType == CoordinatorType.Transaction
+                ? transactions.FindCoordinatorAsync(request, call)
+                : KafkaCoordinators.FindAsync(request, call));
         replica.Tls?.CheckKafkaHost(options.Advertised.Host);
         port.Listen(options.Endpoint, replica.Tls);
         return port;

@@ -25,6 +25,10 @@ internal interface IKafkaStore : ITopicPages
     /// <summary>Creates a topic that a client has asked about; false if this server creates none, or no more.</summary>
     ValueTask<bool> TryCreateAsync(string topic) => new(false);
 
+    /// <summary>Finds a topic, and says which of its ends are in doubt because of open transactions.</summary>
+    ValueTask<TopicInfo?> FindWithDoubtsAsync(string topic, CancellationToken cancellation) =>
+        FindAsync(topic, cancellation);
+
     /// <summary>Answers a search; null if this source knows only the times of the log.</summary>
     ValueTask<OffsetRange?> SearchAsync(string topic, TimeSearch search, CancellationToken cancellation) =>
         new((OffsetRange?)null);

@@ -12,6 +12,8 @@ internal abstract class KafkaCall(KafkaConnection connection)
 
     public abstract KafkaApi Api { get; }
 
+    public RequestPlace Place { get; } = connection.TakePlace();
+
     /// <summary>What the client calls itself; may be empty.</summary>
     public string ClientId { get; protected init; } = "";
 

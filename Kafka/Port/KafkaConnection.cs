@@ -47,6 +47,8 @@ internal sealed class KafkaConnection : IDisposable
     private readonly Dictionary<Type, object> _states = [];
     private readonly string? _address;
     private long _pendingBytes;
+    private long _readCount;
+    private long _answeredCount;
     private KafkaRequest? _lastPipelined;
     private CancellationTokenRegistration _revocation;
     private volatile bool _hasHungUp;
@@ -102,6 +104,9 @@ internal sealed class KafkaConnection : IDisposable
         _closed.CancelAfter(Timeout.InfiniteTimeSpan);
         _revocation = token.Revoked.Register(HangUp);
     }
+
+    /// <summary>Numbers a request that has just been read.</summary>
+    public RequestPlace TakePlace() => new(++_readCount, Volatile.Read(ref _answeredCount));
 
     public void LogRefusal(string operation, string reason) =>
         Port.Refusals.Refused(Caller?.Description, _address, operation, reason);
@@ -234,6 +239,7 @@ internal sealed class KafkaConnection : IDisposable
             await previous.ConfigureAwait(false);
             if (begun is not null || !_hasHungUp)
                 await (begun ?? request.Handler.Answer!(request)).ConfigureAwait(false);
+            Volatile.Write(ref _answeredCount, request.Place.Number);
             if (request.HasResponse && !_hasHungUp)
                 await RespondAsync(request).ConfigureAwait(false);
             if (request.HangsUp)

@@ -157,8 +157,8 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     private static Appended CrowdedOut(KafkaError error, string message) =>
         new(new(error, message)) { IsCrowdedOut = true };
 
-    // Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.
-    private static KafkaOutcome FailureOf(Kind kind, BatchExcess excess, in ClientResult result) => result.Code switch
+    /// <summary>Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.</summary>
+    public static KafkaOutcome FailureOf(Kind kind, BatchExcess excess, in ClientResult result) => result.Code switch
     {
         // An APPEND has no other condition.
         Code.ConditionFailed =>

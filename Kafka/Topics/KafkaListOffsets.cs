@@ -13,7 +13,9 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
 
     public async Task<ListOffsetsResponse> AnswerAsync(ListOffsetsRequest request, KafkaCall call)
     {
-        FoundTopic[] found = await FindTopicsAsync(call, request.Topics.Select(one => one.Name)).ConfigureAwait(false);
+        FoundTopic[] found = await KafkaTopics
+            .ForEachOnceAsync(request.Topics.Select(one => one.Name), name => FindTopicAsync(request, call, name))
+            .ConfigureAwait(false);
         HashSet<(string, int)> seen = [];
         List<ListOffsetsResponse.Topic> responses = [];
         foreach ((FoundTopic topic, ListOffsetsRequest.Topic asked) in found.Zip(request.Topics))
@@ -65,6 +67,23 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         return best;
     }
 
+    // Looking for doubts takes a walk over all open transactions, so no other lookup does it.
+    private async Task<FoundTopic> FindTopicAsync(ListOffsetsRequest request, KafkaCall call, string name)
+    {
+        FoundTopic found = await topics.FindAsync(call, name).ConfigureAwait(false);
+        if (request.IsolationLevel != ListOffsetsRequest.ReadUncommitted || found.Info?.HasOpenTransactions != true)
+            return found;
+        try
+        {
+            TopicInfo? topic = await store.FindWithDoubtsAsync(name, call.Closed).ConfigureAwait(false);
+            return topic is null ? new(KafkaError.UnknownTopicOrPartition) : new(KafkaError.None, topic);
+        }
+        catch (Exception failure) when (KafkaCall.IsStoreFailure(failure))
+        {
+            return new(call.Unreachable());
+        }
+    }
+
     private Task<FoundTopic[]> FindTopicsAsync(KafkaCall call, IEnumerable<string> names) =>
         KafkaTopics.ForEachOnceAsync(names, name => topics.FindAsync(call, name));
 
@@ -77,6 +96,9 @@ internal sealed class KafkaListOffsets(IKafkaStore store, KafkaTopics topics)
         // Later versions give these a meaning for tiered storage.
         if (asked.Timestamp < ListOffsetsRequest.HighestTime)
             return new(partition, KafkaError.UnsupportedVersion);
+        // Streams restores its state up to this end, and only then waits for the offsets (KAFKA-10167).
+        if (asked.Timestamp == ListOffsetsRequest.Latest && found.Info!.Partitions[partition].EndInDoubt)
+            return new(partition, KafkaError.LeaderNotAvailable);
         try
         {
             Place place = await FindAsync(call, found.Info!, partition, asked.Timestamp).ConfigureAwait(false);

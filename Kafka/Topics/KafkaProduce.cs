@@ -7,7 +7,7 @@ using Chorus.Kafka.Wire;
 namespace Chorus.Kafka.Topics;
 
 /// <summary>Answers Produce and InitProducerId. Whatever <c>acks</c> says, a response follows the commit.</summary>
-internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
+internal sealed class KafkaProduce(AppendStore store, StageStore stages, ProducerIds ids)
 {
     // How long a follower may take to apply a batch that the leader has acknowledged.
     private const uint ApplyWaitMs = 1_000;
@@ -24,7 +24,7 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
     public async ValueTask<Task<ProduceResponse>> BeginAsync(ProduceRequest request, KafkaCall call)
     {
         call.HasResponse = request.Acks != 0;
-        KafkaOutcome refusal = Check(request);
+        KafkaOutcome refusal = Check(request, call);
         List<PendingTopic> topics = [];
         var expanding = new StrongBox<int>();
         foreach (ProduceRequest.Topic topic in request.TopicData)
@@ -38,8 +38,11 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
                 await call.Connection.Port.WaitForRoomAsync(1).ConfigureAwait(false);
                 if (outcome.Error == KafkaError.None && expanding.Value == ExpandingBatchesMax)
                     outcome = TooManyExpand;
+                if (outcome.Error != KafkaError.None && request.TransactionalId is not null)
+                    StagerOf(call).NoteMissedBatch();
+                var lane = new Lane(topic.Name, partition.Index);
                 Task<Appended> result = outcome.Error == KafkaError.None
-                    ? AppendAsync(call, new Lane(topic.Name, partition.Index), partition.Records, expanding)
+                    ? AppendAsync(call, request.TransactionalId, lane, partition.Records, expanding)
                     : Task.FromResult(new Appended(outcome));
                 pending.Partitions.Add((partition.Index, result));
             }
@@ -48,14 +51,9 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         return AnswerAsync(call, topics);
     }
 
-    /// <summary>Answers InitProducerId. A producer that has an id gets a new one, as in Kafka.</summary>
-    public async Task<InitProducerIdResponse> InitProducerAsync(InitProducerIdRequest request, KafkaCall call)
+    /// <summary>Answers an idempotent producer. One that has an id gets a new one, as in Kafka.</summary>
+    public async Task<InitProducerIdResponse> InitProducerAsync(KafkaCall call)
     {
-        if (request.TransactionalId is not null)
-        {
-            call.Connection.LogRefusal("Kafka InitProducerId", RecordBatchReader.NoTransactions.Message!);
-            return new(RecordBatchReader.NoTransactions.Error);
-        }
         if (!call.Allows(Rights.Write))
             return new(KafkaError.ClusterAuthorizationFailed);
         (long id, string failure) = await ids.TakeAsync().ConfigureAwait(false);
@@ -65,11 +63,27 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         return new(call.Unreachable(KafkaError.CoordinatorLoadInProgress));
     }
 
-    private static KafkaOutcome Check(ProduceRequest request) => request switch
+    /// <summary>What sends the transactional batches of a connection.</summary>
+    public BatchStager StagerOf(KafkaCall call) => call.Connection.State(() => new BatchStager(stages));
+
+    /// <summary>Whether the caller may use a transactional id. librdkafka would retry after any other error.</summary>
+    public static KafkaOutcome CheckTransactionalId(KafkaCall call, string id)
+    {
+        if (call.Refuse(Rights.Write, id) is { } denial)
+            return new(KafkaError.TransactionalIdAuthorizationFailed, denial);
+        if (TransactionRules.IsId(id))
+            return default;
+        string fault = $"a transactional.id must have 1 to {TransactionRules.IdBytesMax} bytes";
+        call.Connection.LogRefusal($"Kafka {call.Api.Name}", fault);
+        return new(KafkaError.TransactionalIdAuthorizationFailed, fault);
+    }
+
+    private static KafkaOutcome Check(ProduceRequest request, KafkaCall call) => request switch
     {
         { HasRecordBatches: false } => new(KafkaError.UnsupportedVersion),
-        { TransactionalId: not null } => RecordBatchReader.NoTransactions,
+        { TransactionalId: not null, Acks: 0 } => new(KafkaError.InvalidRequiredAcks, "a transaction needs acks=all"),
         { Acks: < -1 or > 1 } => new(KafkaError.InvalidRequiredAcks, "acks must be 0, 1 or all"),
+        { TransactionalId: { } id } => CheckTransactionalId(call, id),
         _ => default,
     };
 
@@ -99,11 +113,12 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         if (error is KafkaError.NotLeaderOrFollower or KafkaError.RequestTimedOut)
             call.Unreachable();
         // Clients handle these by themselves, and few show the cause.
-        bool isUnexplained =
-            error is KafkaError.NotEnoughReplicas or KafkaError.KafkaStorageError or KafkaError.InvalidProducerEpoch;
+        bool isUnexplained = error is KafkaError.NotEnoughReplicas
+            or KafkaError.KafkaStorageError or KafkaError.InvalidProducerEpoch or KafkaError.PolicyViolation
+            or KafkaError.InvalidTxnState or KafkaError.InvalidProducerIdMapping;
         if (result.IsCrowdedOut)
             call.Connection.Port.NoteLimit(KafkaLimit.Producers, message ?? "");
-        else if (isUnexplained || error == KafkaError.MessageTooLarge)
+        else if ((isUnexplained && result != BatchStager.Unconfirmed) || error == KafkaError.MessageTooLarge)
             call.Connection.LogRefusal("Kafka Produce", message ?? "");
         // Without responses, only the end of its connection tells a client that something is wrong.
         call.HangsUp |= error != KafkaError.None && !call.HasResponse;
@@ -115,7 +130,7 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
 
     // It reads and counts the batch before it first waits.
     private async Task<Appended> AppendAsync(
-        KafkaCall call, Lane lane, ReadOnlyMemory<byte> records, StrongBox<int> expanding)
+        KafkaCall call, string? transactionalId, Lane lane, ReadOnlyMemory<byte> records, StrongBox<int> expanding)
     {
         using var compressed = new PooledBuffer(call.Connection.Port.Budget);
         var messages = new PooledBuffer(call.Connection.Port.Budget);
@@ -123,9 +138,18 @@ internal sealed class KafkaProduce(AppendStore store, ProducerIds ids)
         BatchExcess excess = BatchExcess.None;
         KafkaOutcome outcome = lane.Partition < 0
             ? new(KafkaError.UnknownTopicOrPartition)
-            : RecordBatchReader.Read(records, messages, header, compressed, out excess);
+            : RecordBatchReader.Read(records, messages, header, compressed, out excess, transactionalId is not null);
         if (excess.HasFlag(BatchExcess.Divided))
             expanding.Value++;
+        // The batches behind a faulty one must learn of it.
+        if (transactionalId is not null && header.Producer != 0)
+        {
+            var part = new ProducedBatch(header, messages, records.Length) { Compressed = compressed, Excess = excess };
+            return await StagerOf(call).StageAsync(transactionalId, lane, part, call.Place, outcome)
+                .ConfigureAwait(false);
+        }
+        if (transactionalId is not null)
+            StagerOf(call).NoteMissedBatch();
         if (outcome.Error != KafkaError.None)
         {
             messages.Dispose();

@@ -31,6 +31,10 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi DeleteRecords = new(21, nameof(DeleteRecords), 0, 2, 2);
     public static readonly KafkaApi InitProducerId = new(22, nameof(InitProducerId), 0, 4, 2);
     public static readonly KafkaApi OffsetForLeaderEpoch = new(23, nameof(OffsetForLeaderEpoch), 2, 4, 4);
+    public static readonly KafkaApi AddPartitionsToTxn = new(24, nameof(AddPartitionsToTxn), 0, 3, 3);
+    public static readonly KafkaApi AddOffsetsToTxn = new(25, nameof(AddOffsetsToTxn), 0, 3, 3);
+    public static readonly KafkaApi EndTxn = new(26, nameof(EndTxn), 0, 3, 3);
+    public static readonly KafkaApi TxnOffsetCommit = new(28, nameof(TxnOffsetCommit), 0, 3, 3);
     public static readonly KafkaApi DescribeConfigs = new(32, nameof(DescribeConfigs), 0, 4, 4);
     public static readonly KafkaApi AlterConfigs = new(33, nameof(AlterConfigs), 0, 2, 2);
     public static readonly KafkaApi SaslAuthenticate = new(36, nameof(SaslAuthenticate), 0, 2, 2);

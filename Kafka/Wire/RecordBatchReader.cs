@@ -7,11 +7,7 @@ namespace Chorus.Kafka.Wire;
 /// <summary>Checks a <see cref="RecordBatch"/>, and gives its messages in the forms that a topic can store.</summary>
 internal static class RecordBatchReader
 {
-    /// <summary>The refusal of all that belongs to a transaction. librdkafka would retry after other codes.</summary>
-    public static readonly KafkaOutcome NoTransactions = new(
-        KafkaError.TransactionalIdAuthorizationFailed, "Chorus has no Kafka transactions; leave transactional.id out");
-
-    private const int CodecBits = 0x07, TransactionBits = 0x30;
+    private const int CodecBits = 0x07, TransactionBit = 0x10, ControlBit = 0x20;
     private const string UndecodableText = "the batch cannot be decompressed with gzip, snappy, lz4 or zstd";
 
     private static readonly KafkaOutcome Malformed = new(KafkaError.InvalidRecord, "the records are malformed");
@@ -22,9 +18,10 @@ internal static class RecordBatchReader
     /// <param name="batch">Gets their number and their producer.</param>
     /// <param name="compressed">Empty; also gets them if they can be stored as a <see cref="CompressedBatch"/>.</param>
     /// <param name="excess">What is unusual about the messages.</param>
+    /// <param name="isTransactional">Whether the request has a transactional id.</param>
     public static KafkaOutcome Read(
         ReadOnlyMemory<byte> records, PooledBuffer messages, KafkaBatch batch, PooledBuffer? compressed,
-        out BatchExcess excess)
+        out BatchExcess excess, bool isTransactional = false)
     {
         excess = BatchExcess.None;
         ReadOnlySpan<byte> header = records.Span;
@@ -34,8 +31,10 @@ internal static class RecordBatchReader
         if (ReadUInt32BigEndian(header[RecordBatch.ChecksumAt..]) != RecordBatch.ChecksumOf(header))
             return new(KafkaError.CorruptMessage, "the checksum of the batch is wrong");
         int attributes = ReadInt16BigEndian(header[RecordBatch.AttributesAt..]);
-        if ((attributes & TransactionBits) != 0)
-            return NoTransactions;
+        if ((attributes & ControlBit) != 0)
+            return new(KafkaError.InvalidRecord, "a producer cannot send control records");
+        if ((attributes & TransactionBit) != (isTransactional ? TransactionBit : 0))
+            return new(KafkaError.InvalidRecord, "a batch and its request must both be transactional, or neither");
         int count = ReadInt32BigEndian(header[RecordBatch.CountAt..]);
         if (count <= 0 || ReadInt32BigEndian(header[RecordBatch.LastOffsetDeltaAt..]) != count - 1)
             return Malformed;
@@ -49,6 +48,8 @@ internal static class RecordBatchReader
                 return new(KafkaError.InvalidRecord, "a batch with a producer id needs an epoch and a sequence");
             (batch.Producer, batch.Epoch, batch.Sequence) = ((ulong)producer, (uint)epoch, (uint)sequence);
         }
+        if (isTransactional && batch.Producer == 0)
+            return new(KafkaError.InvalidRecord, "a transactional batch needs a producer id");
         var decoder = new RecordDecoder(ReadInt64BigEndian(header[RecordBatch.BaseTimeAt..])) { IsProduced = true };
         var codec = (BatchCodec)(attributes & CodecBits);
         ReadOnlyMemory<byte> body = records[RecordBatch.HeaderBytes..];

@@ -5,7 +5,9 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Logger.Tools;
 
-/// <summary>The commands of Kafka's consumer groups in words. The log does not say whether one was refused.</summary>
+/// <summary>
+/// The commands of Kafka's consumer groups and transactions in words. The log does not say whether one was refused.
+/// </summary>
 internal static class KafkaGroupText
 {
     private const int WidthMax = 400;
@@ -26,6 +28,9 @@ internal static class KafkaGroupText
             $"{commit.Kind.ToString().ToLowerInvariant()} offsets of group {commit.Group} in "
             + Encoding.UTF8.GetString(command.Key)
             + string.Concat(commit.Offsets.Select(one => $" {one.Partition}:{one.Offset}")),
+        Operation.KafkaTransaction when TransactionRules.ReadStep(command) is { } step =>
+            $"{step.Kind.ToString().ToLowerInvariant()} transaction {Encoding.UTF8.GetString(command.Key)}"
+            + (step.Offsets is { } offsets ? $" group {offsets.Group}" : ""),
         _ => null,
     };
 }

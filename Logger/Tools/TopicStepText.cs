@@ -54,6 +54,7 @@ internal static class TopicStepText
     {
         Kind.PublishCompressed => NameOf(Kind.Publish),
         Kind.AppendCompressed or Kind.AppendLarge => NameOf(Kind.Append),
+        Kind.StageCompressed => NameOf(Kind.Stage),
         _ => JsonNamingPolicy.KebabCaseLower.ConvertName(kind.ToString()),
     };
 
@@ -82,7 +83,7 @@ internal static class TopicStepText
         new (string Name, string Text)[]
         {
             ("consumer", step.Consumer), ("member", step.Member), ("producer", step.Producer),
-            ("compression", CompressionOf(step)),
+            ("compression", CompressionOf(step)), ("transactional_id", step.Stage?.TransactionalId ?? ""),
         }.Where(field => field.Text.Length > 0);
 
     private static IEnumerable<(string Name, ulong? Number)> NumbersOf(TopicStep step) =>
@@ -109,6 +110,8 @@ internal static class TopicStepText
             text += settings.UntilConsumed ? " until consumed" : " not until consumed";
         if (step.Settings is { HasCompact: true })
             text += step.Settings.Compact ? " compacted" : " not compacted";
+        if (step.Stage is { } stage)
+            text += $" in transaction {Plain(stage.TransactionalId)}";
         if (CompressionOf(step) is { Length: > 0 } compression)
             text += $" compression {compression}";
         return MessagesOf(step) is [{ } first, ..] messages

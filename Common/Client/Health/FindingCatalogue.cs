@@ -360,6 +360,20 @@ internal static class FindingCatalogue
         "limit_reached", Severity.Notice, FindingSource.Server, "A limit was reached.",
         "Within the last hour, Kafka clients have reached a limit, or a partition could not be compacted."));
 
+    public static readonly FindingKind TransactionOld = Add(new(
+        "transaction_old", Severity.Notice, FindingSource.Server, "A transaction has been open for long.",
+        "A Kafka transaction has been open for five minutes. It holds memory, and a group whose offsets it holds "
+            + "cannot resume those partitions."));
+
+    public static readonly FindingKind TransactionTimedOut = Add(new(
+        "transaction_timed_out", Severity.Notice, FindingSource.Server, "A transaction has timed out.",
+        "Within the last hour, a Kafka transaction was aborted at its `transaction.timeout.ms`."));
+
+    public static readonly FindingKind TransactionTooLarge = Add(new(
+        "transaction_too_large", Severity.Notice, FindingSource.Server, "A transaction was too large.",
+        "Within the last hour, a Kafka transaction has reached 64 MiB or the size of a topic, or all open ones a "
+            + "quarter of the memory quota."));
+
     public static readonly FindingKind LoggerDeletedHistory = Add(new(
         "logger_deleted_history", Severity.Notice, FindingSource.Server, "A Logger has deleted history.",
         "A Logger with `-unattended` has deleted old log or messages for lack of space."));

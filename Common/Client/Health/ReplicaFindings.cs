@@ -165,6 +165,11 @@ internal static class ReplicaFindings
         string id = status.Id;
         if (TopicSummary.Parser.ParseOrNull(status.Topics.Span) is not { } topics)
             yield break;
+        if (leads && topics.Transactions is { } transactions)
+        {
+            foreach (Finding finding in TransactionFindings.Of(transactions))
+                yield return finding;
+        }
         if (topics.MissingBytes > 0)
         {
             yield return FindingCatalogue.MessagesMissing.At(

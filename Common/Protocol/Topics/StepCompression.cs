@@ -32,7 +32,7 @@ internal static class StepCompression
         {
             if (step.Kind == Kind.Publish)
                 CompressPublish(step, codecs[step.Topic]);
-            else if (step.Kind == Kind.Append)
+            else if (step.Kind is Kind.Append or Kind.Stage)
                 CompressAppend(step, codecs[step.Topic]);
         }
         // The other fields keep their bytes, so that no parser can differ on them.
@@ -149,7 +149,7 @@ internal static class StepCompression
             {
                 BatchSummary part = MessageBatch.Measure(rest, left, TopicLimits.AppendedPartBytes);
                 if (TryCompress(codec, rest[..part.Length], output))
-                    step.Kind = Kind.AppendCompressed;
+                    step.Kind = step.Kind.IsStage() ? Kind.StageCompressed : Kind.AppendCompressed;
                 else
                     output.Write(rest[..part.Length]);
                 rest = rest[part.Length..];

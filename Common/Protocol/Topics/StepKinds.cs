@@ -52,6 +52,9 @@ internal static class StepKinds
         new(Kind.CreateCompacted, Version: 6, StepFamily.Create),
         // Apply cannot verify a block, and a wrong one would destroy messages.
         new(Kind.Keep, Version: 6, Sender: Leader, Batches: StepBatches.Block),
+
+        new(Kind.Stage, Version: 7, StepFamily.Append, Sender: Members, Batches: StepBatches.Compressible),
+        new(Kind.StageCompressed, Version: 7, StepFamily.Append, Sender: Members, Batches: StepBatches.Compressed),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>
@@ -62,6 +65,9 @@ internal static class StepKinds
 
     /// <summary>Whether they have batches of Kafka's producers.</summary>
     public static bool IsAppend(this Kind kind) => kind.Row() is { Family: StepFamily.Append };
+
+    /// <summary>Whether their one such batch waits for the end of a transaction.</summary>
+    public static bool IsStage(this Kind kind) => kind is Kind.Stage or Kind.StageCompressed;
 
     /// <summary>Whether they create a topic, and fail if it exists.</summary>
     public static bool IsCreation(this Kind kind) => kind.Row() is { Family: StepFamily.Create };

@@ -114,6 +114,9 @@ internal static class TopicRules
         return null;
     }
 
+    private static bool IsStageComplete(TopicStep step) =>
+        step is { Batches.Count: 1, Stage: { } target } && TransactionRules.IsId(target.TransactionalId);
+
     private static bool IsLoneMessage(TopicStep step) => step.Kind is Kind.Publish or Kind.Keep
         && MessageBatch.Measure(step.Messages.Span, countMax: 1).Length == step.Messages.Length;
 
@@ -126,6 +129,7 @@ internal static class TopicRules
         {
             null => UnknownStep,
             { Family: StepFamily.Publish } => CheckPublish(step, batches),
+            _ when step.Kind.IsStage() && !IsStageComplete(step) => "a STAGE needs a transactional id, and one batch",
             { Family: StepFamily.Append } => CheckAppend(step, messages, messageBytesMax, batches),
             { Batches: StepBatches.Block } => CheckKeep(step, batches),
             _ => CheckOther(step),

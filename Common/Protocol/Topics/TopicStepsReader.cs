@@ -34,7 +34,8 @@ internal sealed class TopicStepsReader
     }
 
     private static bool IsUsual(ulong kind) =>
-        kind is (ulong)Kind.Publish or (ulong)Kind.Append or (ulong)Kind.AppendCompressed;
+        kind is (ulong)Kind.Publish or (ulong)Kind.Append or (ulong)Kind.AppendCompressed
+            or (ulong)Kind.Stage or (ulong)Kind.StageCompressed;
 
     private static string TextOf(ReadOnlySpan<byte> ascii, string previous) =>
         Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
@@ -48,6 +49,7 @@ internal sealed class TopicStepsReader
         step.ClearPartition();
         step.Sequences.Clear();
         step.Batches.Clear();
+        step.Stage = null;
         step.KnowsPartitioner = false;
         int length = 0;
         for (var fields = new WireReader(bytes); fields.Read();)
@@ -82,6 +84,10 @@ internal sealed class TopicStepsReader
                     break;
                 case (TopicStep.BatchesFieldNumber, 2) when KafkaBatch.Parser.ParseOrNull(fields.Bytes) is { } batch:
                     step.Batches.Add(batch);
+                    break;
+                case (TopicStep.StageFieldNumber, 2)
+                    when step.Stage is null && StageTarget.Parser.ParseOrNull(fields.Bytes) is { } target:
+                    step.Stage = target;
                     break;
                 case (TopicStep.KnowsPartitionerFieldNumber, 0):
                     step.KnowsPartitioner = fields.Number != 0;

@@ -13,7 +13,8 @@ internal static class VisibleTopics
     public const string HiddenCure = "Use a token or key without a prefix limit to see them";
 
     /// <summary>Whether findings with this code quote a text that may name any topic.</summary>
-    public static bool MayNameAnyTopic(string code) => code is "limit_reached" or "bucket_impaired" or "messages_lost";
+    public static bool MayNameAnyTopic(string code) => code is "limit_reached" or "bucket_impaired" or "messages_lost"
+        or "transaction_old" or "transaction_timed_out" or "transaction_too_large";
 
     /// <summary>Replaces the message of a finding about a node, or about a cluster if the node is empty.</summary>
     public static string HiddenMessage(string node) => node.Length > 0 ? $"{node}: {HiddenText}" : HiddenText;
@@ -56,6 +57,9 @@ internal static class VisibleTopics
         visible.Largest.Add(all.Largest.Where(topic => Covers(caller, topic.Name)));
         visible.Lags.Clear();
         visible.Lags.Add(all.Lags.Where(lag => Covers(caller, lag.Topic)));
+        visible.Transactions?.OldestOpen?.TransactionalId = "";
+        visible.Transactions?.LastTimeout?.TransactionalId = "";
+        visible.Transactions?.LastRefusal?.TransactionalId = "";
         return visible.ToByteString();
     }
 

@@ -78,6 +78,7 @@ public static class ReplicaMetrics
         set.Add("chorus_topics", topics.Topics);
         set.Add("chorus_topics_bytes", topics.Bytes);
         set.Add("chorus_topics_missing_bytes", topics.MissingBytes);
+        AddTransactions(set, topics.Transactions ?? new TransactionSummary());
         set.Add("chorus_topics_fetched_files_total", topics.FetchedFiles);
         set.Add("chorus_topics_disk_at_reserve", topics.AtReserve);
         foreach (TopicUsage topic in topics.Largest)
@@ -163,5 +164,17 @@ public static class ReplicaMetrics
                 && !name.EndsWith("_timed_total", StringComparison.Ordinal))
                 set.Add(name, value);
         }
+    }
+
+    private static void AddTransactions(MetricSet set, TransactionSummary transactions)
+    {
+        set.Add("chorus_kafka_transactional_ids", transactions.Ids);
+        set.Add("chorus_kafka_transactions_open", transactions.Open);
+        set.Add("chorus_kafka_transactions_staged_bytes", transactions.StagedBytes);
+        set.Add("chorus_kafka_transactions_oldest_seconds", transactions.OldestOpen?.AgeSeconds ?? 0);
+        set.Add("chorus_kafka_transactions_committed_total", transactions.Committed);
+        set.Add("chorus_kafka_transactions_aborted_total", transactions.Aborted);
+        set.Add("chorus_kafka_transactions_timed_out_total", transactions.TimedOut);
+        set.Add("chorus_kafka_transactions_refused_total", transactions.Refused);
     }
 }

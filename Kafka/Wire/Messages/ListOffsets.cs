@@ -6,6 +6,9 @@ internal sealed record ListOffsetsRequest(int ReplicaId, sbyte IsolationLevel, L
     /// <summary>The timestamps that are no times.</summary>
     public const long Latest = -1, Earliest = -2, HighestTime = -3;
 
+    /// <summary>The isolation level at which the end of a partition covers open transactions.</summary>
+    public const sbyte ReadUncommitted = 0;
+
     public static ListOffsetsRequest Read(KafkaReader reader, short version) => new(
         ReplicaId: reader.Int32(),
         IsolationLevel: version >= 2 ? reader.Int8() : (sbyte)0,

@@ -58,6 +58,13 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         : info.Phase == KafkaPhase.Joining && KafkaGroupMutants.NoCommitsWhileJoining ? Error.RebalanceInProgress
         : Error.None;
 
+    /// <summary>The same for a transaction, which may do so in any phase. Older producers name no member.</summary>
+    public Error CheckTransaction(KafkaCaller caller)
+    {
+        bool isUnchecked = caller is { Id: "", Instance: "" } || info.Phase == KafkaPhase.Empty;
+        return caller.Generation < 0 && isUnchecked ? Error.None : Check(caller, out _);
+    }
+
     /// <summary>Answers a member's query.</summary>
     public KafkaGroupReply Answer(Kind kind, KafkaCaller caller)
     {

@@ -66,6 +66,13 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     }
 
     /// <inheritdoc/>
+    public Error CheckTransaction(string group, KafkaCaller caller)
+    {
+        lock (_lock)
+            return FindOrEmpty(group).CheckTransaction(caller);
+    }
+
+    /// <inheritdoc/>
     public Code Validate(in StoreCommand command, out string message)
     {
         message = ReadStep(command, out _) is null ? "the command is not a valid KafkaGroupStep" : "";

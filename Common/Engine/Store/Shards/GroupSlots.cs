@@ -16,6 +16,9 @@ internal sealed class GroupSlots(KvStore store) : ISlots
     /// <inheritdoc/>
     public bool IsUnbound => _table is { State.Unbound: true };
 
+    /// <inheritdoc/>
+    public bool IsSharded => _table is not null;
+
     /// <summary>Replaces the table. The first one shards the store.</summary>
     public void Use(ShardTable table)
     {

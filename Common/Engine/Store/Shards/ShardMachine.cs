@@ -131,10 +131,11 @@ internal sealed class ShardMachine(
         ShardReport report = Report(query.WithSlots);
         if (query.WithSlots)
             report.Callers.AddRange(_callers.Recent(store.TimeMicros));
+        IEnumerable<SlotPin> topics = pins().Where(pin => pin.Slot != SlotPin.AllSlots);
         if (query.WithSlots || query.WithTopics)
-            report.TopicSlots.AddRange(pins().Select(pin => (uint)pin.Slot).Distinct().Order());
+            report.TopicSlots.AddRange(topics.Select(pin => (uint)pin.Slot).Distinct().Order());
         if (query.WithTopics)
-            report.Topics.AddRange(pins().Select(pin => pin.Name));
+            report.Topics.AddRange(topics.Select(pin => pin.Name));
         if (query.Caller is { } caller && (Table is not { State.Unbound: false } bound
             || bound.Layout.Find(caller.ClusterId) is null))
             _callers.Note(caller, store.TimeMicros);

@@ -56,6 +56,8 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
     {
         if (slots.Table is not null)
             return "the cluster is already sharded";
+        if (pins().FirstOrDefault(pin => pin.Slot == SlotPin.AllSlots) is { } held)
+            return $"the cluster has the {held.Noun} {held.Name}, and a sharded store can have none";
         var table = new ShardTable(layout, layout.Home.ClusterId);
         if (step.ClusterId != layout.Home.ClusterId || !table.ServesAll
             || layout.Map.Ranges.Any(range => range.Epoch != 0 || range.VersionOffset != 0))

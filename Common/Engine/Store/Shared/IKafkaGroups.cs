@@ -13,4 +13,7 @@ internal interface IKafkaGroups
 
     /// <summary>Whether a caller may commit for a group; null if another cluster serves it.</summary>
     KafkaGroupError? CheckCommit(string group, KafkaCaller caller);
+
+    /// <summary>Whether a caller may add offsets of a group to a transaction.</summary>
+    KafkaGroupError CheckTransaction(string group, KafkaCaller caller);
 }

@@ -8,6 +8,9 @@ internal interface ISlots
     /// <summary>Whether the group was restored or replaced, and so takes no commands for its slots.</summary>
     bool IsUnbound { get; }
 
+    /// <summary>Whether the cluster is a group of a sharded store.</summary>
+    bool IsSharded { get; }
+
     /// <summary>Whether a slot is read and written here.</summary>
     bool Serves(int slot);
 

@@ -60,4 +60,8 @@ internal interface IStorePart
 /// <param name="Slot">The slot.</param>
 /// <param name="Noun">What it is, such as "topic".</param>
 /// <param name="Name">Its name.</param>
-internal sealed record SlotPin(int Slot, string Noun, string Name);
+internal sealed record SlotPin(int Slot, string Noun, string Name)
+{
+    /// <summary>In place of a slot: it may concern any, so the store cannot be sharded meanwhile.</summary>
+    public const int AllSlots = -1;
+}

@@ -26,8 +26,10 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     /// <summary>The number of files that it belongs into.</summary>
     public int UnwrittenExtents => _unwrittenExtents.Count;
 
-    /// <summary>Adds the next batch of an extent.</summary>
-    public void Add(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    /// <summary>Adds the next batch of an extent. It may keep an array as <see cref="IMessageSink.Offer"/> says.
+    /// </summary>
+    public void Add(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, byte[]? offered = null)
     {
         int length = header.Length + messages.Length;
         Block? block = _byExtent.GetValueOrDefault(key) is [.., { } last] ? last : null;
@@ -38,7 +40,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             // A block waits for the disk as a whole, so the last ones of active partitions must stay a small share.
             int active = Math.Max(_unwrittenExtents.Count, _lastWrittenExtents);
             usual = (int)Math.Min(usual, bytesMax / 8 / Math.Max(1, active));
-            block = Begin(key, position, Math.Max(length, usual));
+            block = offered is not null && length >= blockBytes / 4
+                ? Begin(key, position, offered.Length, offered)
+                : Begin(key, position, Math.Max(length, usual));
         }
         if (block.Written == block.Used)
         {
@@ -95,9 +99,8 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             ? first.Position + first.Written
             : null;
 
-    private Block Begin(ExtentKey key, int position, int length)
+    private Block Begin(ExtentKey key, int position, int length, byte[]? buffer = null)
     {
-        byte[]? buffer = null;
         while (_bytes + length > bytesMax && _byAge.TryPeek(out Block? oldest) && oldest.Written == oldest.Used)
         {
             List<Block> siblings = _byExtent[_byAge.Dequeue().Key];

@@ -45,6 +45,10 @@ internal sealed class MessageStore : IMessageSink
     private long _lookAtMicros;
     private long _freeBytes;
 
+    // The largest Kafka transaction that has committed since the disk fell behind.
+    private long _commitBytes;
+    private byte[]? _offered;
+
     /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
     public MessageStore(
         ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed,
@@ -98,10 +102,10 @@ internal sealed class MessageStore : IMessageSink
         MayLack ? (ulong)_state.Extents.Sum(extent => Math.Max(0L, extent.Bytes - HeldOf(extent.Key))) : 0;
 
     /// <summary>Whether more may be applied.</summary>
-    public bool HasRoom => Cache.UnwrittenBytes < _port.CacheBytes;
+    public bool HasRoom => Cache.UnwrittenBytes < _port.CacheBytes + _commitBytes;
 
     /// <summary>Whether the disk is so far behind that more publishes would soon pause applying.</summary>
-    public bool IsBehind => Cache.UnwrittenBytes > _port.CacheBytes / 2;
+    public bool IsBehind => WouldBeBehind(comingBytes: 0);
 
     /// <summary>The extents that were trimmed, and whose files are still here.</summary>
     public IEnumerable<Extent> Trimmed => _trimmed.Extents;
@@ -128,8 +132,16 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>How much of an extent is here.</summary>
     public int HeldOf(ExtentKey key) => _held.GetValueOrDefault(key);
 
-    /// <summary>Whether some space is free once all batches are written.</summary>
-    public bool HasFree(long bytes) => !_isDiskFull && FreeBytes - Cache.UnwrittenBytes >= bytes;
+    /// <summary>Whether some space is free once all batches are written, also those of open transactions.</summary>
+    public bool HasFree(long bytes) =>
+        !_isDiskFull && FreeBytes - Cache.UnwrittenBytes - _state.Transactions.StagedBytes >= bytes;
+
+    /// <summary>Whether it <see cref="IsBehind"/> once further messages are applied.</summary>
+    public bool WouldBeBehind(long comingBytes) => Cache.UnwrittenBytes + comingBytes > _port.CacheBytes / 2;
+
+    /// <summary>A transaction has committed. It may exceed the cache, and has freed as much memory as it takes.
+    /// </summary>
+    public void NoteCommit(long bytes) => _commitBytes = Math.Max(_commitBytes, bytes);
 
     /// <summary>How much of a file a reader at an offset needs; null if it must go to another node.</summary>
     public int? ReadableBytes(Extent extent, ulong offset)
@@ -178,6 +190,8 @@ internal sealed class MessageStore : IMessageSink
     public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
     {
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
+        byte[]? offered = _offered;
+        _offered = null;
         Appended?.Invoke(key, end - position);
         if (end <= held)
             return;
@@ -187,9 +201,12 @@ internal sealed class MessageStore : IMessageSink
             MayLack = true;
         if (!Cache.HasUnwritten)
             _unwrittenSinceMicros = _clock.MonotonicMicros;
-        Cache.Add(key, position, header, messages);
+        Cache.Add(key, position, header, messages, offered);
         _trimmed.NoteAppend(end - position);
     }
+
+    /// <inheritdoc/>
+    public void Offer(byte[] array) => _offered = array;
 
     /// <inheritdoc/>
     public void Remove(Extent extent, LogIndex index)
@@ -214,6 +231,8 @@ internal sealed class MessageStore : IMessageSink
         // A result that waited for the next question could be hours old by then.
         if (_freeSpace.IsUnderWay)
             MeasureFreeSpace();
+        if (!IsBehind)
+            _commitBytes = 0;
         if (_flush.TryBegin(_held))
             AfterWrite(_flush.Run);
         if (_isWriting)

@@ -84,11 +84,21 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
         return false;
     }
 
+    private static bool HasCompressed(in StoreCommand command)
+    {
+        for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
+        {
+            if (steps.Field == TopicSteps.StepsFieldNumber && TopicCommand.KindOf(steps.Bytes).MayBeCompressed())
+                return true;
+        }
+        return false;
+    }
+
     // The work returns the command for the log, or null to refuse it.
     private Func<byte[], byte[]?>? WorkFor(in ReplyTarget target, in StoreCommand command)
     {
         // A caller with a key has been checked to be a member.
-        if (TopicCommand.HasStepOf(command, StepSender.Members))
+        if (HasCompressed(command))
             return target.Connection.Caller is null ? Verify : null;
         return TopicsToCompress(command) is { } topics ? CompressorOf(topics) : null;
     }

@@ -51,6 +51,14 @@ internal static partial class TopicLog
     [LoggerMessage(4425, LogLevel.Warning, "{Trouble}. {Cure}")]
     public static partial void LiveDataExceedsLimit(this ILogger logger, NodeId node, string trouble, string cure);
 
+    [LoggerMessage(4427, LogLevel.Warning,
+        "aborted the Kafka transaction of transactional.id '{Id}' after its transaction.timeout.ms of {Ms}")]
+    public static partial void TransactionTimedOut(this ILogger logger, NodeId node, string id, uint ms);
+
+    [LoggerMessage(4428, LogLevel.Warning,
+        "the Kafka transaction of transactional.id '{Id}' has committed without its messages for a deleted topic")]
+    public static partial void TransactionLostTopic(this ILogger logger, NodeId node, string id);
+
     [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
     public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);
 

@@ -89,6 +89,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
         _store.Appended = Reads.Waits.NoteAppend;
+        Transactions = new TransactionAdmission(replica, state, _store);
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
         _consumers = new ConsumerMonitor(state, options.Id, clock, logger);
@@ -99,6 +100,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     /// <summary>Compacts topics while this node leads.</summary>
     public Cleaner Cleaner { get; }
+
+    /// <summary>Decides which steps of Kafka's transactions this node appends while it leads.</summary>
+    public TransactionAdmission Transactions { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -239,7 +243,10 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         if (_leadership.Term != _node.Term)
             _leadership = (_node.Term, now);
         lock (_state.Lock)
+        {
             _state.SparesLeases = now - _leadership.SinceMicros < _port.LeaseGraceMicros;
+            _state.Transactions.Timers.Advance(_node.Term, now, _applied, _log.LastIndex);
+        }
     }
 
     /// <summary>Whether a valid command about topics may go into the log; refuses it if not.</summary>
@@ -248,7 +255,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         lock (_state.Lock)
         {
             bool isShort = _store.IsShortOfSpace;
-            if (!(isShort || _store.IsBehind)
+            // A staged batch goes to the disk only with its commit.
+            bool mustWait = _store.IsBehind && !TransactionRules.IsStage(new StoreCommand(command));
+            if (!(isShort || mustWait)
                 || new StoreCommand(command).ReadTopicSteps()?.Steps
                     .Any(step => step.Kind.IsPublish() || step.Kind.IsAppend()) != true)
                 return true;
@@ -387,7 +396,10 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
         var logTime = DateTimeOffset.FromUnixTimeMilliseconds((_clock.UnixMicros - _time.WallAheadMicros) / 1_000);
         IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), logTime);
-        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
+        TopicSummary summary = TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
+        summary.Transactions =
+            _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
+        return summary;
     }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;

@@ -13,6 +13,9 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
 
     public Topic Topic => topic;
 
+    /// <summary>By partition, how many offsets for it wait in Kafka's open transactions; never 0.</summary>
+    public Dictionary<uint, int> Holds { get; } = [];
+
     /// <summary>See <see cref="JobRules.ReplayerOf"/>.</summary>
     public string ReplayerName => field ??= JobRules.ReplayerOf(topic.Name, info.Name);
 
@@ -75,6 +78,8 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
     {
         ConsumerInfo copy = info.Clone();
         copy.Shared?.Jobs = Queue!.Describe();
+        foreach (uint partition in Holds.Keys)
+            copy.Positions[(int)partition].Held = !TransactionMutants.HeldOffsetsLookStable;
         return copy;
     }
 

@@ -37,6 +37,7 @@ internal static class KafkaOffsets
             else if (reply.Error == Error.None && (reply.Error = Check(state, topic, commit)) == Error.None)
             {
                 Change(state, topic, commit, timeMicros);
+                HeldOffsets.NotePlainCommit(state, topic, commit, index);
                 Retention.TrimToSize(state, topic, index, timeMicros);
             }
         }
@@ -93,7 +94,10 @@ internal static class KafkaOffsets
     {
         consumer.Kafka?.UsedMicros = timeMicros;
         foreach (ConsumerPosition position in consumer.Positions)
+        {
             position.Kafka?.Fence = 0;
+            position.Kafka?.SentIndex = 0;
+        }
     }
 
     private static KafkaCommit? Read(in StoreCommand command) =>
@@ -102,6 +106,13 @@ internal static class KafkaOffsets
             : null;
 
     private static Error Check(TopicState state, Topic topic, KafkaCommit commit)
+    {
+        Error error = CheckOffsets(state, topic, commit);
+        return error == Error.None ? HeldOffsets.CheckPlainCommit(topic, commit) : error;
+    }
+
+    /// <summary>Whether a topic and its consumer can take the offsets of a commit.</summary>
+    public static Error CheckOffsets(TopicState state, Topic topic, KafkaCommit commit)
     {
         bool isForAnother = commit.Files != 0 && commit.Files != topic.Files;
         if (isForAnother && state.HasVersion6 && !KafkaClientMutants.CommitsReachSuccessors)
@@ -158,11 +169,12 @@ internal static class KafkaOffsets
         bool isGone = commit.Kind == Kind.Expire
             ? KafkaGroupRules.IsUnused(topic.Settings, info, timeMicros) && MembersOf(state, info) == 0
             : commit.Kind == Kind.Forget && use.Expires && info.Positions.All(one => one.Kafka?.Uncommitted == true);
-        if (isGone)
+        if (isGone && consumer.Holds.Count == 0)
             state.Delete(topic, consumer);
     }
 
-    private static ConsumerInfo NewConsumer(Topic topic, string name) => new()
+    /// <summary>The consumer of a group that has committed nothing.</summary>
+    public static ConsumerInfo NewConsumer(Topic topic, string name) => new()
     {
         Name = name,
         Kafka = new KafkaConsumer { Expires = true },
@@ -177,7 +189,8 @@ internal static class KafkaOffsets
         },
     };
 
-    private static void Store(TopicState state, Topic topic, ConsumerPosition position, KafkaOffset one, ulong fence)
+    /// <summary>Stores one offset. The caller tells the digest.</summary>
+    public static void Store(TopicState state, Topic topic, ConsumerPosition position, KafkaOffset one, ulong fence)
     {
         position.Offset = one.Offset < 0 ? topic.Partitions[one.Partition].First : (ulong)one.Offset;
         Replace(state, position, new() { Uncommitted = one.Offset < 0, Fence = fence, Metadata = one.Metadata });

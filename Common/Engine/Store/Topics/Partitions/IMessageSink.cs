@@ -12,6 +12,14 @@ internal interface IMessageSink
     /// <param name="messages">What follows the header.</param>
     void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages);
 
+    /// <summary>
+    /// The messages of the next <see cref="Append"/> stand at the end of an array, behind room for their header. The
+    /// sink may keep that array, and change it.
+    /// </summary>
+    void Offer(byte[] array)
+    {
+    }
+
     /// <summary>The command at an index has removed an extent.</summary>
     void Remove(Extent extent, LogIndex index);
 }

@@ -28,6 +28,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, result);
                 break;
+            case var kind when kind.IsStage():
+                result.Staged = new TransactionSteps(state, index, timeMicros)
+                    .Stage(topic.Partitions[step.Partition], step, messages.Of(step), batches);
+                return result;
             case var kind when kind.IsAppend():
                 Append(topic.Partitions[result.Partition = step.Partition], step, messages.Of(step), result);
                 break;

@@ -30,6 +30,14 @@ internal sealed class TopicDigest
             Settle();
     }
 
+    /// <summary>Hashes a new entry at once. It may be large, so it must neither pile up nor outlive its removal.
+    /// </summary>
+    public void AddImmutable(TopicEntry entry, ReadOnlySpan<byte> record)
+    {
+        entry.DigestTerm = KvDigest.OfEntry(default, record);
+        _sum += entry.DigestTerm;
+    }
+
     /// <summary>An entry is gone.</summary>
     public void Remove(TopicEntry entry)
     {

@@ -40,8 +40,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         }
     }
 
-    /// <summary>The errors of jobs. All else of topics has fixed limits.</summary>
-    public long UsedBytes => (long)ErrorCopies * _state.JobErrorBytes;
+    /// <summary>The errors of jobs, and Kafka's open transactions. All else of topics has fixed limits.</summary>
+    public long UsedBytes => ((long)ErrorCopies * _state.JobErrorBytes) + _state.Transactions.StagedBytes;
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins
@@ -49,17 +49,24 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         get
         {
             lock (_state.Lock)
-                return [.. _state.Topics.Select(topic => new SlotPin(topic.Slot, "topic", topic.Name))];
+                return [.. _state.Topics.Select(one => new SlotPin(one.Slot, "topic", one.Name)), .. Transactions.Pins];
         }
     }
 
     private TopicConditions Conditions => field ??= new(_state, slots);
+
+    private TransactionMachine Transactions => field ??= new(_state, slots);
+
+    /// <inheritdoc/>
+    public long GrowthBytes(in StoreCommand command, bool looksUp) => TransactionRules.GrowthOf(command);
 
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
     {
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Validate(command, out message);
+        if (command.Operation == Operation.KafkaTransaction)
+            return TransactionMachine.Validate(command, out message);
         if (command.Operation == Operation.EnableVersion)
             return ValidateSwitch(command, out message);
         TopicSteps? steps = _validated.Read(command, out StepMessages messages);
@@ -77,6 +84,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         if (command.Operation == Operation.KafkaCommit)
             return KafkaOffsets.Apply(_state, index, timeMicros, command, response);
+        if (command.Operation == Operation.KafkaTransaction)
+            return Transactions.Apply(index, timeMicros, command, response);
         if (command.Operation == Operation.EnableVersion && ValidateSwitch(command, out _) != Code.Ok)
             return Code.BadRequest;
         if (command.Operation == Operation.EnableVersion || command.Bytes.SequenceEqual(TopicCommand.NewRules))
@@ -114,6 +123,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Answers a TOPIC_QUERY. A replica answers a TOPIC_FETCH itself, from its files.</summary>
     public Code Query(in StoreCommand command, IBufferWriter<byte> response, out string message)
     {
+        if (command.Operation == Operation.KafkaTransactionQuery)
+            return Transactions.Query(command, response, out message);
         if (command.Operation != Operation.TopicQuery
             || TopicQuery.Parser.ParseOrNull(command.TopicBody) is not { } query)
         {
@@ -142,6 +153,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>Adds the commands that remove old messages, and that end the leases and delays that are over.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
+        Transactions.AddDue(commands);
         if (_state.LastId == 0 || slots.IsUnbound)
             return;
         lock (_state.Lock)
@@ -281,6 +293,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.ListErrors(query.ErrorsOf) ?? [] } };
         foreach (ConsumerInfo consumer in info.Consumers)
             KafkaOffsets.Describe(_state, consumer, withMetadata: isNamed);
+        info.HasOpenTransactions = _state.Transactions.Open.Count > 0;
+        if (query is { EndsInDoubt: true, Prefix: false })
+            TransactionQueries.MarkEndsInDoubt(_state, info);
         if (query.Search is { } search && search.Partition < topic.Partitions.Length)
             info.Found = topic.Partitions[search.Partition].Search(search);
         if (query.Check is { Batch: { } batch } check && check.Partition < topic.Partitions.Length)

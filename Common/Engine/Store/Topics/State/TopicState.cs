@@ -16,7 +16,12 @@ internal sealed class TopicState
     private Rules? _rules;
 
     /// <summary>Starts without topics.</summary>
-    public TopicState() => (Producers, KafkaProducers) = (new Producers(Digest), new KafkaProducers(Digest));
+    public TopicState()
+    {
+        Producers = new Producers(Digest);
+        KafkaProducers = new KafkaProducers(Digest);
+        Transactions = new TransactionTable(this);
+    }
 
     /// <summary>The settings of a topic that names none.</summary>
     public static TopicSettings Defaults => new()
@@ -75,6 +80,9 @@ internal sealed class TopicState
     /// <summary>The same for Kafka's.</summary>
     public KafkaProducers KafkaProducers { get; }
 
+    /// <summary>Kafka's transactions.</summary>
+    public TransactionTable Transactions { get; }
+
     /// <summary>What this node remembers of deleted topics.</summary>
     public DeletedTopics Deleted { get; } = new();
 
@@ -131,6 +139,9 @@ internal sealed class TopicState
 
     /// <summary>Finds a topic.</summary>
     public Topic? Find(string name) => _byName.GetValueOrDefault(name);
+
+    /// <summary>Finds a topic of users by its <see cref="Topic.Files"/>.</summary>
+    public Topic? FindByFiles(ulong files) => _byFiles.GetValueOrDefault(files) is { Owner: null } topic ? topic : null;
 
     /// <summary>Finds an extent.</summary>
     public Extent? Find(ExtentKey key) =>
@@ -280,6 +291,7 @@ internal sealed class TopicState
         if (topic.Companion is not null)
             RemoveFiles(topic.Companion, index);
         KafkaProducers.Forget(topic);
+        Transactions.ForgetSequences(topic, index);
         _byName.Remove(topic.Name);
         PartitionCount -= topic.Partitions.Length;
     }
@@ -426,6 +438,7 @@ internal sealed class TopicState
         }
         MemberCount = 0;
         KafkaProducers.NoteRestore(timeMicros);
+        Transactions.BeginNewCluster();
     }
 
     /// <summary>The entries of a snapshot, in the order in which <see cref="TryLoad"/> needs them.</summary>
@@ -437,7 +450,7 @@ internal sealed class TopicState
             .. Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Blocks),
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
         ];
-        entries = entries.Concat(KafkaProducers.All);
+        entries = entries.Concat(KafkaProducers.All).Concat(Transactions.All);
         if (!TopicMutants.JobsOutsideSnapshot)
         {
             entries = entries.Concat(
@@ -453,6 +466,7 @@ internal sealed class TopicState
         _byFiles.Clear();
         Producers.Clear();
         KafkaProducers.Clear();
+        Transactions.Clear();
         Digest.Clear();
         Unread.Clear();
         JobCount = 0;
@@ -496,6 +510,10 @@ internal sealed class TopicState
             case { Producer: { Sequences.Count: > 0 } producer }:
                 Producers.Load(producer);
                 return true;
+            case { TransactionalId: { } id }:
+                return Transactions.TryLoad(id);
+            case { BodyCase: Body.Staged } record:
+                return Transactions.TryLoadStaged(record);
             case { KafkaProducerTimes: { } times }:
                 KafkaProducers.Load(times);
                 return true;

@@ -1,0 +1,66 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>The contents of a Kafka transaction that has not ended.</summary>
+internal sealed class OpenTransaction
+{
+    private readonly Dictionary<PartitionKey, (long Count, long Bytes)> _partitions = [];
+    private readonly Dictionary<ulong, long> _topicBytes = [];
+
+    // For each batch, how many messages the transaction has before it in its partition.
+    private readonly Dictionary<(PartitionKey Partition, uint Sequence, uint Count), long> _positions = [];
+
+    /// <summary>In the order of their commands.</summary>
+    public List<StagedEntry> Entries { get; } = [];
+
+    /// <summary>The partitions for which it has messages.</summary>
+    public IReadOnlyCollection<PartitionKey> Partitions => _partitions.Keys;
+
+    /// <summary>The callers that have sent its offsets.</summary>
+    public HashSet<(string Group, KafkaCaller Caller)> Members { get; } = [];
+
+    /// <summary>The sum of <see cref="StagedEntry.Bytes"/>.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>When <see cref="TransactionTimers"/> first saw it in this term. Not replicated.</summary>
+    public long? SeenMicros { get; set; }
+
+    public void Add(StagedEntry entry)
+    {
+        Entries.Add(entry);
+        Bytes += entry.Bytes;
+        if (entry.Offsets is { } offsets)
+        {
+            Members.Add((offsets.Group, offsets.Caller));
+            return;
+        }
+        PartitionKey key = entry.Partition;
+        (long count, long bytes) = _partitions.GetValueOrDefault(key);
+        if (entry.BatchCount > 0)
+            _positions[(key, entry.Sequence, entry.BatchCount)] = count;
+        long storedBytes = BatchFrame.HeaderBytes + entry.Summary.Length;
+        _partitions[key] = (count + entry.Summary.Count, bytes + storedBytes);
+        _topicBytes[key.Files] = _topicBytes.GetValueOrDefault(key.Files) + storedBytes;
+    }
+
+    /// <summary>The offset that a batch would get by a commit now; null unless exactly that batch is staged.</summary>
+    public ulong? OffsetOf(Partition partition, uint sequence, uint count) =>
+        _positions.TryGetValue((PartitionKey.Of(partition), sequence, count), out long position)
+            ? partition.End + (ulong)position
+            : null;
+
+    /// <summary>Whether a topic's size limit would remove its first messages at the commit, if it had more.</summary>
+    public bool WouldOutgrow(Partition partition, int addedBytes)
+    {
+        Topic topic = partition.Topic;
+        TopicSettings settings = topic.Settings;
+        if (settings.Bytes == 0 || settings.Compact || settings.UntilConsumed || topic.Queues.Count > 0)
+            return false;
+        (long stagedBytes, ulong limitBytes) = settings.HasPartitionBytes
+            ? (_partitions.GetValueOrDefault(PartitionKey.Of(partition)).Bytes, settings.PartitionBytes)
+            : (_topicBytes.GetValueOrDefault(topic.Files), settings.Bytes);
+        // One batch may exceed the limit, as it may without a transaction.
+        return stagedBytes > 0 && (ulong)(stagedBytes + BatchFrame.HeaderBytes + addedBytes) > limitBytes;
+    }
+}

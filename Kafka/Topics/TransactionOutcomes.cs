@@ -1,0 +1,68 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+using Verdict = Chorus.Common.Protocol.TransactionReply.Types.Verdict;
+
+namespace Chorus.Kafka.Topics;
+
+/// <summary>What transactional producers are told. docs/design/transactions.md gives the reason for each error.
+/// </summary>
+internal static class TransactionOutcomes
+{
+    public static readonly KafkaOutcome Sharded = new(
+        KafkaError.TransactionalIdAuthorizationFailed,
+        "a sharded store has no Kafka transactions; remove transactional.id, or use a cluster that is not sharded");
+
+    public static KafkaOutcome Of(string id, TransactionReply reply) => reply.Verdict switch
+    {
+        Verdict.Ok => default,
+        Verdict.Stale => new(KafkaError.ConcurrentTransactions),
+        Verdict.Sharded => Sharded,
+        Verdict.OffsetsRefused => new((KafkaError)reply.GroupError),
+        Verdict.UnknownId => About(
+            id, KafkaError.InvalidProducerIdMapping,
+            "the cluster was restored, or has dropped the idle id; abort, or start a new producer"),
+        Verdict.Fenced => About(
+            id, KafkaError.ProducerFenced, "a newer producer has taken the id; give each running producer its own"),
+        Verdict.TimedOut => About(
+            id, KafkaError.ProducerFenced,
+            "the transaction has timed out; start a new producer, and commit sooner or raise transaction.timeout.ms"),
+        Verdict.NotOpen => About(id, KafkaError.InvalidTxnState, "no transaction is open"),
+        Verdict.OutOfOrder => About(
+            id, KafkaError.OutOfOrderSequenceNumber, "the batch does not follow the one before; abort"),
+        Verdict.TooLarge => About(
+            id, KafkaError.PolicyViolation, $"{TransactionRules.TooLargeText}; abort, and commit more often"),
+        Verdict.ExceedsTopic => About(
+            id, KafkaError.PolicyViolation,
+            "the transaction is larger than a topic's size limit, which would remove a part of it at once; abort, and "
+            + "commit more often or raise the limit"),
+        Verdict.TopicFull => About(
+            id, KafkaError.PolicyViolation,
+            "a topic is full of messages that are not consumed yet; run its consumers, or raise its size"),
+        _ => About(
+            id, KafkaError.PolicyViolation,
+            $"a cluster can have {TransactionRules.IdsMax} open transactions, whose producers use "
+            + $"{TransactionRules.SequencesMax} partitions in all; use fewer producers"),
+    };
+
+    /// <summary>Whether the leader has refused a command for a reason that no retry ends.</summary>
+    public static bool IsLasting(in ClientResult result) => LacksVersion(result) || result.Code == Code.TooLarge
+        || RefusalReason.IsMemoryFull(result.Code, result.Payload.Span);
+
+    /// <summary>Whether the cluster cannot use transactions yet. A leader of 0.6.0 calls their steps malformed.
+    /// </summary>
+    public static bool LacksVersion(in ClientResult result) => result.Code == Code.BadRequest
+        || (result.Code == Code.Refused && result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion));
+
+    /// <summary>The leader's refusal, as an error at which clients abort.</summary>
+    public static KafkaOutcome RefusalOf(string id, in ClientResult result) =>
+        About(id, KafkaError.PolicyViolation, $"{result.Message}. {result.Cure}");
+
+    /// <summary>The same outcome for a request that predates PRODUCER_FENCED.</summary>
+    public static KafkaOutcome WithOldFencing(KafkaOutcome outcome) =>
+        outcome.Error == KafkaError.ProducerFenced ? outcome with { Error = KafkaError.InvalidProducerEpoch } : outcome;
+
+    /// <summary>An error whose cause names the id.</summary>
+    public static KafkaOutcome About(string id, KafkaError error, string text) =>
+        new(error, $"transactional id {TransactionRules.Show(id)}: {text}");
+}

@@ -1,0 +1,190 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Groups;
+using Chorus.Kafka.Port;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+
+namespace Chorus.Kafka.Transactions;
+
+/// <summary>Answers the requests of transactional producers, except Produce.</summary>
+/// <param name="client">The way to the store.</param>
+/// <param name="groups">The same for the rules of groups.</param>
+/// <param name="produce">Takes the batches.</param>
+/// <param name="ownStatus">The last status of this replica; null before the first.</param>
+internal sealed class KafkaTransactions(
+    ICommandClient client, IKafkaGroupStore groups, KafkaProduce produce, Func<Status?> ownStatus)
+{
+    /// <summary>Adds the requests that only transactional producers send.</summary>
+    public void AddTo(KafkaPort port)
+    {
+        port.Add(KafkaApi.AddPartitionsToTxn, AddPartitionsToTxnRequest.Read, AddPartitionsAsync);
+        port.Add(KafkaApi.AddOffsetsToTxn, AddOffsetsToTxnRequest.Read, AddGroupAsync);
+        port.Add(KafkaApi.TxnOffsetCommit, TxnOffsetCommitRequest.Read, AddOffsetsAsync);
+        port.Add(KafkaApi.EndTxn, EndTxnRequest.Read, EndAsync);
+    }
+
+    /// <summary>Answers FindCoordinator. Only its response can tell a client why there are no transactions.</summary>
+    public async Task<FindCoordinatorResponse> FindCoordinatorAsync(FindCoordinatorRequest request, KafkaCall call)
+    {
+        KafkaCluster cluster = await call.Connection.Port.Store.DescribeAsync(call.Closed).ConfigureAwait(false);
+        string? allowed = Array.Find(
+            request.CoordinatorKeys, id => TransactionRules.IsId(id) && call.Has(Rights.Write, id));
+        KafkaOutcome support = allowed is null ? default : await CheckSupportAsync(allowed).ConfigureAwait(false);
+        if (support.Error == KafkaError.CoordinatorNotAvailable)
+            call.Unreachable();
+        else if (support.Error != KafkaError.None)
+            support = KafkaCoordinators.RefuseTransactions(request, call, support.Message!);
+        return KafkaCoordinators.Answer(request, cluster.Leader, id =>
+        {
+            KafkaOutcome access = KafkaProduce.CheckTransactionalId(call, id);
+            return access.Error == KafkaError.None ? support : access;
+        });
+    }
+
+    /// <summary>Answers an InitProducerId that has a transactional id.</summary>
+    public async Task<InitProducerIdResponse> InitAsync(InitProducerIdRequest request, KafkaCall call)
+    {
+        var asking = new TransactionalProducer(request.TransactionalId!, request.ProducerId, request.ProducerEpoch);
+        KafkaError access = KafkaProduce.CheckTransactionalId(call, asking.Id).Error;
+        if (access != KafkaError.None)
+            return new(access);
+        (KafkaOutcome outcome, TransactionalProducer producer) =
+            await ConnectionOf(call).InitAsync(asking, request.TransactionTimeoutMs).ConfigureAwait(false);
+        return Report(call, outcome, request.KnowsProducerFenced) switch
+        {
+            KafkaError.None => new(KafkaError.None, producer.ProducerId, producer.Epoch),
+            // There is no transaction to abort, and librdkafka would retry for ever.
+            KafkaError.PolicyViolation => new(KafkaError.TransactionalIdAuthorizationFailed),
+            var error => new(error),
+        };
+    }
+
+    // These responses have no room for a cause, so it goes to the log.
+    private static KafkaError Report(KafkaCall call, KafkaOutcome outcome, bool knowsProducerFenced)
+    {
+        if (outcome.Message is { } cause)
+            call.Connection.LogRefusal($"Kafka {call.Api.Name}", cause);
+        call.HangsUp |= outcome.Error == KafkaError.CoordinatorNotAvailable;
+        return knowsProducerFenced ? outcome.Error : TransactionOutcomes.WithOldFencing(outcome).Error;
+    }
+
+    private static KafkaError CheckAccess(KafkaCall call, TxnOffsetCommitRequest request, string group)
+    {
+        KafkaError error = KafkaProduce.CheckTransactionalId(call, request.TransactionalId).Error;
+        if (error == KafkaError.None)
+            error = (KafkaError)KafkaGroups.Check(call, Rights.Write, group);
+        if (error == KafkaError.None && !request.Topics.All(topic => call.Allows(Rights.Write, topic.Name)))
+            error = KafkaError.TopicAuthorizationFailed;
+        return error;
+    }
+
+    private static IEnumerable<KafkaPartition> PartitionsOf(TxnOffsetCommitRequest.Topic topic) =>
+        topic.Partitions.Select(one => new KafkaPartition(topic.Name, KafkaOffsetRequests.OffsetOf(new(
+            one.PartitionIndex, one.CommittedOffset, one.CommittedLeaderEpoch, CommitTimestamp: -1,
+            one.CommittedMetadata))));
+
+    private async Task<KafkaOutcome> CheckSupportAsync(string id)
+    {
+        Status? status = ownStatus();
+        if (status is { IsSharded: true })
+            return TransactionOutcomes.Sharded;
+        if (status?.EnabledCommandVersion >= CommandVersions.Transactions)
+            return default;
+        var probe = new KafkaTransactionStep { Kind = KafkaTransactionStep.Types.Kind.Probe };
+        ClientResult result = await client.WriteAsync(TransactionRules.Write(id, probe)).ConfigureAwait(false);
+        if (result.IsAnswer)
+            return TransactionOutcomes.Of(id, TransactionReply.Parser.ParseFrom(result.Payload.Span));
+        if (!TransactionOutcomes.LacksVersion(result))
+            return new(KafkaError.CoordinatorNotAvailable, result.Message);
+        string cause = result.Code == Code.BadRequest
+            ? "its leader runs an older release. Upgrade all servers"
+            : $"{result.Message}. {result.Cure}";
+        return new(KafkaError.PolicyViolation, $"this cluster has no Kafka transactions yet: {cause}");
+    }
+
+    // The state keeps no list of a transaction's partitions, since it learns them from the batches.
+    private async Task<AddPartitionsToTxnResponse> AddPartitionsAsync(AddPartitionsToTxnRequest request, KafkaCall call)
+    {
+        var producer = new TransactionalProducer(
+            request.V3AndBelowTransactionalId, request.V3AndBelowProducerId, request.V3AndBelowProducerEpoch);
+        bool isAllowed = request.V3AndBelowTopics.All(topic => call.Allows(Rights.Write, topic.Name));
+        KafkaError access = isAllowed ? KafkaError.None : KafkaError.OperationNotAttempted;
+        KafkaError error = await BeginAsync(call, producer, access, request.KnowsProducerFenced).ConfigureAwait(false);
+        return new(Array.ConvertAll(request.V3AndBelowTopics, topic =>
+        {
+            bool isDenied = error == KafkaError.OperationNotAttempted && !call.Has(Rights.Write, topic.Name);
+            KafkaError own = isDenied ? KafkaError.TopicAuthorizationFailed : error;
+            return new AddPartitionsToTxnResponse.Topic(
+                topic.Name, [.. topic.Partitions.Select(one => new AddPartitionsToTxnResponse.Partition(one, own))]);
+        }));
+    }
+
+    private async Task<AddOffsetsToTxnResponse> AddGroupAsync(AddOffsetsToTxnRequest request, KafkaCall call)
+    {
+        var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
+        var access = (KafkaError)KafkaGroups.Check(call, Rights.Write, KafkaGroupNames.NameOf(request.GroupId));
+        return new(await BeginAsync(call, producer, access, request.KnowsProducerFenced).ConfigureAwait(false));
+    }
+
+    private async Task<KafkaError> BeginAsync(
+        KafkaCall call, TransactionalProducer producer, KafkaError access, bool knowsProducerFenced)
+    {
+        KafkaError idAccess = KafkaProduce.CheckTransactionalId(call, producer.Id).Error;
+        if (idAccess != KafkaError.None)
+            return idAccess;
+        if (access != KafkaError.None)
+        {
+            ConnectionOf(call).NoteFailedBegin(producer);
+            return access;
+        }
+        KafkaOutcome outcome = await ConnectionOf(call).BeginAsync(producer, call.Place).ConfigureAwait(false);
+        return Report(call, outcome, knowsProducerFenced);
+    }
+
+    private async Task<TxnOffsetCommitResponse> AddOffsetsAsync(TxnOffsetCommitRequest request, KafkaCall call)
+    {
+        var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
+        string group = KafkaGroupNames.NameOf(request.GroupId);
+        KafkaError error = CheckAccess(call, request, group);
+        if (error == KafkaError.None)
+        {
+            KafkaCaller caller =
+                KafkaMemberRequests.CallerOf(request.GenerationId, request.MemberId, request.GroupInstanceId);
+            KafkaOutcome outcome = await ConnectionOf(call)
+                .AddOffsetsAsync(producer, group, caller, [.. request.Topics.SelectMany(PartitionsOf)], call.Place)
+                .ConfigureAwait(false);
+            error = Report(call, outcome, knowsProducerFenced: false);
+        }
+        if (error == KafkaError.ConcurrentTransactions)
+        {
+            error = request.RetriesWhileLoading
+                ? KafkaError.CoordinatorLoadInProgress
+                : KafkaError.UnknownTopicOrPartition;
+        }
+        return new(Array.ConvertAll(request.Topics, topic => new OffsetCommitResponse.Topic(
+            topic.Name,
+            [.. topic.Partitions.Select(one => new OffsetCommitResponse.Partition(one.PartitionIndex, error))])));
+    }
+
+    private async Task<EndTxnResponse> EndAsync(EndTxnRequest request, KafkaCall call)
+    {
+        var producer = new TransactionalProducer(request.TransactionalId, request.ProducerId, request.ProducerEpoch);
+        KafkaError access = KafkaProduce.CheckTransactionalId(call, producer.Id).Error;
+        if (access != KafkaError.None)
+            return new(access);
+        KafkaOutcome outcome =
+            await ConnectionOf(call).EndAsync(producer, request.Committed, call.Place).ConfigureAwait(false);
+        return new(Report(call, outcome, request.KnowsProducerFenced));
+    }
+
+    private TransactionConnection ConnectionOf(KafkaCall call)
+    {
+        KafkaConnection connection = call.Connection;
+        // On other systems the socket's answer is wrong if the connection's reader takes a request meanwhile.
+        bool HasClientClosed() => connection.Closed.IsCancellationRequested
+            || (OperatingSystem.IsLinux() && connection.Abandonment.HasClientClosed());
+        BatchStager stager = produce.StagerOf(call);
+        return connection.State(() => new TransactionConnection(client, groups, stager, HasClientClosed));
+    }
+}
