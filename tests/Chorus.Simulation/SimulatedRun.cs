@@ -76,6 +76,8 @@ internal sealed class SimulatedRun
             return Buckets.BucketScenario.Run(seed, options);
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
+        if (Plan.KindOf(seed) == RunKind.Transactions)
+            return Transactions.TransactionRun.Run(seed, options);
         if (Plan.KindOf(seed) is not (
             RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction))
             return Shards.ShardedRun.Run(seed, options);

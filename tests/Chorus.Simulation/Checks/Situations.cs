@@ -159,6 +159,21 @@ internal enum Situation : byte
     CommitOverEviction,
     CommitOverPause,
 
+    // In runs with Kafka's transactions.
+    StagedBatchRepeated,
+    ForgottenSequenceResumed,
+    CompressedBatchStaged,
+    TransactionTooLarge,
+    TransactionTimedOut,
+    OpenTransactionFenced,
+    OpenTransactionInBackup,
+    TransactionalIdDropped,
+    EpochsUsedUp,
+    CommitSkippedDeletedTopic,
+    HeldOffsetAwaited,
+    ResetOfHeldOffsetsRefused,
+    EndInDoubt,
+
     // In runs with compacted topics.
     PassEnded,
     PassResumedByAnotherLeader,
@@ -189,7 +204,8 @@ internal sealed class Situations
         < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
         < Situation.MemberLeft => RunKind.ShardedTopics,
         < Situation.ProducerResumed => RunKind.KafkaGroups,
-        < Situation.PassEnded => RunKind.KafkaClients,
+        < Situation.StagedBatchRepeated => RunKind.KafkaClients,
+        < Situation.PassEnded => RunKind.Transactions,
         _ => RunKind.Compaction,
     });
 

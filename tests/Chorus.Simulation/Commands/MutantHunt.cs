@@ -56,7 +56,7 @@ internal static class MutantSwitch
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
         typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
-        typeof(CompactionMutants), typeof(HealthMutants),
+        typeof(CompactionMutants), typeof(HealthMutants), typeof(TransactionMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -73,6 +73,7 @@ internal static class MutantSwitch
         RunKind.Compaction => NamesIn(typeof(CompactionMutants)),
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),
+        RunKind.Transactions => NamesIn(typeof(TransactionMutants)),
         RunKind.Bucket => NamesIn(typeof(BucketMutants)),
         RunKind.History => NamesIn(typeof(ReadMutants)),
         _ => [OfShardedTopics],

@@ -72,8 +72,8 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
             await reader.CatchUpAsync(() => world.DelayAsync(20_000));
     }
 
-    // Its messages are left out, since the files of a backup are not simulated.
-    private static Action<KvStateMachine> BackupOf(SimulatedGroup lost, int commands, long restoredMicros) => state =>
+    /// <summary>Its messages are left out, since the files of a backup are not simulated.</summary>
+    public static Action<KvStateMachine> BackupOf(SimulatedGroup lost, int commands, long restoredMicros) => state =>
     {
         lost.Context.Backup?.Invoke(state);
         var last = new LogIndex(0);

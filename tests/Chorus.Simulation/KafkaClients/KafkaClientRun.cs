@@ -1,4 +1,3 @@
-using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
@@ -40,16 +39,8 @@ internal sealed class KafkaClientRun
         SimulatedStore.OnOwnThread(() =>
         {
             KafkaClientRun run = new(seed, options);
-            string? failure = null;
-            try
-            {
-                run.RunAll();
-            }
-            catch (Exception error)
-            {
-                failure = error is Violation ? error.Message : $"a client, a door or the simulator: {error}";
-            }
-            result = run.Result(seed, failure);
+            result = run._world.ResultOf(
+                run.RunAll, () => new() { Writes = run._world.Messages.Delivered, Strikes = run._strikes });
         });
         return result!;
     }
@@ -109,17 +100,4 @@ internal sealed class KafkaClientRun
         }
         Strike(meanMicros);
     });
-
-    private SimulationResult Result(ulong seed, string? failure)
-    {
-        var summary = new RunSummary
-        {
-            SimulatedSeconds = _world.Events.Now / 1e6,
-            Events = _world.Events.Executed,
-            Writes = _world.Messages.Delivered,
-            Strikes = _strikes,
-        };
-        return new SimulationResult(
-            seed, failure, _world.Trace.Hash, summary, failure is null ? [] : [.. _world.Trace.Tail()], _world.Seen);
-    }
 }

@@ -83,6 +83,25 @@ internal sealed class KafkaWorld
     /// <summary>Whether the cluster may use command version 5.</summary>
     public bool HasVersion5 => Math.Max(FoundingVersion, Cluster.State.Topics.EnabledVersion) >= 5;
 
+    /// <summary>Plays a run in this world.</summary>
+    /// <param name="play">Throws at a violation.</param>
+    /// <param name="summarize">What the run has counted by its end.</param>
+    public SimulationResult ResultOf(Action play, Func<RunSummary> summarize)
+    {
+        string? failure = null;
+        try
+        {
+            play();
+        }
+        catch (Exception error)
+        {
+            failure = error is Violation ? error.Message : $"a client, a door or the simulator: {error}";
+        }
+        RunSummary summary = summarize() with { SimulatedSeconds = Events.Now / 1e6, Events = Events.Executed };
+        return new SimulationResult(
+            Store.World.Seed, failure, Trace.Hash, summary, failure is null ? [] : [.. Trace.Tail()], Seen);
+    }
+
     /// <summary>Waits in simulated time.</summary>
     public Task DelayAsync(long micros)
     {

@@ -83,6 +83,12 @@ internal sealed class Plan
     /// <summary>Higher seeds run Kafka's clients while their topic and their cluster are replaced.</summary>
     public const ulong LastSeedWithoutKafkaClients = 5_000_000;
 
+    /// <summary>The million after this seed runs Kafka's transactions.</summary>
+    public const ulong LastSeedWithoutTransactions = 6_000_000;
+
+    /// <summary>The end of that million.</summary>
+    public const ulong LastTransactionSeed = 7_000_000;
+
     /// <summary>Higher seeds run Loggers that upload to a bucket: see <see cref="Buckets.BucketRun"/>.</summary>
     public const ulong LastSeedWithoutBucket = 1_000_000_000;
 
@@ -241,6 +247,8 @@ internal sealed class Plan
             : new Plan(random, seed);
         if (seed % LastUnshardedSeed > LastSeedWithoutRestartSnapshots && plan.State.KnowsEdits)
             plan.RestartBytes = random.Pick([0L, 1, 1, 3_000]);
+        if (KindOf(seed) == RunKind.Transactions && random.Chance(0.3))
+            (plan.ManagesResources, plan.MemoryQuotaBytes) = (true, 16_000);
         return plan;
     }
 
@@ -268,6 +276,7 @@ internal sealed class Plan
         <= LastUnshardedTopicSeed => RunKind.Compaction,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
         <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
+        > LastSeedWithoutTransactions and <= LastTransactionSeed => RunKind.Transactions,
         <= LastSeedWithoutBucket => RunKind.KafkaClients,
         <= LastSeedWithoutHistory => RunKind.Bucket,
         _ => RunKind.History,
@@ -312,10 +321,10 @@ internal sealed class Plan
     public long SkewMicrosMax { get; } = 3_600_000_000;
 
     /// <summary>Whether replicas measure their state and act on full disks.</summary>
-    public bool ManagesResources { get; private init; }
+    public bool ManagesResources { get; private set; }
 
     /// <summary>The memory quota of every replica; 0: none.</summary>
-    public long MemoryQuotaBytes { get; }
+    public long MemoryQuotaBytes { get; private set; }
 
     /// <summary>Voters at the beginning.</summary>
     public int Voters { get; }
@@ -418,6 +427,7 @@ internal enum RunKind
     ShardedTopics,
     KafkaGroups,
     KafkaClients,
+    Transactions,
     Bucket,
     History,
 }

@@ -22,7 +22,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     };
 
     private static readonly RunKind[] Kinds =
-        [RunKind.Topics, RunKind.Compaction, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
+    [
+        RunKind.Topics, RunKind.Compaction, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients,
+        RunKind.Transactions,
+    ];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
 
@@ -37,6 +40,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Kafka_groups_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.KafkaGroups, 5)[Situation.SessionEnded]);
+
+    [Fact]
+    public void Kafka_transactions_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Transactions, 15)[Situation.StagedBatchRepeated]);
 
     [Fact]
     public void Kafka_clients_go_on_in_every_cell_of_the_table()
@@ -75,6 +82,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(RunKind.Topics)]
     [InlineData(RunKind.Compaction)]
     [InlineData(RunKind.KafkaClients)]
+    [InlineData(RunKind.Transactions)]
     internal void A_seed_means_the_same_run(RunKind kind) =>
         Assert.Equal(Run(kind, 1).TraceHash, Run(kind, 1).TraceHash);
 
@@ -85,6 +93,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(nameof(RunKind.ShardedTopics), 40)]
     [InlineData(nameof(RunKind.KafkaGroups), 60)]
     [InlineData(nameof(RunKind.KafkaClients), 200)]
+    [InlineData(nameof(RunKind.Transactions), 300)]
     public void A_long_sweep_meets_every_situation(string name, int seeds)
     {
         RunKind kind = Enum.Parse<RunKind>(name);
@@ -141,6 +150,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
             RunKind.Compaction => Plan.LastSeedWithoutCompaction,
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
             RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
+            RunKind.Transactions => Plan.LastSeedWithoutTransactions,
             _ => Plan.LastSeedWithoutKafkaClients,
         },
         new SimulationOptions());
