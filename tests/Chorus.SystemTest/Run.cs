@@ -53,6 +53,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="StreamizScenario"/> runs in its place.</summary>
     public bool HasStreamiz { get; init; }
 
+    /// <summary>Whether Streamiz uses transactions, or else <see cref="TransactionScenario"/> runs.</summary>
+    public bool HasTransactions { get; init; }
+
     /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
     public bool HasQueues { get; init; }
 
@@ -63,7 +66,7 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     public bool IsUnattended { get; init; }
 
     /// <summary>Whether the ports do without TLS and tokens.</summary>
-    public bool HasPlainPorts => HasBucket || HasStreamiz || (HasKafka && seed % 2 == 0);
+    public bool HasPlainPorts => HasBucket || HasStreamiz || HasTransactions || (HasKafka && seed % 2 == 0);
 
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }

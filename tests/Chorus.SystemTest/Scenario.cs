@@ -31,6 +31,7 @@ internal sealed class Scenario(Run run, World world)
                 "the scenario",
                 run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
                 : run.HasStreamiz ? new StreamizScenario(run, world).PlayAsync
+                : run.HasTransactions ? new TransactionScenario(run, world).PlayAsync
                 : run.HasKafka ? new KafkaScenario(run, world).PlayAsync
                 : run.IsUnattended ? () => UnattendedScenario.PlayAsync(run, world)
                 : run.HasBucket ? new BucketScenario(run, world).PlayAsync

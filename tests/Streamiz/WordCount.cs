@@ -1,7 +1,7 @@
 // Counts the words of the topic "lines" with Streamiz, for scripts/system-test --streamiz. It is a file-based program
 // outside the solution, because Streamiz brings RocksDB and its own version of Confluent.Kafka.
 //
-//     WordCount BROKERS STATE-FOLDER COUNTS-FILE
+//     WordCount BROKERS STATE-FOLDER COUNTS-FILE at-least-once|exactly-once
 //
 // While it runs, it keeps writing its table to COUNTS-FILE as JSON. SIGTERM stops it.
 #:package Streamiz.Kafka.Net@1.8.2
@@ -38,6 +38,12 @@ var config = new StreamConfig<StringSerDes, StringSerDes>
         .AddConsole(console => console.LogToStandardErrorThreshold = LogLevel.Trace)
         .AddSimpleConsole(format => (format.TimestampFormat, format.UseUtcTimestamp) = ("HH:mm:ss.fff ", true))),
 };
+if (args[3] == "exactly-once")
+{
+    config.Guarantee = ProcessingGuarantee.EXACTLY_ONCE;
+    // The successor of a killed instance waits for this long.
+    config.SessionTimeoutMs = 10_000;
+}
 var changelogSettings = new Dictionary<string, string> { ["max.compaction.lag.ms"] = "1000" };
 var builder = new StreamBuilder();
 builder.Stream<string, string>("lines")

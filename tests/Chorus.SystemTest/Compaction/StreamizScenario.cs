@@ -6,7 +6,8 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// Streamiz counts words while leaders are killed and its changelog is compacted. After each round it loses its local
-/// state, and must restore the same counts. The application is tests/Streamiz/WordCount.cs.
+/// state, and must restore the same counts. With transactions it is also killed in the middle of its work.
+/// The application is tests/Streamiz/WordCount.cs.
 /// </summary>
 internal sealed class StreamizScenario(Run run, World world)
 {
@@ -31,7 +32,7 @@ internal sealed class StreamizScenario(Run run, World world)
     public async Task PlayAsync()
     {
         await _cluster.StartAsync();
-        await _cluster.ClientAsync("command-version", "6", "-yes");
+        await _cluster.ClientAsync("command-version", run.HasTransactions ? "7" : "6", "-yes");
         await _cluster.ClientAsync("topic", "create", Lines, "-partitions", "2");
         await using var store = new KeyValueStore(_cluster.Options with { Timeout = Run.Deadline });
         await StartCounterAsync();
@@ -58,10 +59,26 @@ internal sealed class StreamizScenario(Run run, World world)
 
     private Task StartCounterAsync()
     {
+        StartCounter();
+        return CountedAsync("Streamiz has restored its table");
+    }
+
+    private void StartCounter()
+    {
         Directory.CreateDirectory(StateFolder);
         string program = Path.Combine(run.Root, "artifacts", "streamiz", "WordCount.dll");
-        _counter.Start([program, _cluster.KafkaPorts, StateFolder, CountsFile]);
-        return CountedAsync("Streamiz has restored its table");
+        string guarantee = run.HasTransactions ? "exactly-once" : "at-least-once";
+        _counter.Start([program, _cluster.KafkaPorts, StateFolder, CountsFile, guarantee]);
+    }
+
+    // Its successor is another instance, which has only what was committed.
+    private async Task ReplaceCounterAsync()
+    {
+        await run.PauseAsync(_random.Next(500));
+        await _counter.KillAsync();
+        Directory.Delete(StateFolder, recursive: true);
+        StartCounter();
+        run.Count("killed instances");
     }
 
     private async Task CountWhileLeadersFailAsync(KeyValueStore store)
@@ -82,6 +99,8 @@ internal sealed class StreamizScenario(Run run, World world)
                 before = before.Count == 0 ? now : before;
                 return hasChanged;
             });
+            if (run.HasTransactions && i == 0)
+                await ReplaceCounterAsync();
         }
         _isPublishing = false;
         await run.AllAsync(publishing);

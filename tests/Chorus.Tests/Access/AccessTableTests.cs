@@ -85,6 +85,8 @@ public sealed class AccessTableTests(GuardedServer server)
         Query(Operation.KafkaHeartbeat, Members, Limit.Excludes),
         Command(Operation.KafkaGroupWrite, Members, Limit.Excludes),
         Command(Operation.KafkaCommit, Members, Limit.Excludes),
+        Command(Operation.KafkaTransaction, Members, Limit.Excludes),
+        Query(Operation.KafkaTransactionQuery, Members, Limit.Excludes),
         Command(Operation.EnableVersion, Administrators, Limit.Excludes),
         Request("write", Writers, Limit.OwnKeys, key => new() { Write = FurtherTopic(Operation.TopicWrite, key) }),
         Request("write", Writers, Limit.OwnKeys, key => new() { Write = FurtherTopic(Operation.Edit, key) }),

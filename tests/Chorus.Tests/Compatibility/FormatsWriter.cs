@@ -68,7 +68,10 @@ internal static class FormatsWriter
             groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
         }
         if (set >= 7)
+        {
             groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
+            groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
+        }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"

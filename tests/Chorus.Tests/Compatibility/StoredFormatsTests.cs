@@ -148,6 +148,17 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_transaction_that_is_open_in_a_stored_snapshot_commits_whole()
+    {
+        string data = StoredFormats.Copy(7, TransactionFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(7, TransactionFormats.Directory), $"{store.Digest:x16}");
+        Topic orders = store.Topics.Find("orders")!;
+        Assert.Equal((2ul, 1ul), (orders.Partitions[0].End, orders.Consumers["billing"].Info.Positions[0].Offset));
+    }
+
+    [Fact]
     public void Stored_jobs_have_their_errors()
     {
         string data = StoredFormats.Copy(7, JobErrorFormats.Directory, _folder.Path);

@@ -67,6 +67,12 @@ internal static class FindingConditions
         ["log_time_differs"] = scene => scene.Replicas.Values.ToList().ForEach(one => one.ClockAheadMs = -90_000),
         ["clock_differs"] = scene => scene.Follower.ClockAheadMs = 4_000,
         ["limit_reached"] = scene => scene.Follower.ReachedLimits["it had too many groups"] = "Delete some",
+        ["transaction_old"] = scene => scene.Leader.Topics =
+            new TopicSummary { Transactions = new() { OldestOpen = new() { AgeSeconds = 600 } } }.ToByteString(),
+        ["transaction_timed_out"] = scene => scene.Leader.Topics =
+            new TopicSummary { Transactions = new() { LastTimeout = new() { AgeSeconds = 600 } } }.ToByteString(),
+        ["transaction_too_large"] = scene => scene.Leader.Topics =
+            new TopicSummary { Transactions = new() { LastRefusal = new() { AgeSeconds = 600 } } }.ToByteString(),
         ["logger_deleted_history"] = scene => scene.HasLoggerDeleted = true,
         ["consumer_lost_messages"] = scene => scene.AddConsumer(new() { Lost = 3, LostMicros = Ago(600) }),
         ["consumer_stalled"] = scene => scene.AddConsumer(new() { StalledSeconds = 1_000 }),

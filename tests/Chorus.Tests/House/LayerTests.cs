@@ -23,7 +23,7 @@ public sealed partial class LayerTests
         "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
         "CommandLine/Toml", "CommandLine",
-        "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Hosts",
+        "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Transactions", "Kafka/Hosts",
     ];
 
     private static readonly Assembly[] Assemblies =

@@ -46,6 +46,25 @@ public sealed class KafkaAccessTests(GuardedServer server)
     }
 
     [Theory]
+    [InlineData("limited-writer", "own/id", ErrorCode.NoError)]
+    [InlineData("limited-writer", "other", ErrorCode.TransactionalIdAuthorizationFailed)]
+    [InlineData("reader", "own/id", ErrorCode.TransactionalIdAuthorizationFailed)]
+    public void A_transaction_needs_a_writer_whose_prefixes_cover_its_id(string user, string id, ErrorCode code)
+    {
+        using var producer = As(user).Producer(("transactional.id", id), ("transaction.timeout.ms", "900000"));
+
+        Exception? refusal = Record.Exception(() =>
+        {
+            producer.InitTransactions(Waiting.Patience);
+            producer.BeginTransaction();
+            producer.Produce("own/transacted", new Message());
+            producer.CommitTransaction(Waiting.Patience);
+        });
+
+        Assert.Equal(code, refusal is null ? ErrorCode.NoError : ((KafkaException)refusal).Error.Code);
+    }
+
+    [Theory]
     [InlineData("sasl_plaintext", "the token is unknown or revoked")]
     [InlineData("plaintext", "the connection has sent no token")]
     public void Without_a_valid_token_a_client_learns_nothing(string protocol, string reason)

@@ -4,7 +4,6 @@ using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Groups;
-using Chorus.Kafka.Wire;
 using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Tests.Shards;
@@ -162,30 +161,6 @@ public sealed class KafkaGroupTests(KafkaServer server)
         var refusal = Assert.ThrowsAny<KafkaException>(() => consumer.Consume(Waiting.Patience));
 
         Assert.Contains("version not supported", refusal.Message, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public void A_transactional_producer_is_refused_at_once_with_the_reason()
-    {
-        using var producer = _clients.Producer(("transactional.id", _name), ("log_level", "0"));
-
-        var refusal = Assert.ThrowsAny<KafkaException>(() => producer.InitTransactions(Waiting.Patience));
-
-        Assert.Equal(ErrorCode.TransactionalIdAuthorizationFailed, refusal.Error.Code);
-        Assert.Contains("no Kafka transactions", refusal.Message, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public void A_newer_client_is_refused_transactions_with_an_error_at_which_Java_shows_the_reason()
-    {
-        using var wire = new KafkaWire(_clients.Servers);
-
-        // The tagged fields of the header, the key "tx", its type, and those of the request.
-        KafkaReader response = wire.Ask(
-            KafkaApi.FindCoordinator, 3, request => request.Int8(0).Int8(3).Int8('t').Int8('x').Int8(1).Int8(0));
-
-        Assert.Equal((0, 0, (int)KafkaError.InvalidRequest), (response.Int8(), response.Int32(), response.Int16()));
-        Assert.Contains("no Kafka transactions", new KafkaReader(response.Rest, isFlexible: true).String());
     }
 
     [Fact]

@@ -16,6 +16,7 @@ public sealed class OtherClientTests(KafkaServer server)
     [Theory]
     [Trait("Needs", "kafka-node")]
     [InlineData("kafkajs.mjs")]
+    [InlineData("kafkajs-transactions.mjs")]
     [InlineData("platformatic.mjs")]
     public Task A_client_for_node_publishes_and_consumes(string script) =>
         RunAsync(script, "node", "--input-type=module");

@@ -34,11 +34,6 @@ public sealed class StepKindTests
         Assert.All(unverified, row => Assert.NotEqual(StepSender.Clients, row.Sender));
     }
 
-    // The leader chooses by the sender which commands it verifies.
-    [Fact]
-    public void The_steps_for_members_are_those_that_may_be_compressed() =>
-        Assert.All(Kinds, kind => Assert.Equal(kind.MayBeCompressed(), kind.Row()!.Sender == StepSender.Members));
-
     [Theory]
     [InlineData(0)]
     [InlineData(1)]

@@ -184,9 +184,18 @@ class Sample:
         return varint(count + 1) if self.is_flexible else struct.pack(layout, count)
 
 
+def resolve(fields: list[Field], common: dict[str, list[Field]]) -> None:
+    """Gives each field whose type is one of the definition's common structures the fields of that."""
+    for field in fields:
+        if shared := common.get(field["type"].removeprefix("[]")):
+            field["fields"] = shared
+        resolve(field.get("fields", []), common)
+
+
 def read_definition(checkout: Path, name: str) -> Field:
     text = (checkout / DEFINITIONS / f"{name}.json").read_text()
     definition: Field = json.loads(re.sub(r"(?m)^\s*//.*$", "", text))
+    resolve(definition["fields"], {one["name"]: one["fields"] for one in definition.get("commonStructs", [])})
     return definition
 
 

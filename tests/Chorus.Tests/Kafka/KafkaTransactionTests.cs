@@ -1,0 +1,128 @@
+using Chorus.Kafka.Wire;
+using Chorus.Tests.Shards;
+using Confluent.Kafka;
+using Confluent.Kafka.Admin;
+using Producer = Confluent.Kafka.IProducer<string?, string?>;
+
+namespace Chorus.Tests.Kafka;
+
+/// <summary>Transactions of librdkafka at the seams that neither the simulator nor the system test reaches.</summary>
+[Collection(KafkaServer.Collection)]
+public sealed class KafkaTransactionTests(KafkaServer server)
+{
+    private readonly string _name = KafkaServer.NewName();
+
+    [Theory]
+    [InlineData("zstd", "producer")]
+    [InlineData("none", "gzip")]
+    public async Task Compressed_and_large_messages_come_with_their_commit(string sent, string stored)
+    {
+        await CreateAsync(new() { ["compression.type"] = stored, ["max.message.bytes"] = "4000000" });
+        using Producer producer = Start(server.Clients, ("compression.type", sent), ("message.max.bytes", "4000000"));
+        string[] values = [new('a', 5_000), new('b', 2 << 20)];
+        Stage(producer, "aborted");
+        producer.AbortTransaction(Waiting.Patience);
+
+        Stage(producer, values);
+        producer.CommitTransaction(Waiting.Patience);
+
+        Assert.Equal(values, server.Clients.Read(_name, 2).Select(one => one.Message.Value));
+    }
+
+    [Fact]
+    public async Task A_batch_that_is_too_large_fails_the_commit_although_others_follow_it()
+    {
+        await CreateAsync(new() { ["max.message.bytes"] = "1000" });
+        using Producer producer = Start(server.Clients);
+
+        AssertRefused(producer, ErrorCode.MsgSizeTooLarge, ["a", new('b', 2_000), "c", "d", "e"]);
+
+        Assert.Equal("next", server.Clients.Read(_name, 1)[0].Message.Value);
+    }
+
+    [Fact]
+    public async Task Beyond_a_quarter_of_the_quota_a_transaction_must_abort_and_the_operator_is_told()
+    {
+        int port = FreePorts.Take(1)[0];
+        using var small = new RunningServer("-kafka", $":{port}", "-maxmemory", "8M");
+        await small.AwaitAsync("readyz");
+        var clients = new KafkaClients($"127.0.0.1:{port}");
+        using Producer producer = Start(clients);
+
+        AssertRefused(producer, ErrorCode.PolicyViolation, [.. Enumerable.Repeat(new string('x', 500_000), 8)]);
+
+        Assert.Equal("next", clients.Read(_name, 1)[0].Message.Value);
+        Waiting.Until(
+            () => small.Http.GetStringAsync("status").Result.Contains("transaction_too_large"),
+            "the status has the finding");
+    }
+
+    [Fact]
+    public void A_store_is_sharded_only_between_transactions_and_then_refuses_them_with_the_reason()
+    {
+        int port = FreePorts.Take(1)[0];
+        using var store = new RunningStore("-kafka", $":{port}");
+        var clients = new KafkaClients($"127.0.0.1:{port}");
+        using Producer producer = Start(clients);
+        Stage(producer, "before");
+
+        Assert.NotEqual(0, store.TryRun("shards", "init", "a"));
+        Assert.Contains($"open Kafka transaction {_name}", store.Program.Error, StringComparison.Ordinal);
+        producer.CommitTransaction(Waiting.Patience);
+        store.Init();
+
+        // Java's client shows the reason only with this error.
+        Waiting.Until(() => FindCoordinator(clients) == KafkaError.InvalidRequest, "the port knows of the shards");
+        using Producer later = clients.Producer(("transactional.id", _name), ("log_level", "0"));
+        var refusal = Assert.ThrowsAny<KafkaException>(() => later.InitTransactions(Waiting.Patience));
+        Assert.Equal(ErrorCode.TransactionalIdAuthorizationFailed, refusal.Error.Code);
+        Assert.Contains("a sharded store has no Kafka transactions", refusal.Message, StringComparison.Ordinal);
+    }
+
+    private static KafkaError FindCoordinator(KafkaClients clients)
+    {
+        using var wire = new KafkaWire(clients.Servers);
+        // The tagged fields of the header, the key "tx", its type, and those of the request.
+        KafkaReader response = wire.Ask(
+            KafkaApi.FindCoordinator, 3, request => request.Int8(0).Int8(3).Int8('t').Int8('x').Int8(1).Int8(0));
+        Assert.Equal((0, 0), (response.Int8(), response.Int32()));
+        return (KafkaError)response.Int16();
+    }
+
+    private async Task CreateAsync(Dictionary<string, string> settings)
+    {
+        using IAdminClient admin = server.Clients.Admin();
+        await admin.CreateTopicsAsync([new TopicSpecification { Name = _name, Configs = settings }]);
+    }
+
+    // Its messages outlast the patience of the test, so a commit that waits for their timeout fails it.
+    private Producer Start(KafkaClients clients, params (string, string)[] settings)
+    {
+        Producer producer = clients.Producer(
+        [
+            ("transactional.id", _name), ("transaction.timeout.ms", "900000"), ("message.timeout.ms", "900000"),
+            ("batch.num.messages", "1"), ("log_level", "0"), .. settings,
+        ]);
+        producer.InitTransactions(Waiting.Patience);
+        return producer;
+    }
+
+    private void Stage(Producer producer, params string[] values)
+    {
+        producer.BeginTransaction();
+        // Once the transaction has failed, so does this, and the commit says why.
+        foreach (string value in values)
+            Record.Exception(() => producer.Produce(new TopicPartition(_name, 0), new() { Value = value }));
+        Assert.Equal(0, producer.Flush(Waiting.Patience));
+    }
+
+    private void AssertRefused(Producer producer, ErrorCode code, string[] values)
+    {
+        Stage(producer, values);
+        var refusal = Assert.Throws<KafkaTxnRequiresAbortException>(() => producer.CommitTransaction(Waiting.Patience));
+        Assert.Equal(code, refusal.Error.Code);
+        producer.AbortTransaction(Waiting.Patience);
+        Stage(producer, "next");
+        producer.CommitTransaction(Waiting.Patience);
+    }
+}
