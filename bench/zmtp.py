@@ -105,7 +105,7 @@ def status(connection):
                         "lag": number(about, 3), "active": bool(number(about, 4)),
                         "lag_bytes": number(about, 5), "lag_ms": number(about, 6)})
     return {"id": text(node, 1), "role": text(node, 4), "commit": number(node, 7), "applied": number(node, 8),
-            "last": number(node, 9), "members": members}
+            "last": number(node, 9), "term": number(node, 5), "members": members}
 
 
 def write(connection):
