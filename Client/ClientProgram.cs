@@ -56,6 +56,7 @@ internal static class ClientProgram
         Add(["subscribe", "sub"], () => [new SubscribeCommand(context).Create()]);
         AddOne("work", () => new WorkCommand(context).Create());
         AddOne("topic", () => new TopicCommands(context).Create());
+        AddOne("timer", () => new TimerCommands(context).Create());
         AddOne("consumer", () => new ConsumerCommands(context).Create());
         Add(["status", "transfer-leader"], () => ClusterCommands.All(context));
         AddOne("top", () => TopCommand.Create(context));

@@ -1,5 +1,7 @@
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Replica;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Testing;
@@ -18,6 +20,12 @@ public sealed class ChorusTestCluster : IAsyncDisposable
 {
     /// <summary>The timeout of a call or wait, in simulated time: 30 s.</summary>
     public static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+
+    // Bounds the real time that a frequent cron timer adds to one call of Advance.
+    private const int TimerWakesMax = 1_000;
+
+    // Enough for a leader to fire a round of timers, and to commit it.
+    private static readonly TimeSpan TimerWake = TimeSpan.FromMilliseconds(150);
 
     private readonly TestWorld _world;
     private readonly TestNode[] _nodes;
@@ -117,9 +125,13 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     });
 
     /// <summary>
-    /// Lets simulated time pass: leases expire, leaders are elected. In the middle of a long span all machines sleep,
-    /// so that a year takes no longer than a minute.
+    /// Lets simulated time pass: leases expire, leaders are elected, timers fire. In the middle of a long span all
+    /// machines sleep, so that a year takes no longer than a minute.
     /// </summary>
+    /// <remarks>
+    /// They wake for the first 1,000 times at which timers are due. Later timers fire at the end of the span, where the
+    /// remaining runs of a cron timer become one message.
+    /// </remarks>
     /// <param name="span">The time to advance by.</param>
     public void Advance(TimeSpan span)
     {
@@ -127,7 +139,7 @@ public sealed class ChorusTestCluster : IAsyncDisposable
         if (span > 2 * awake)
         {
             _world.RunUntil(() => false, awake);
-            _world.Sleep(span - (2 * awake));
+            SleepBetweenTimers(span - (2 * awake));
             span = awake;
         }
         _world.RunUntil(() => false, span);
@@ -196,6 +208,29 @@ public sealed class ChorusTestCluster : IAsyncDisposable
                 Kill(node);
         }
         return ValueTask.CompletedTask;
+    }
+
+    private void SleepBetweenTimers(TimeSpan span)
+    {
+        for (int wakes = 0; wakes < TimerWakesMax; wakes++)
+        {
+            if (_world.Do(TimeToNextTimer) is not { } pause || pause + TimerWake > span)
+                break;
+            _world.Sleep(pause);
+            _world.RunUntil(() => false, TimerWake);
+            span -= pause + TimerWake;
+        }
+        _world.Sleep(span);
+    }
+
+    private TimeSpan? TimeToNextTimer()
+    {
+        if (FindLeader()?.Process!.StateMachine.Find<TopicMachine>()?.State.Timers is not { } table)
+            return null;
+        long? dueMicros = table.Topics.Where(timers => !Retention.IsFull(timers.Topic))
+            .SelectMany(timers => timers.Queues.Values)
+            .Min(queue => (long?)table.FirstDueMicros(queue));
+        return dueMicros is { } due ? TimeSpan.FromMicroseconds(Math.Max(0, due - _world.Clock.UnixMicros)) : null;
     }
 
     private TestNode? FindLeader() => _nodes

@@ -8,8 +8,9 @@ RUN scripts/build --native
 
 # The system of the first image, with OpenSSL and without .NET.
 FROM mcr.microsoft.com/dotnet/runtime-deps:10.0
-RUN apt-get update && apt-get install -y --no-install-recommends curl libzmq5 && rm -rf /var/lib/apt/lists/* \
- && install -d -o 1654 -g 1654 /data
+# Timers need tzdata for their time zones.
+RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends curl libzmq5 tzdata \
+ && rm -rf /var/lib/apt/lists/* && install -d -o 1654 -g 1654 /data
 COPY --from=build /source/bin /source/LICENSE /source/NOTICE.md /chorus/
 # Without diagnostics, the programs write nothing outside /data: the root file system may be read-only.
 ENV PATH=/chorus:$PATH DOTNET_EnableDiagnostics=0

@@ -33,8 +33,10 @@ internal sealed class Repl(
         txn                begin a transaction: conditions, then get, set and delete, then commit or abort
                            conditions: value(KEY) = VALUE, version(KEY) = NUMBER, exists(KEY), missing(KEY)
         txn 'LINE' ...     a whole transaction: txn 'missing(a)' 'set a 1' 'delete b'
-                           for topics: publish TOPIC VALUE, commit TOPIC CONSUMER FROM TO
+                           for topics: publish TOPIC VALUE, cancel TOPIC TIMER, commit TOPIC CONSUMER FROM TO
         publish TOPIC VALUE  append a message; add -key KEY, -header NAME=VALUE or -partition N
+                           for a timer, add -after 1h, -at TIME or -cron EXPRESSION, and -timer NAME
+        timer list TOPIC   show the timers that wait; timer cancel TOPIC NAME removes one
         subscribe TOPIC    print the messages that are kept; add -from OFFSET or -from TIME
         topic list         show all topics; topic show TOPIC shows one
         consumer list      show offsets and lag; add TOPIC for one topic
@@ -53,12 +55,13 @@ internal sealed class Repl(
     private static readonly string[] Names =
     [
         "get", "set", "put", "delete", "del", "ls", "keys", "cas", "incr", "txn", "publish", "subscribe", "topic",
-        "consumer", "status", "version", "help", "exit",
+        "consumer", "timer", "status", "version", "help", "exit",
     ];
 
     private static readonly string[] TransactionNames =
     [
-        "value(", "version(", "exists(", "missing(", "get", "set", "put", "delete", "del", "publish", "commit", "abort",
+        "value(", "version(", "exists(", "missing(", "get", "set", "put", "delete", "del", "publish", "cancel",
+        "commit", "abort",
     ];
 
     private static readonly TimeSpan CompletionPatience = TimeSpan.FromMilliseconds(500);
@@ -254,12 +257,17 @@ internal sealed class Repl(
     {
         ["publish" or "pub", .. var rest] when TopicWords.Step(["publish", .. rest], topics.Text) is { } step =>
             topics.PublishAsync(step),
+        ["timer", "list" or "ls", string name] => TimerCommands.ListAsync(topics, name, ""),
+        ["timer", "list" or "ls", string name, string prefix] => TimerCommands.ListAsync(topics, name, prefix),
+        ["timer", "cancel", string name, string timer] => TimerCommands.CancelAsync(topics, name, timer),
         ["subscribe" or "sub", string name, .. var flags] when flags is [] or ["-from", _] =>
             SubscribeAsync(topics, name, flags is [_, string from] ? TopicWords.Position("-from", from) : null),
         ["topic", "list" or "ls"] => topics.ListAsync(""),
         ["topic", "show" or "describe", string name] => topics.ShowAsync(name),
         ["consumer", "list" or "ls"] => topics.ListConsumersAsync(null),
         ["consumer", "list" or "ls", string name] => topics.ListConsumersAsync(name),
+        ["timer", ..] => throw ChorusException.Usage(
+            "the REPL has only timer list TOPIC [PREFIX] and timer cancel TOPIC NAME", "Run Client timer for more."),
         ["topic" or "consumer", ..] => throw ChorusException.Usage(
             "the REPL has only topic list, topic show TOPIC and consumer list [TOPIC]",
             $"Run Client {words[0]} for the other commands."),

@@ -46,6 +46,15 @@ internal sealed class PublishCommand(CommandContext context)
         Flag.Switch("tombstone", "one message without a value, which deletes its -key from a compacted topic")
             .WithoutVariable();
 
+    private readonly OrderedDictionary<string, FlagOption<string?>> _timerFlags = new()
+    {
+        ["after"] = TimerFlag("after", "DURATION", "set a timer that publishes the message this much later, as in 1h"),
+        ["at"] = TimerFlag("at", "TIME", "set a timer for a time such as 2030-01-31T12:00:00Z; without an offset, UTC"),
+        ["cron"] = TimerFlag("cron", "EXPRESSION", "set a timer that repeats, such as '30 2 * * *'; needs -timer"),
+        ["zone"] = TimerFlag("zone", "ZONE", "the time zone of -cron, such as Europe/Berlin (default: UTC)"),
+        ["timer"] = TimerFlag("timer", "NAME", "name the timer, and replace one of that name (default: a unique name)"),
+    };
+
     public Command Create() => new Command(
         "publish", "Publishes a message, or each line of standard input in order, and creates the topic if it is "
             + "missing. It stops at the first failure, and names the first line that may be missing.")
@@ -54,16 +63,26 @@ internal sealed class PublishCommand(CommandContext context)
     }
         .AlsoCalled("pub")
         .Does(
-            context, [context.Hex, _key, _headers, _partition, _producer, _file, _separator, _json, _tombstone],
+            context,
+            [
+                context.Hex, _key, _headers, _partition, _producer, _file, _separator, _json, _tombstone,
+                .. _timerFlags.Values,
+            ],
             [
                 new("Client publish orders 'two coffees'", "one message"),
                 new("Client publish orders paid -key order7 -header source=shop", "with a key and a header"),
                 new("Client publish orders -producer june < june.txt", "run it again, and no line is added twice"),
                 new("Client publish prices -key tea -tombstone", "delete a key from a compacted topic"),
                 new("Client publish photos -file cat.jpg", "one message"),
+                new("Client publish mails hello -after 1h -timer welcome/42", "in an hour, unless it is cancelled"),
+                new("Client publish reports go -cron '0 9 * * *' -timer daily", "every day at 09:00 UTC"),
                 new("Client subscribe orders -stop-at-end -o json | Client publish copy -json", "copy a topic"),
             ],
             RunAsync);
+
+    // An empty value is kept and refused later, so that a variable that is not set publishes nothing at once.
+    private static FlagOption<string?> TimerFlag(string name, string value, string help) =>
+        Flag.Value<string?>(name, value, help, text => text, null, null).WithoutVariable();
 
     private static async Task<byte[]> ReadFileAsync(TopicOperations topics, string name)
     {
@@ -95,8 +114,11 @@ internal sealed class PublishCommand(CommandContext context)
         TopicClient topic = topics.Topic(parsed.GetRequiredValue(_topic));
         TopicMessage message = TopicWords.Message(topics.Text, parsed.GetValue(_key), parsed.GetValue(_headers) ?? []);
         (int? partition, string? producer) = (parsed.GetValue(_partition), parsed.GetValue(_producer));
+        var timer = new TimerFields(name => parsed.GetValue(_timerFlags[name]), "-");
         if (text is null && file is null && !isTombstone)
         {
+            if (timer.AreGiven)
+                throw ChorusException.Usage("a timer has one message", "Give its VALUE, or -file - for standard input");
             var options = new PublishOptions
             {
                 Partition = partition,
@@ -115,6 +137,6 @@ internal sealed class PublishCommand(CommandContext context)
             (step.Producer, step.Lasting) = (producer, true);
             step.Sequences.Add(1);
         }
-        return await topics.PublishAsync(step).ConfigureAwait(false);
+        return await topics.PublishAsync(TopicWords.Postpone(step, timer)).ConfigureAwait(false);
     }
 }

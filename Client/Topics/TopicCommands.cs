@@ -174,7 +174,8 @@ internal sealed class TopicCommands(CommandContext context)
             TopicCommandParts.PositionOf("-before"), null, null).WithoutVariable().AsRequired();
         FlagOption<int?> partition = TopicCommandParts.PartitionFlag("only this partition (default: all)");
         return new Command(
-            "trim", "Removes messages from the replicas, consumed or not. Loggers and backups keep their copies.")
+            "trim", "Removes messages from the replicas, consumed or not. Loggers and backups keep their copies. "
+                + "Timers stay.")
         {
             _topic,
         }
@@ -198,7 +199,7 @@ internal sealed class TopicCommands(CommandContext context)
     }
 
     private Command Delete() =>
-        new Command("delete", "Deletes a topic with its messages and consumers.") { _topic }.Does(
+        new Command("delete", "Deletes a topic with its messages, consumers and timers.") { _topic }.Does(
             context, [], [new("Client topic delete orders", "also succeeds if it does not exist")],
             async (parsed, topics) =>
             {

@@ -31,13 +31,18 @@ internal sealed record TopicOperations(
     public void NoteNewConsumer(string topic, string consumer) =>
         Warn($"note: created consumer {consumer} of topic {topic}");
 
-    /// <summary>Publishes one message, and prints its place.</summary>
+    /// <summary>Publishes one message and prints its place, or sets a timer and prints its due time.</summary>
     public async Task<int> PublishAsync(TopicStep step)
     {
         bool isNew = await Cluster.Topics.FindAsync(step.Topic, false, Stop).ConfigureAwait(false) is null;
         TopicResult result = await Cluster.Topics.ApplyAsync(step, Stop).ConfigureAwait(false);
         if (isNew)
             Warn(CreatedNote(step.Topic));
+        if (step.Kind.IsTimer())
+        {
+            Answer.Tell(TimerCommands.TextOf(step, result), () => TimerRequests.JsonOf(step, result));
+            return ExitCodes.Ok;
+        }
         Answer.Tell(
             result.Skipped > 0
                 ? $"nothing was added: producer {KeyText.Printable(step.Producer)} has already published its message"

@@ -18,6 +18,14 @@ internal sealed class TopicTransaction(ClusterAccess cluster, TopicStep[] steps)
             .Select(step => (JsonNode)TopicViews.Place(step.First.Topic, step.Second)),
     ];
 
+    /// <summary>What became of the timers, after a success.</summary>
+    public JsonArray Timers => TimerRequests.JsonOf(steps, _reply.Results);
+
+    /// <summary>The same in words.</summary>
+    public IEnumerable<string> TimerNotes => steps.Zip(_reply.Results)
+        .Where(step => step.First.Kind.IsTimer())
+        .Select(step => $"note: {TimerCommands.TextOf(step.First, step.Second)}");
+
     /// <summary>The topics that did not exist before.</summary>
     public SortedSet<string> NewTopics { get; } = new(StringComparer.Ordinal);
 
@@ -26,7 +34,8 @@ internal sealed class TopicTransaction(ClusterAccess cluster, TopicStep[] steps)
     /// <exception cref="ChorusException">Any other failure.</exception>
     public async ValueTask<ClientResult> SendAsync(IReadOnlyList<KeyEdit> edits)
     {
-        foreach (string topic in steps.Select(step => step.Topic).Distinct())
+        IEnumerable<TopicStep> creating = steps.Where(step => step.Kind != TopicStep.Types.Kind.Cancel);
+        foreach (string topic in creating.Select(step => step.Topic).Distinct())
         {
             if (await TopicErrors.GuardAsync(cluster.Topics.FindAsync(topic, false, CancellationToken.None).AsTask())
                 .ConfigureAwait(false) is null)

@@ -35,6 +35,8 @@ internal static class TopicViews
         bool hasCompression = topic.Options.Compression is not null || topic.Compression != TopicCompression.None;
         if (hasCompression || topic.Options.Compact == true || KafkaRulesOf(topic).Any())
             parts.Add(Settings(topic));
+        if (topic.Timers > 0)
+            parts.Add($"{Plural.Are(topic.Timers, "timer")} waiting; see Client timer list {topic.Name}");
         if (topic.LiveDataExceedsLimit)
         {
             string trouble = CompactionSettings.ExceededText(topic.Name);
@@ -72,6 +74,7 @@ internal static class TopicViews
         ["compact_within_ms"] = (long?)topic.Options.CompactWithin?.TotalMilliseconds,
         ["tombstone_age_ms"] = (long?)topic.Options.TombstoneAge?.TotalMilliseconds,
         ["live_exceeds_limit"] = topic.LiveDataExceedsLimit,
+        ["timers"] = topic.Timers,
         ["kafka_settings"] = new JsonObject(
             KafkaRulesOf(topic).Select(one => KeyValuePair.Create(one.Name, (JsonNode?)one.Value))),
         ["messages"] = MessagesOf(topic),

@@ -95,10 +95,28 @@ internal static class TopicWords
         return step;
     }
 
-    /// <summary>Reads a line of a transaction or of the REPL; null if it is neither a publish nor a commit.</summary>
+    /// <summary>The step that sets a timer for a publish; the publish itself if no flag asks for one.</summary>
+    public static TopicStep Postpone(TopicStep publish, TimerFields timer)
+    {
+        try
+        {
+            return timer.ApplyTo(publish);
+        }
+        catch (JsonFieldException error)
+        {
+            throw ChorusException.Usage(error.Message);
+        }
+    }
+
+    /// <summary>The step that cancels a timer.</summary>
+    public static TopicStep Cancel(string topic, string timer) =>
+        TimerRequests.CancelStep(Name("topic", topic), Name("timer", timer));
+
+    /// <summary>Reads a line of a transaction or of the REPL; null if it is not for a topic.</summary>
     public static TopicStep? Step(List<string> words, KeyText text) => words switch
     {
         ["publish", string topic, string value, .. var flags] => PublishLine(topic, value, flags, text),
+        ["cancel", string topic, string timer] => Cancel(topic, timer),
         ["commit", string topic, string consumer, string from, string to, .. var flags] when
             flags is [] or ["-partition", _] && Number(from) is { } first && Number(to) is { } next => new TopicStep
             {
@@ -115,6 +133,7 @@ internal static class TopicWords
     private static TopicStep PublishLine(string topic, string value, List<string> flags, KeyText text)
     {
         (string? key, int? partition, List<TopicHeader> headers) = (null, null, []);
+        Dictionary<string, string> timer = [];
         foreach (string[] flag in flags.Chunk(2))
         {
             if (flag is ["-key", string given] && key is null)
@@ -123,15 +142,18 @@ internal static class TopicWords
                 partition = Partition(number);
             else if (flag is ["-header", string header])
                 headers.Add(Header(header));
+            else if (flag is [['-', .. string name], _] && TimerFields.Names.Except(timer.Keys).Contains(name))
+                timer[name] = flag[1];
             else
             {
                 throw ChorusException.Usage(
                     $"unexpected '{KeyText.Printable(flag[0])}' after the value",
                     "Write publish TOPIC VALUE [-key KEY] [-header NAME=VALUE] [-partition N], and quote text that "
-                        + "contains spaces.");
+                        + "contains spaces. For a timer, add -after, -at or -cron, and -zone and -timer.");
             }
         }
-        return Publish(topic, Message(text, key, headers), text.Read(value, "value"), partition);
+        TopicStep publish = Publish(topic, Message(text, key, headers), text.Read(value, "value"), partition);
+        return Postpone(publish, new TimerFields(name => timer.GetValueOrDefault(name), "-"));
     }
 
     private static long? Number(string text) =>

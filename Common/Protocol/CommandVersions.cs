@@ -40,6 +40,9 @@ internal static class CommandVersions
     /// <summary>Compacted topics.</summary>
     public const byte Compaction = 6;
 
+    /// <summary>Timers.</summary>
+    public const byte Timers = 7;
+
     /// <summary>A job that has failed keeps its last error.</summary>
     public const byte JobErrors = 7;
 
@@ -91,6 +94,7 @@ internal static class CommandVersions
         Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner
             when TopicMutants.KafkaStepsInOldVersion => Topics,
         Kind.Configure or Kind.CreateConfigured or Kind.Resume when TopicMutants.SettingsInOldVersion => Kafka,
+        Kind.Schedule when TimerMutants.TimersInOldVersion => Topics,
         Kind.Settle when TopicMutants.JobStepsInOldVersion => Topics,
         _ when TopicMutants.OperatorStepsInOldVersion && kind.IsControl() => Settings,
         _ => kind.Row()?.Version,

@@ -111,6 +111,8 @@ internal static class Permissions
         ("POST", "/topic/{topic}/consumer/{consumer}/pause" or "/topic/{topic}/consumer/{consumer}/resume"
             or "/topic/{topic}/consumer/{consumer}/retry" or "/topic/{topic}/consumer/{consumer}/give-up"
             or "/topic/{topic}/consumer/{consumer}/replay") => Rights.Write,
+        ("GET" or "HEAD", "/topic/{topic}/timers") => Rights.Read,
+        ("DELETE", "/topic/{topic}/timer/{**timer}") => Rights.Write,
         ("POST", "/join") => Rights.Administer,
         _ => Rights.Unlisted,
     };

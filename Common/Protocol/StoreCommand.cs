@@ -21,6 +21,9 @@ internal enum StorePart
 
     /// <summary>The members of Kafka's consumer groups.</summary>
     KafkaGroups = 3,
+
+    /// <summary>Only marks the records of timers, which belong to the topics.</summary>
+    Timers = 70,
 }
 
 /// <summary>

@@ -15,11 +15,14 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
 {
     private const int IdempotencyKeyLengthMax = 255;
 
+    private static readonly string[] Parameters =
+        ["key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone", .. TimerFields.Names];
+
     public async Task AnswerAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(
-            context, "key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone");
+        TopicRequest.AllowOnly(context, Parameters);
+        TimerFields timer = TimerRoutes.FieldsOf(context);
         long? offset = TopicRequest.IntegerOf(context, "offset", 0, long.MaxValue);
         bool isBatch = context.Request.IsOn("batch");
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
@@ -38,6 +41,11 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? opened : null, producer)];
         if (offset is not null && parts.Length > 1)
             throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
+        if (timer.AreGiven)
+        {
+            await ScheduleAsync(context, timer.ApplyTo(StepOf(parts[0]))).ConfigureAwait(false);
+            return;
+        }
         TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
         var places = new JsonNode[messages.Length];
         foreach ((IGrouping<int?, int> part, TopicResult result) in parts.Zip(results))
@@ -129,6 +137,13 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         TopicInfo? found = await requests.FindAsync(topic, false, context.RequestAborted).ConfigureAwait(false);
         conditions.Check(found?.Id, exists: found is not null);
         return TopicRequests.ResultOf(found!);
+    }
+
+    private async Task ScheduleAsync(HttpContext context, TopicStep step)
+    {
+        TopicResult[] results = await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
+        context.Response.StatusCode = StatusCodes.Status202Accepted;
+        await TopicRoutes.RespondAsync(context, budget, TimerRequests.JsonOf(step, results[0])).ConfigureAwait(false);
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.

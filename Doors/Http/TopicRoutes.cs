@@ -35,6 +35,9 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         var offsets = new OffsetRoutes(requests, pages, guard.Budget);
         routes.MapMethods(Topic + "/offsets", reads, guard.Wrap(offsets.FindAsync));
         routes.MapPost(Topic + "/trim", guard.Wrap(offsets.TrimAsync));
+        var timers = new TimerRoutes(requests, guard.Budget);
+        routes.MapMethods(Topic + "/timers", reads, guard.Wrap(timers.ListAsync));
+        routes.MapDelete(Topic + "/timer/{**timer}", guard.Wrap(timers.CancelAsync));
         routes.MapMethods("/consumers", reads, guard.Wrap(consumers.ListAsync));
         routes.MapMethods(Consumer, reads, guard.Wrap(consumers.GetAsync));
         routes.MapPut(Consumer, guard.Wrap(consumers.PutAsync));
@@ -110,6 +113,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         json["until_consumed"] = topic.Settings.UntilConsumed;
         json["compression"] = CompressionNames.Of(topic.Settings.Compression);
         json["compact"] = topic.Settings.Compact;
+        json["timers"] = topic.Timers;
         json["consumer_count"] = topic.Consumers.Count(one => !JobRules.IsReplayer(one.Name));
         return json;
     }

@@ -42,8 +42,10 @@ internal static class TopicStepText
                 json.WriteBoolean("until_consumed", settings.UntilConsumed);
             if (step.Settings is { HasCompact: true })
                 json.WriteBoolean("compact", step.Settings.Compact);
-            if (step.Kind.IsPublish() || step.Kind.IsAppend())
+            if (step.Kind.IsPublish() || step.Kind.IsAppend() || step.Kind == Kind.Schedule)
                 WriteMessages(json, MessagesOf(step));
+            if (step.Kind == Kind.Fire)
+                WriteFired(json, step.Fired);
             json.WriteEndObject();
         }
         json.WriteEndArray();
@@ -83,7 +85,20 @@ internal static class TopicStepText
         {
             ("consumer", step.Consumer), ("member", step.Member), ("producer", step.Producer),
             ("compression", CompressionOf(step)),
-        }.Where(field => field.Text.Length > 0);
+        }.Where(field => field.Text.Length > 0).Concat(TimerTextsOf(step.Timer));
+
+    private static IEnumerable<(string Name, string Text)> TimerTextsOf(TimerStep? timer)
+    {
+        if (timer is null)
+            yield break;
+        yield return (timer.Prefix ? "prefix" : "timer", timer.Name);
+        if (timer.HasAtMicros)
+            yield return ("at", TimerRules.TextOf(timer.AtMicros));
+        if (timer.HasCron)
+            yield return ("cron", timer.Cron);
+        if (timer.Zone.Length > 0)
+            yield return ("zone", timer.Zone);
+    }
 
     private static IEnumerable<(string Name, ulong? Number)> NumbersOf(TopicStep step) =>
         new (string Name, ulong? Number)[]
@@ -91,6 +106,8 @@ internal static class TopicStepText
             ("partition", step.HasPartition ? step.Partition : null),
             ("from", step.Kind == Kind.Commit ? step.From : null),
             ("offset", step.HasOffset ? step.Offset : null),
+            ("after_ms", step.Timer is { HasDelayMicros: true } ? (ulong)step.Timer.DelayMicros / 1_000 : null),
+            ("timers", step.Kind == Kind.Fire ? (ulong)step.Fired.Count : null),
             ("until", step.Keep?.Until),
             ("kept", step.Keep?.Block?.Count),
             ("jobs", step.Kind == Kind.Take ? step.Count : null),
@@ -104,6 +121,7 @@ internal static class TopicStepText
     {
         string text = $"{NameOf(step.Kind)} {Plain(step.Topic)}"
             + (step.Consumer.Length > 0 ? $" consumer {Plain(step.Consumer)}" : "")
+            + string.Concat(TimerTextsOf(step.Timer).Select(field => $" {field.Name} {Plain(field.Text)}"))
             + string.Concat(NumbersOf(step).Select(field => $" {field.Name} {field.Number}"));
         if (step.Settings is { HasUntilConsumed: true } settings)
             text += settings.UntilConsumed ? " until consumed" : " not until consumed";
@@ -114,6 +132,14 @@ internal static class TopicStepText
         return MessagesOf(step) is [{ } first, ..] messages
             ? $"{text} ({Plural.Grouped(messages.Count, "message")}) {ToolText.OneLine(first.Value.Span, width)}"
             : text;
+    }
+
+    private static void WriteFired(Utf8JsonWriter json, IEnumerable<FiredTimer> timers)
+    {
+        json.WriteStartArray("fired");
+        foreach (FiredTimer timer in timers)
+            json.WriteStringValue(timer.Name);
+        json.WriteEndArray();
     }
 
     private static void WriteMessages(Utf8JsonWriter json, IEnumerable<TopicMessage> messages)

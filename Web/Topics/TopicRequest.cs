@@ -22,7 +22,7 @@ internal static class TopicRequest
     {
         // The server has decoded all but %2F, so only the raw path tells that from %252F.
         string raw = context.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0];
-        string name = (string)context.Request.RouteValues[what]!;
+        string name = (string?)context.Request.RouteValues[what] ?? "";
         if (!raw.Contains("%25", StringComparison.Ordinal))
             name = name.Replace("%2F", "/", StringComparison.OrdinalIgnoreCase);
         // Proxies decode or refuse %2F, so a character that no name has stands for the slash as well.

@@ -198,6 +198,13 @@ internal sealed class RestoreCommands(CommandContext context)
                 $"warning: topic {topic.Name} loses its messages older than {age} at {GraceEnd(state)}, or sooner if "
                     + $"it grows much. To keep them, run Client topic set {topic.Name} -age none");
         }
+        int overdue = state.Store.Topics.Timers.CountDueBy(state.RestoredAtMicros);
+        if (overdue > 0)
+        {
+            context.Terminal.Error.WriteLine(
+                $"warning: {Plural.Are(overdue, "timer")} overdue. Those fire when the cluster starts, even if the old "
+                    + "cluster has fired or cancelled them since");
+        }
         bool isComplete = state.Warning is null && messages.Lack is null && bucket is not { HasLostWrites: true };
         answer.Tell(
             Text(state, digest, part, founder, data, clusterId, parsed.GetValue(_inherit)),

@@ -176,6 +176,8 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             return answer.Fail(result);
         foreach (string topic in topics?.NewTopics ?? [])
             terminal.Error.WriteLine(TopicOperations.CreatedNote(topic));
+        foreach (string note in answer.IsJson ? [] : topics?.TimerNotes ?? [])
+            terminal.Error.WriteLine(note);
         IEnumerable<string> lines = found.OfType<KeyEntry>()
             .Select(one => $"{text.OneLine(one.Key.Span)} {text.OneLine(one.Value.Span)}");
         answer.Tell(string.Join('\n', lines.Prepend("OK")), () =>
@@ -185,6 +187,8 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
                 node["entries"] = new JsonArray([.. found.Select(one => one is null ? null : EntryJson.Of(one, text))]);
             if (topics is not null)
                 node["published"] = topics.Published;
+            if (topics?.Timers is { Count: > 0 } timers)
+                node["timers"] = timers;
             return node;
         });
         return ExitCodes.Ok;

@@ -22,7 +22,8 @@ internal static class TransactionCommand
                 + "condition fails, it changes nothing, shows that key, and exits with code 1. Among the writes, or "
                 + "instead of them, get KEY prints a key with its value; all keys are read at one index. These are "
                 + "writes, too: publish TOPIC VALUE [-key KEY] [-header NAME=VALUE] [-partition N], and commit TOPIC "
-                + "CONSUMER FROM TO [-partition N], which moves the offset of a consumer that has no running members.")
+                + "CONSUMER FROM TO [-partition N], which moves the offset of a consumer that has no running members. "
+                + "A publish also takes -after, -at, -cron, -zone and -timer, and cancel TOPIC TIMER removes a timer.")
         {
             lines,
         }

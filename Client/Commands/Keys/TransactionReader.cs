@@ -17,7 +17,7 @@ internal sealed partial class TransactionReader(KeyText text)
         + "missing(KEY).";
 
     private const string Writes = "Writes are set KEY VALUE [-ttl SECONDS] and delete KEY; get KEY reads. "
-        + "For topics there are publish TOPIC VALUE and commit TOPIC CONSUMER FROM TO.";
+        + "For topics there are publish TOPIC VALUE, cancel TOPIC TIMER and commit TOPIC CONSUMER FROM TO.";
 
     private readonly List<KeyEdit> _steps = [];
     private readonly List<TopicStep> _topicSteps = [];
@@ -41,7 +41,7 @@ internal sealed partial class TransactionReader(KeyText text)
     /// <summary>Whether a line begins like a write or a read.</summary>
     public static bool IsWrite(string line) =>
         line.Split([' ', '\t'], 2, StringSplitOptions.RemoveEmptyEntries)
-            is ["set" or "put" or "delete" or "del" or "get" or "publish" or "commit", _];
+            is ["set" or "put" or "delete" or "del" or "get" or "publish" or "cancel" or "commit", _];
 
     /// <summary>
     /// Takes a line. A mistake waits for <see cref="Finish"/>, so that a REPL does not run the lines behind it as

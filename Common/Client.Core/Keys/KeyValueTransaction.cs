@@ -65,13 +65,38 @@ public sealed class KeyValueTransaction
     public KeyValueTransaction PublishTombstone(string topic, PublishOptions options) =>
         Publish<byte[]>(topic, null, PublishOptions.OfTombstone(options));
 
+    /// <summary>Sets a timer, as <see cref="TopicClient.ScheduleAsync"/>.</summary>
+    /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
+    /// <param name="value">The value; null for none.</param>
+    /// <param name="schedule">When. A delay counts from the commit.</param>
+    /// <param name="name">Replaces the timer of this name. Null: a unique one, which a cron timer cannot have.</param>
+    /// <param name="options">Key, headers and more.</param>
+    public KeyValueTransaction Schedule<T>(
+        string topic, T? value, TimerSchedule schedule, string? name = null, PublishOptions? options = null) =>
+        Add(new TransactionStep(TransactionStepKind.Schedule, topic)
+        {
+            Value = value,
+            Schedule = schedule ?? throw new ArgumentNullException(nameof(schedule)),
+            Timer = name,
+            Options = options,
+            Encode = value is null ? null : serializer => ValueCodec.Encode(serializer, value),
+        });
+
+    /// <summary>Cancels a timer. The transaction also succeeds if that has fired already, or was never set.</summary>
+    /// <param name="topic">The topic; in a sharded store it needs the same <c>{tag}</c> as the keys.</param>
+    /// <param name="name">The name of the timer.</param>
+    public KeyValueTransaction CancelTimer(string topic, string name) =>
+        Add(new TransactionStep(TransactionStepKind.CancelTimer, topic)
+        {
+            Timer = name ?? throw new ArgumentNullException(nameof(name)),
+        });
+
     internal (KeyEdit[] Edits, TopicStep[] Publishes) ToCommands(IStateSerializer serializer)
     {
         CheckCount();
-        static bool Publishes(TransactionStep step) => step.Kind == TransactionStepKind.Publish;
         return (
-            [.. _steps.Where(step => !Publishes(step)).Select(step => step.ToEdit(step.Encode?.Invoke(serializer)))],
-            [.. _steps.Where(Publishes).Select(step => step.ToStep(step.Encode?.Invoke(serializer)))]);
+            [.. _steps.Where(step => !step.IsForTopic).Select(step => step.ToEdit(step.Encode?.Invoke(serializer)))],
+            [.. _steps.Where(step => step.IsForTopic).Select(step => step.ToStep(step.Encode?.Invoke(serializer)))]);
     }
 
     internal void CheckCount()
@@ -110,6 +135,12 @@ public enum TransactionStepKind
 
     /// <summary>A message is published; <see cref="TransactionStep.Key"/> is its topic.</summary>
     Publish,
+
+    /// <summary>A timer is set; <see cref="TransactionStep.Key"/> is its topic.</summary>
+    Schedule,
+
+    /// <summary>A timer is cancelled; <see cref="TransactionStep.Key"/> is its topic.</summary>
+    CancelTimer,
 }
 
 /// <summary>A condition or a write of a <see cref="KeyValueTransaction"/>.</summary>
@@ -135,10 +166,24 @@ public sealed class TransactionStep
     /// <summary>The options of a message; null in other steps.</summary>
     public PublishOptions? Options { get; internal init; }
 
+    /// <summary>The schedule of a timer that is set; null in other steps.</summary>
+    public TimerSchedule? Schedule { get; internal init; }
+
+    /// <summary>The name of a timer, if one was given; null in other steps.</summary>
+    public string? Timer { get; internal init; }
+
+    internal bool IsForTopic =>
+        Kind is TransactionStepKind.Publish or TransactionStepKind.Schedule or TransactionStepKind.CancelTimer;
+
     /// <summary>Serializes the value as its declared type, which <see cref="Value"/> has lost.</summary>
     internal Func<IStateSerializer, byte[]>? Encode { get; init; }
 
-    internal TopicStep ToStep(byte[]? value) => (Options ?? PublishOptions.None).ToStep(Key, value);
+    internal TopicStep ToStep(byte[]? value) => Kind switch
+    {
+        TransactionStepKind.Schedule => Schedule!.ToStep(Key, value, Timer, Options ?? PublishOptions.None),
+        TransactionStepKind.CancelTimer => TimerRequests.CancelStep(Key, Timer!),
+        _ => (Options ?? PublishOptions.None).ToStep(Key, value),
+    };
 
     internal KeyEdit ToEdit(byte[]? value) => Kind switch
     {

@@ -28,7 +28,7 @@ internal sealed class HandlerEffect
     /// <summary>The step if it concerns a key.</summary>
     public KeyEdit? Edit { get; private set; }
 
-    /// <summary>The step if it is a publish.</summary>
+    /// <summary>The step if it concerns a topic.</summary>
     public TopicStep? Publish { get; private set; }
 
     /// <summary>Why the step is invalid. It is kept from the handler, which might catch it and return.</summary>
@@ -82,7 +82,7 @@ internal sealed class HandlerEffect
             return;
         try
         {
-            if (_step.Kind == TransactionStepKind.Publish)
+            if (_step.IsForTopic)
                 Publish = _step.ToStep(value.Bytes);
             else
                 Edit = _step.ToEdit(value.Bytes);

@@ -7,7 +7,7 @@ public interface ITopics
     Task<PublishResult> PublishAsync<T>(
         string topic, T? value, PublishOptions? options = null, CancellationToken cancellation = default);
 
-    /// <summary>Waits for all messages that were published before this call, awaited or not.</summary>
+    /// <summary>Waits for all publishes and changes of timers from before this call, awaited or not.</summary>
     /// <exception cref="ChorusClientException">A publish has failed since the previous flush.</exception>
     Task FlushAsync(CancellationToken cancellation = default);
 

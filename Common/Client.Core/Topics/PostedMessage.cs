@@ -27,11 +27,11 @@ internal readonly record struct PostedMessage(TopicMessage Message, int? Partiti
     /// <summary>Reads a message, also one that <c>Client subscribe</c> or the HTTP interface has printed.</summary>
     /// <param name="json">An object.</param>
     /// <param name="isHex">Whether <c>key</c> and <c>value</c> are hexadecimal.</param>
-    /// <param name="namesTopic">Whether the caller reads its field <c>topic</c>.</param>
+    /// <param name="namesTopic">Whether the caller reads its field <c>topic</c>, and those of a timer.</param>
     /// <exception cref="JsonFieldException">It is not a message.</exception>
     public static PostedMessage Read(JsonElement json, bool isHex = false, bool namesTopic = false)
     {
-        var fields = new JsonFields(json, Fields);
+        var fields = new JsonFields(json, namesTopic ? [.. Fields, .. TimerFields.Names] : Fields);
         var message = new TopicMessage
         {
             TimeMs = fields.Integer("producer_time_ms", -TimeMsMax, TimeMsMax) ?? TimeOf(fields.Text("time")),

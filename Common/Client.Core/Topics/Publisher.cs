@@ -65,6 +65,20 @@ internal sealed class Publisher(TopicRequests requests, string topic)
         return MessageTrace.IsOn ? TraceAsync(message, options) : Enqueue(message, options);
     }
 
+    /// <summary>Makes the next flush wait for another write to the topic, and report its failure.</summary>
+    public async Task CoverAsync(Task write)
+    {
+        PendingPublishes pending;
+        lock (_lock)
+        {
+            pending = _pending;
+            pending.Add();
+        }
+        await write.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (_lock)
+            pending.Remove(write.Exception?.InnerException);
+    }
+
     /// <summary>Waits for the messages that are queued, and throws if one has failed that is not reported.</summary>
     public Task FlushAsync()
     {

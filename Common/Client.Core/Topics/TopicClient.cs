@@ -12,8 +12,13 @@ namespace Chorus.Common.Client;
 /// </remarks>
 public sealed class TopicClient
 {
-    internal TopicClient(TopicRequests requests, string name, IStateSerializer serializer) =>
+    private readonly TimerLane _timers;
+
+    internal TopicClient(TopicRequests requests, string name, IStateSerializer serializer)
+    {
         (Requests, Name, Serializer, Publisher) = (requests, name, serializer, new Publisher(requests, name));
+        _timers = new TimerLane(requests);
+    }
 
     /// <summary>The name of the topic.</summary>
     public string Name { get; }
@@ -64,6 +69,55 @@ public sealed class TopicClient
     public Task<PublishResult> PublishTombstoneAsync(
         PublishOptions options, CancellationToken cancellation = default) =>
         PublishAsync<byte[]>(null, PublishOptions.OfTombstone(options), cancellation);
+
+    /// <summary>Sets a timer that publishes a message later, and creates the topic if it is missing.</summary>
+    /// <param name="value">The value; null for none. With key and headers it can have 64 KiB.</param>
+    /// <param name="schedule">When.</param>
+    /// <param name="name">Replaces the timer of this name. Null: a unique one, which a cron timer cannot have.</param>
+    /// <param name="options">Key, headers and more, but neither a producer nor an expected offset.</param>
+    /// <param name="cancellation">Ends the wait; the timer may still be set.</param>
+    /// <returns>Its name and due time, once a majority has flushed it.</returns>
+    /// <remarks>
+    /// Needs command version 7. Calls of this and of <see cref="CancelTimerAsync"/> take effect in their order, and
+    /// <see cref="ITopics.FlushAsync"/> covers them, so there is no need to await one before the next.
+    /// </remarks>
+    public Task<ScheduleResult> ScheduleAsync<T>(
+        T? value, TimerSchedule schedule, string? name = null, PublishOptions? options = null,
+        CancellationToken cancellation = default)
+    {
+        ArgumentNullException.ThrowIfNull(schedule);
+        byte[]? bytes = value is null ? null : ValueCodec.Encode(Serializer, value);
+        TopicStep step = schedule.ToStep(Name, bytes, name, options ?? PublishOptions.None);
+        return ChangeTimerAsync(
+            step,
+            set => new ScheduleResult(step.Timer.Name, TimerRules.TimeOf(set.DueMicros), set.RemovedTimers > 0),
+            cancellation);
+    }
+
+    /// <summary>Cancels a timer.</summary>
+    /// <param name="name">Its name.</param>
+    /// <param name="cancellation">Ends the wait; the timer may still be cancelled.</param>
+    /// <returns>True if it was waiting, and now never fires. False if it has fired already, or was never set.</returns>
+    public Task<bool> CancelTimerAsync(string name, CancellationToken cancellation = default) =>
+        ChangeTimerAsync(TimerRequests.CancelStep(Name, name), result => result.RemovedTimers > 0, cancellation);
+
+    /// <summary>Lists the timers that wait, in the order of their names; none if the topic does not exist.</summary>
+    /// <param name="prefix">How their names begin.</param>
+    /// <param name="cancellation">Ends the listing.</param>
+    /// <remarks>It reads page by page, so a timer that is set or fired meanwhile may be listed or not.</remarks>
+    public async IAsyncEnumerable<TimerDescription> ListTimersAsync(
+        string prefix = "", [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        var query = new TimerQuery { Prefix = prefix };
+        while (await Requests.ListTimersAsync(Name, query, cancellation).ConfigureAwait(false) is { } page)
+        {
+            foreach (TimerInfo timer in page.Timers)
+                yield return new TimerDescription(timer);
+            if (!page.HasMore)
+                yield break;
+            query.After = page.Timers[^1].Name;
+        }
+    }
 
     /// <summary>
     /// Reads messages, each partition in order, and waits for more; also for the topic to be created.
@@ -150,7 +204,7 @@ public sealed class TopicClient
     public ValueTask TrimAsync(TopicPosition before, int? partition = null, CancellationToken cancellation = default) =>
         new(MoveAsync(new TopicStep { Kind = Kind.Trim }, before, partition, cancellation));
 
-    /// <summary>Deletes the topic with its messages and consumers.</summary>
+    /// <summary>Deletes the topic with its messages, consumers and timers.</summary>
     /// <returns>Whether it existed.</returns>
     public ValueTask<bool> DeleteAsync(CancellationToken cancellation = default) =>
         TryAsync(new TopicStep { Kind = Kind.Delete }, Failure.NoTopic, cancellation);
@@ -201,6 +255,15 @@ public sealed class TopicClient
 
         ValueFormatException Malformed(string problem, Exception? inner) =>
             new(Name, inner, $"message {message.Offset} of partition {message.Partition} of topic {Name} {problem}");
+    }
+
+    private async Task<T> ChangeTimerAsync<T>(TopicStep step, Func<TopicResult, T> read, CancellationToken cancellation)
+    {
+        cancellation.ThrowIfCancellationRequested();
+        Task<TopicResult> change = _timers.SendAsync(step);
+        _ = Publisher.CoverAsync(change);
+        HandlerCall.Note(change);
+        return read(await change.WaitAsync(cancellation).ConfigureAwait(false));
     }
 
     private async ValueTask<bool> TryAsync(TopicStep step, Failure? harmless, CancellationToken cancellation)

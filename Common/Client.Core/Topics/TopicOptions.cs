@@ -121,6 +121,9 @@ public sealed record TopicDescription(
     /// </summary>
     public bool LiveDataExceedsLimit { get; init; }
 
+    /// <summary>The number of its timers.</summary>
+    public long Timers { get; init; }
+
     /// <summary>What Kafka's clients have set.</summary>
     internal IReadOnlyList<DeclaredSetting> Declared { get; init; } = [];
 
@@ -131,6 +134,7 @@ public sealed record TopicDescription(
     {
         Compression = (TopicCompression)info.Settings.Compression,
         LiveDataExceedsLimit = info.LiveExceedsLimit,
+        Timers = (long)info.Timers,
         Declared = info.Settings.Declared,
     };
 

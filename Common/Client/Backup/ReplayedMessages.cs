@@ -48,7 +48,8 @@ internal sealed class ReplayedMessages(
     /// <summary>The topics and their messages in words; empty without topics.</summary>
     public string Summary => state.Topics.Count == 0
         ? ""
-        : $", {Plural.Grouped(state.Topics.Count, "topic")} with {Plural.Grouped(Count, "message")}";
+        : $", {Plural.Grouped(state.Topics.Count, "topic")} with {Plural.Grouped(Count, "message")}"
+            + (state.Timers.Count > 0 ? $" and {Plural.Grouped(state.Timers.Count, "timer")}" : "");
 
     /// <summary>The messages that the topics keep.</summary>
     public long Count =>

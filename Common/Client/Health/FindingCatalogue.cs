@@ -311,6 +311,15 @@ internal static class FindingCatalogue
         Alert = "ChorusShardMovesObstructed",
     });
 
+    public static readonly FindingKind TimerOverdue = Add(new(
+        "timer_overdue", Severity.Warning, FindingSource.Server, "A timer is overdue.",
+        "A timer should have fired a minute ago. It is kept, and fires when the cause is gone, such as a full topic "
+            + "or disk, or a time zone that the leader lacks.")
+    {
+        HoldsWait = false,
+        Alert = "ChorusTimerOverdue",
+    });
+
     public static readonly FindingKind MemoryQuotaNear = Add(new(
         "memory_quota_near", Severity.Notice, FindingSource.Server, "The memory quota is near.",
         "The state takes 80 % of the memory quota of a replica.")

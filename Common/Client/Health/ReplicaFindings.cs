@@ -146,7 +146,7 @@ internal static class ReplicaFindings
             yield return FindingCatalogue.MemoryQuotaReached.Of(
                 $"the state takes {FindingText.Size(status.StateBytes)} of the memory quota of "
                     + $"{FindingText.Size(status.ClusterQuotaBytes)}, and writes that would exceed it are refused",
-                "Delete keys, or restart the replicas one by one with more memory or a higher -maxmemory");
+                "Delete keys or timers, or restart the replicas one by one with more memory or a higher -maxmemory");
             yield break;
         }
         double share = ShareOf(status.StateBytes, status.MemoryQuotaBytes);
@@ -157,7 +157,7 @@ internal static class ReplicaFindings
             FindingText.Invariant($"{status.Id}: its state takes {share * 100:0} % of its memory quota of ")
                 + FindingText.Invariant($"{status.MemoryQuotaBytes / 1048576.0:0.#} MiB, beyond which ")
                 + (isLearner ? "it does not become a voter" : "writes are refused"),
-            "Delete keys, or restart it with more memory or a higher -maxmemory");
+            "Delete keys or timers, or restart it with more memory or a higher -maxmemory");
     }
 
     private static IEnumerable<Finding> OfMessages(Status status, bool leads)

@@ -200,7 +200,8 @@ internal static class ClusterFindings
             [.. status.Answered.Select(node => node.Status!).OrderByDescending(one => one.AppliedIndex)];
         if (replicas.Length == 0)
             return [];
-        List<Finding> findings = [.. ConsumerFindings.Of(replicas[0], now)];
+        List<Finding> findings =
+            [.. ConsumerFindings.Of(replicas[0], now), .. TimerFindings.Of(status.Leader?.Status)];
         HashSet<(FindingKind, string, string)> known = [.. findings.Select(KeyOf)];
         foreach (Status replica in replicas.Skip(1).Where(IsReady))
         {

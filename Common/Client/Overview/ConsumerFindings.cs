@@ -97,7 +97,8 @@ internal static class ConsumerFindings
         }
     }
 
-    private static string TextOf(TimeSpan span) => span switch
+    /// <summary>An age in words.</summary>
+    public static string TextOf(TimeSpan span) => span switch
     {
         { TotalMinutes: < 1 } => "less than a minute",
         { TotalHours: < 2 } => Plural.Of((long)span.TotalMinutes, "minute"),

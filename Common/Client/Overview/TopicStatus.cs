@@ -40,6 +40,7 @@ internal static class TopicStatus
         ["limit_bytes"] = summary.LimitBytes,
         ["room_bytes"] = summary.RoomBytes,
         ["at_reserve"] = summary.AtReserve,
+        ["timers"] = summary.Timers,
         ["largest"] = new JsonArray([.. summary.Largest.Select(topic => new JsonObject
         {
             ["topic"] = topic.Name,

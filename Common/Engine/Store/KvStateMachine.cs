@@ -250,8 +250,16 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
         return code;
     }
 
-    private long Growth(in StoreCommand command, bool looksUp) =>
-        PartOf(command.Part)?.GrowthBytes(command, looksUp) ?? 0;
+    private long Growth(in StoreCommand command, bool looksUp)
+    {
+        long bytes = PartOf(command.Part)?.GrowthBytes(command, looksUp) ?? 0;
+        if (command.IsTransaction && !TimerMutants.TransactionsEvadeQuota)
+            bytes += _topics.GrowthBytes(command, looksUp);
+        return bytes;
+    }
+
+    private bool TryLoad(StorePart part, ReadOnlySpan<byte> record) =>
+        part == StorePart.Timers ? Topics.Timers.TryLoad(record) : PartOf(part)?.TryLoad(record) == true;
 
     private bool TryLoad(ReadOnlySpan<byte> piece)
     {
@@ -260,7 +268,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
         {
             if (!key.IsEmpty)
                 _store.Load(key, value, attributes);
-            else if (PartOf((StorePart)attributes.Flags)?.TryLoad(value) != true)
+            else if (!TryLoad((StorePart)attributes.Flags, value))
                 return false;
         }
         return piece.IsEmpty;

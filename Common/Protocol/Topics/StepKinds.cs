@@ -52,6 +52,11 @@ internal static class StepKinds
         new(Kind.CreateCompacted, Version: 6, StepFamily.Create),
         // Apply cannot verify a block, and a wrong one would destroy messages.
         new(Kind.Keep, Version: 6, Sender: Leader, Batches: StepBatches.Block),
+
+        new(Kind.Schedule, Version: 7, StepFamily.Timer, Anywhere),
+        new(Kind.Cancel, Version: 7, StepFamily.Timer, Anywhere),
+        // Apply knows neither the clocks nor the time zones.
+        new(Kind.Fire, Version: 7, StepFamily.Timer, Sender: Leader),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>
@@ -68,6 +73,9 @@ internal static class StepKinds
 
     /// <summary>Whether they change the settings of a topic that exists.</summary>
     public static bool IsSetting(this Kind kind) => kind.Row() is { Family: StepFamily.Configure };
+
+    /// <summary>Whether they set, cancel or fire timers.</summary>
+    public static bool IsTimer(this Kind kind) => kind.Row() is { Family: StepFamily.Timer };
 
     /// <summary>Whether they steer a consumer that exists, or one of its jobs.</summary>
     public static bool IsControl(this Kind kind) => kind.Row() is { Family: StepFamily.Control };
@@ -95,6 +103,7 @@ internal enum StepFamily
     Append,
     Create,
     Configure,
+    Timer,
     Control,
 }
 

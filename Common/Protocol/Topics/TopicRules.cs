@@ -83,6 +83,11 @@ internal static class TopicRules
             // Dead letters and their replay publish the large messages of Kafka's producers again.
             if (own.Length > bytesMax && IsLoneMessage(step))
                 bytesMax = messageBytesMax;
+            if (TimerRules.CheckSize(step) is { } tooLarge)
+            {
+                code = Code.TooLarge;
+                return tooLarge;
+            }
             if (own.Length > bytesMax)
             {
                 code = Code.TooLarge;
@@ -106,6 +111,8 @@ internal static class TopicRules
         {
             if (step.Kind.Row()!.Company == StepCompany.Alone || step.Producer.Length > 0)
                 return "a transaction can only commit, settle and take jobs, and publish without a producer";
+            if (step is { Kind: Kind.Cancel, Timer.Prefix: true })
+                return "a transaction can cancel timers only by their whole names";
             if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
                 return "a transaction can commit each partition of a consumer only once";
             if (step.Kind.IsPublish() && !published.Add(step.Topic) && step.HasOffset)
@@ -125,6 +132,7 @@ internal static class TopicRules
         return step.Kind.Row() switch
         {
             null => UnknownStep,
+            { Family: StepFamily.Timer } => TimerRules.Check(step),
             { Family: StepFamily.Publish } => CheckPublish(step, batches),
             { Family: StepFamily.Append } => CheckAppend(step, messages, messageBytesMax, batches),
             { Batches: StepBatches.Block } => CheckKeep(step, batches),

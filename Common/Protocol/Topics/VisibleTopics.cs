@@ -54,6 +54,8 @@ internal static class VisibleTopics
         TopicSummary all = TopicSummary.Parser.ParseFrom(summary), visible = all.Clone();
         visible.Largest.Clear();
         visible.Largest.Add(all.Largest.Where(topic => Covers(caller, topic.Name)));
+        visible.TimerTopics.Clear();
+        visible.TimerTopics.Add(all.TimerTopics.Where(timers => Covers(caller, timers.Topic)));
         visible.Lags.Clear();
         visible.Lags.Add(all.Lags.Where(lag => Covers(caller, lag.Topic)));
         return visible.ToByteString();

@@ -57,7 +57,11 @@ public static class ReplicaMetrics
         if (TopicStatus.Of(status) is { } topics)
             AddTopics(set, topics, TopicStatus.LogTimeOf(status, DateTimeOffset.UtcNow));
         FindingMetrics.AddTo(
-            set, [.. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow)]);
+            set,
+            [
+                .. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow),
+                .. TimerFindings.Of(status),
+            ]);
         AddCounters(set, status);
         foreach ((string name, Durations durations) in status.Durations)
             set.Add(name, durations);
@@ -80,6 +84,13 @@ public static class ReplicaMetrics
         set.Add("chorus_topics_missing_bytes", topics.MissingBytes);
         set.Add("chorus_topics_fetched_files_total", topics.FetchedFiles);
         set.Add("chorus_topics_disk_at_reserve", topics.AtReserve);
+        set.Add("chorus_timers", topics.Timers);
+        set.Add("chorus_timers_bytes", topics.TimerBytes);
+        foreach (TimerUsage timers in topics.TimerTopics)
+        {
+            set.Add("chorus_topic_timers", timers.Count, ("topic", timers.Topic));
+            set.Add("chorus_topic_timer_overdue_seconds", timers.OverdueMs / 1e3, ("topic", timers.Topic));
+        }
         foreach (TopicUsage topic in topics.Largest)
         {
             set.Add("chorus_topic_bytes", topic.Bytes, ("topic", topic.Name));

@@ -54,9 +54,13 @@ internal sealed class StoreExtension : IReplicaExtension
         _jobErrors = new JobErrorQuota(replica, topics);
         Topics = new TopicService(replica, topicPort, topics);
         if (_gate is not null)
+        {
             Topics.Cleaner.Route.AddRoute = _gate.RouteOwn;
+            Topics.Timers.AddRoute = _gate.RouteOwn;
+        }
         _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
         Topics.Cleaner.Route.IsOutdated = _topicAdmission.IsOutdated;
+        Topics.Timers.AwaitsPass = _topicAdmission.AwaitsPass;
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
         var backlog = new BacklogGuard(replica.Node, Topics, replica.Ports.Reports, replica.Clock);
         Removals = new RemovalGuard(replica.Options, replica.Node, Topics, backlog, replica.Clock, replica.Logger);
@@ -86,7 +90,7 @@ internal sealed class StoreExtension : IReplicaExtension
 
     // A write for another group is redirected even while this one is full.
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
-        new[] { _gate, room, _topicAdmission }.OfType<IAdmissionCheck>();
+        new[] { _gate, Topics?.Timers.Admission, room, _topicAdmission }.OfType<IAdmissionCheck>();
 
     public bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command) =>
         _gate?.IsForThisCluster(target, command) ?? true;
@@ -109,6 +113,8 @@ internal sealed class StoreExtension : IReplicaExtension
             return false;
         if (_jobErrors is not null)
             command = _jobErrors.Fit(command, version);
+        if (Topics is not null)
+            command = Topics.Timers.Admission.Complete(command, version);
         if (target.Text is not null && _gate is not null)
             command = _gate.WithRoute(command);
         return !ShardMutants.GateBeforeSessions || _gate is not { IsOpen: true }

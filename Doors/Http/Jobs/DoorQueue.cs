@@ -49,7 +49,12 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     /// <summary>Settles jobs. With effects, nothing is changed unless all outcomes are OK.</summary>
     public async Task<TopicResult> SettleAsync(
         IEnumerable<JobReceipt> receipts, KeyEdit[]? edits = null, TopicStep[]? publishes = null,
-        string deadLetters = "")
+        string deadLetters = "") =>
+        (await SettleWithEffectsAsync(receipts, edits, publishes, deadLetters).ConfigureAwait(false))[0];
+
+    /// <summary>The same, followed by the results of the topics' steps if they were applied.</summary>
+    public async Task<IList<TopicResult>> SettleWithEffectsAsync(
+        IEnumerable<JobReceipt> receipts, KeyEdit[]? edits, TopicStep[]? publishes, string deadLetters = "")
     {
         TopicStep settle = StepOf(Kind.Settle);
         settle.Receipts.Add(receipts);
@@ -57,7 +62,7 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
         (TopicReply? reply, ClientResult result) =
             await requests.TransactAsync(edits ?? [], [settle, .. publishes ?? []], default).ConfigureAwait(false);
         if (reply is { Failure: Failure.None or Failure.StaleReceipt })
-            return reply.Results[0];
+            return reply.Results;
         Problem problem = reply is null ? Problem.Of(result) : TopicProblems.Of(reply);
         if (reply is { Failure: Failure.Full })
             problem = problem with { Cure = "Extend the job and try again, or release it with \"refund\": true" };

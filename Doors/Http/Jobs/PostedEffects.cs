@@ -39,13 +39,16 @@ internal static class PostedEffects
         }
     }
 
-    /// <summary>The field <c>publish</c>.</summary>
+    /// <summary>The fields <c>cancel</c> and <c>publish</c>, in this order, so that a timer can be set anew.
+    /// </summary>
     public static TopicStep[] PublishesOf(HttpContext context, JsonFields fields)
     {
         JsonElement[] items = [.. ItemsOf(fields["publish"], "publish must be an array").Take(TopicLimits.StepsMax)];
-        return items.Length < TopicLimits.StepsMax
-            ? [.. items.Select(item => PublishOf(context, item))]
-            : throw JsonFields.Invalid($"an acknowledgement can publish up to {TopicLimits.StepsMax - 1} messages");
+        JsonElement[] cancels = [.. ItemsOf(fields["cancel"], "cancel must be an array").Take(TopicLimits.StepsMax)];
+        return items.Length + cancels.Length < TopicLimits.StepsMax
+            ? [.. cancels.Select(item => CancelOf(context, item)), .. items.Select(item => PublishOf(context, item))]
+            : throw JsonFields.Invalid(
+                $"an acknowledgement can publish up to {TopicLimits.StepsMax - 1} messages, less one for each cancel");
     }
 
     /// <summary>The items of a field that must be an array, if it is there.</summary>
@@ -80,6 +83,29 @@ internal static class PostedEffects
             step.Partition = (uint)partition;
             step.KnowsPartitioner = posted.Message.HasKey;
         }
-        return step;
+        return new TimerFields(field => TimerTextOf(item, field)).ApplyTo(step);
+    }
+
+    private static string? TimerTextOf(JsonElement item, string field)
+    {
+        if (!item.TryGetProperty(field, out JsonElement value))
+            return null;
+        return value.ValueKind switch
+        {
+            JsonValueKind.String or JsonValueKind.Null => value.GetString(),
+            JsonValueKind.Number when field == "after" => value.GetRawText(),
+            _ => throw JsonFields.Invalid($"{field} must be a string"),
+        };
+    }
+
+    private static TopicStep CancelOf(HttpContext context, JsonElement item)
+    {
+        var fields = new JsonFields(item, "topic", "timer");
+        if (fields.Text("topic") is not { } topic || fields.Text("timer") is not { } timer)
+            throw JsonFields.Invalid("each item of cancel must name its topic and its timer");
+        if ((TopicRules.CheckName("topic", topic) ?? TopicRules.CheckName("timer", timer)) is { } error)
+            throw JsonFields.Invalid(error);
+        DataGuard.Permit(context, Encoding.ASCII.GetBytes(topic));
+        return TimerRequests.CancelStep(topic, timer);
     }
 }

@@ -17,15 +17,17 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
 
     public async Task AckAsync(HttpContext context)
     {
-        Settlement request = await ReadAsync(context, "set", "delete", "publish").ConfigureAwait(false);
+        Settlement request = await ReadAsync(context, "set", "delete", "publish", "cancel").ConfigureAwait(false);
         KeyEdit[] edits = PostedEffects.EditsOf(context, request.Fields);
         TopicStep[] publishes = PostedEffects.PublishesOf(context, request.Fields);
-        TopicResult result = await request.Queue
-            .SettleAsync(request.Receipts.Select(one => one.For(JobAction.Ack)), edits, publishes)
+        IList<TopicResult> results = await request.Queue
+            .SettleWithEffectsAsync(request.Receipts.Select(one => one.For(JobAction.Ack)), edits, publishes)
             .ConfigureAwait(false);
+        TopicResult result = results[0];
+        JsonArray timers = TimerRequests.JsonOf(publishes, results.Skip(1));
         // With effects, one finished job keeps the others from being acknowledged.
         bool isRefused = edits.Length + publishes.Length > 0 && result.Outcomes.Distinct().Count() > 1;
-        await RespondAsync(context, result.Outcomes, needsOpenJobs: isRefused).ConfigureAwait(false);
+        await RespondAsync(context, result.Outcomes, needsOpenJobs: isRefused, timers).ConfigureAwait(false);
     }
 
     public async Task ExtendAsync(HttpContext context)
@@ -106,9 +108,12 @@ internal sealed class SettleRoutes(TopicRequests requests, JobPages pages, BodyB
     private static string NameOf(JobOutcome outcome) => JsonNamingPolicy.SnakeCaseLower.ConvertName($"{outcome}");
 
     // A job that is finished is no error for a caller that wants it finished, so that a request can be repeated.
-    private Task RespondAsync(HttpContext context, IList<JobOutcome> outcomes, bool needsOpenJobs)
+    private Task RespondAsync(
+        HttpContext context, IList<JobOutcome> outcomes, bool needsOpenJobs, JsonArray? timers = null)
     {
         var json = new JsonObject { ["outcomes"] = new JsonArray([.. outcomes.Select(one => (JsonNode)NameOf(one))]) };
+        if (timers is { Count: > 0 })
+            json["timers"] = timers;
         Problem? problem = null;
         if (outcomes.Contains(JobOutcome.LeaseLost))
         {

@@ -14,7 +14,7 @@ namespace Chorus.Common.KeyValue;
 /// a record of the <see cref="StorePart"/> that its flags name. Records come before the keys. That of the keys is the
 /// index from which on versions are counted u64, and the time of the state i64; that of the shards is a serialized
 /// <see cref="ShardState"/>; each of the topics is a serialized <see cref="TopicRecord"/>, and each of Kafka's groups
-/// a <see cref="KafkaGroupInfo"/>.
+/// a <see cref="KafkaGroupInfo"/>. Only the records of timers, each a <see cref="TimerInfo"/>, stand among the keys.
 /// </remarks>
 internal static class KvPieces
 {

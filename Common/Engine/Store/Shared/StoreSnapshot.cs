@@ -5,8 +5,8 @@ using Chorus.Common.Snapshots;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// The snapshot of a store: first the records of its parts, which are copied at once, and then the keys, which are
-/// copied while they change. <see cref="KvPieces"/> has the format.
+/// The snapshot of a store: first the records of its parts, which are copied at once, and then the keys and the
+/// timers, which are copied while they change. <see cref="KvPieces"/> has the format.
 /// </summary>
 internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
 {
@@ -16,6 +16,9 @@ internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
     /// <summary>The keys.</summary>
     public IKeySnapshot Keys { private get; set; } = null!;
 
+    /// <summary>The timers; null if there are none.</summary>
+    public IKeySnapshot? Timers { private get; set; }
+
     /// <inheritdoc/>
     public ulong Digest => digest;
 
@@ -23,10 +26,10 @@ internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
     public SnapshotSection Section { get; private set; } = SnapshotSection.State;
 
     /// <inheritdoc/>
-    public bool IsLost => Keys.IsLost;
+    public bool IsLost => Keys.IsLost || Timers is { IsLost: true };
 
     /// <inheritdoc/>
-    public bool IsPressed => Keys.IsPressed;
+    public bool IsPressed => Keys.IsPressed || Timers is { IsPressed: true };
 
     /// <summary>Adds a record.</summary>
     /// <param name="part">The part that loads it.</param>
@@ -59,14 +62,22 @@ internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
             KvPieces.WriteRecord(piece, part, record);
             length += record.Length;
         }
-        return Keys.TryWrite(piece, bytesMax - length) || length > 0;
+        // Both tables advance together, because each keeps copies of what changes before it is written.
+        int roomBytes = bytesMax - length;
+        int halfBytes = roomBytes - (roomBytes / 2);
+        bool hasTimers = Timers?.TryWrite(piece, halfBytes) ?? false;
+        return Keys.TryWrite(piece, hasTimers ? halfBytes : roomBytes) || hasTimers || length > 0;
     }
 
     /// <inheritdoc/>
-    public void Dispose() => Keys.Dispose();
+    public void Dispose()
+    {
+        Keys.Dispose();
+        Timers?.Dispose();
+    }
 }
 
-/// <summary>The keys of a snapshot. Its members mean the same as those of <see cref="IStateSnapshot"/>.</summary>
+/// <summary>A table in a snapshot. Its members mean the same as those of <see cref="IStateSnapshot"/>.</summary>
 internal interface IKeySnapshot : IDisposable
 {
     bool IsLost { get; }

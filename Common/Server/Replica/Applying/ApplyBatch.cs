@@ -1,6 +1,7 @@
 using System.Buffers;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
@@ -25,6 +26,7 @@ internal sealed class ApplyBatch(ReplicatedState state) : IDiskJob
     private readonly List<PendingRead> _reads = [];
     private readonly List<Applied> _applied = [];
     private readonly List<Served> _served = [];
+    private readonly IStateExpansion? _expansion = state.Machine.Find<IStateExpansion>();
     private volatile bool _isFinished;
 
     /// <summary>A record has been applied.</summary>
@@ -99,6 +101,7 @@ internal sealed class ApplyBatch(ReplicatedState state) : IDiskJob
     public void Write()
     {
         var reader = new RecordReader(_records.WrittenSpan, AppliedIndex.Next, verify: false);
+        long? expandedBefore = _expansion?.ExpandedBytes;
         while (_answers.WrittenCount < AnswerBytesMax && reader.Read())
         {
             RecordHeader header = reader.Header;
@@ -106,6 +109,8 @@ internal sealed class ApplyBatch(ReplicatedState state) : IDiskJob
             ReplicatedState.Outcome outcome = state.Apply(header, reader.Payload, _answers);
             _applied.Add(new(header.Index, header.Term, header.Kind, outcome, start.._answers.WrittenCount));
             AppliedIndex = header.Index;
+            if (_expansion?.ExpandedBytes - expandedBefore >= RecordBytesMax)
+                break;
         }
         Check.That(reader.Error is null, "the log returns whole records");
         foreach (PendingRead read in _reads)

@@ -1,5 +1,6 @@
 using System.Buffers;
 using Chorus.Common.Log;
+using Chorus.Common.State;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
@@ -13,6 +14,7 @@ internal sealed class InlineApplier(
     : Applier(state, writes, reads, changes, filter, responder, counters)
 {
     private readonly ArrayBufferWriter<byte> _answer = new();
+    private readonly IStateExpansion? _expansion = state.Machine.Find<IStateExpansion>();
 
     /// <inheritdoc/>
     public override ulong Digest => State.Machine.Digest;
@@ -35,7 +37,7 @@ internal sealed class InlineApplier(
             LogIndex until = log.Fit(from, commit.Next, bytesMax - bytes, out _);
             ReadOnlySpan<byte> records = log.Read(from, until, out _);
             bytes += records.Length;
-            ApplyRecords(records, from, leader);
+            bytes += ApplyRecords(records, from, leader, bytesMax);
         }
         State.Machine.Applied(AppliedIndex, State.Sessions);
         if (Filter is { } filter && filter.WantsTable(AppliedTerm))
@@ -46,6 +48,8 @@ internal sealed class InlineApplier(
     /// <inheritdoc/>
     public override bool HasWork(LogIndex commit) =>
         HasRecords(commit) || Reads.HasServable(AppliedIndex) || Snapshots is { Step.IsDue: true };
+
+    private long ExpandedBytes => _expansion?.ExpandedBytes ?? 0;
 
     private bool HasRecords(LogIndex commit) => AppliedIndex < commit && log.TryLoad(AppliedIndex.Next);
 
@@ -61,11 +65,13 @@ internal sealed class InlineApplier(
         return true;
     }
 
-    private void ApplyRecords(ReadOnlySpan<byte> records, LogIndex from, string leader)
+    // Returns by how much the records have expanded, and stops early at that limit.
+    private long ApplyRecords(ReadOnlySpan<byte> records, LogIndex from, string leader, long expandedBytesMax)
     {
+        long expandedBefore = ExpandedBytes;
         var reader = new RecordReader(records, from, verify: false);
         var ahead = new Lookahead(State.Machine, records, from);
-        while (reader.Read())
+        while (ExpandedBytes - expandedBefore < expandedBytesMax && reader.Read())
         {
             ahead.Step();
             RecordHeader header = reader.Header;
@@ -75,5 +81,6 @@ internal sealed class InlineApplier(
             Reads.Serve(AppliedIndex);
         }
         Check.That(reader.Error is null, "the log returns whole records");
+        return ExpandedBytes - expandedBefore;
     }
 }

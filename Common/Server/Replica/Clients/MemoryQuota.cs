@@ -82,7 +82,7 @@ internal sealed class MemoryQuota(
             target, Code.Refused, RefusalReason.MemoryFull,
             $"the memory quota is reached: the state takes {used} bytes, and {_quota.Owner} allows {_quota.Bytes}; "
                 + "nothing was written",
-            "Delete keys, or restart the replicas with more memory or a higher -maxmemory");
+            "Delete keys or timers, or restart the replicas with more memory or a higher -maxmemory");
         if (responder.NowMicros < _lineAtMicros)
             return;
         _lineAtMicros = responder.NowMicros + LineMicros;

@@ -44,6 +44,9 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <summary>The state at an index is about to plan trims.</summary>
     public void BeginDue(LogIndex applied) => _pending.Forget(replica.Node.Term, applied);
 
+    /// <summary>See <see cref="SizeAdmission.AwaitsPass"/>. Needs the lock of the state.</summary>
+    public bool AwaitsPass(Topic topic) => _sizes.AwaitsPass(topic);
+
     /// <summary>Whether a TRIM could remove what newer settings keep.</summary>
     public bool IsOutdated(byte[] due) => _pending.Outdates(due);
 

@@ -35,6 +35,9 @@ internal sealed record TopicPort
     /// <summary>How compacted topics are cleaned and served.</summary>
     public CompactionOptions Compaction { get; init; } = new();
 
+    /// <summary>How timers are fired.</summary>
+    public TimerOptions Timers { get; init; } = new();
+
     /// <summary>Closed by the owner when <see cref="Executor"/> has ended.</summary>
     public OpenFiles Files { get; init; } = new();
 

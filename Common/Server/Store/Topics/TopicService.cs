@@ -88,6 +88,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         Reads = new TopicReads(replica, port, state, _store, _disk, new PageFinder(state, _store, _freshness));
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
+        Timers = new TimerService(replica, port.Timers, state.Timers, _store);
         _store.Appended = Reads.Waits.NoteAppend;
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
         state.QueuesChanged = _jobWaits.Note;
@@ -99,6 +100,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     /// <summary>Compacts topics while this node leads.</summary>
     public Cleaner Cleaner { get; }
+
+    /// <summary>Fires timers while this node leads.</summary>
+    public TimerService Timers { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -222,6 +226,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         {
             _freshness.Ask();
             Cleaner.Work();
+            Timers.Work();
         }
     }
 
@@ -387,7 +392,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
         var logTime = DateTimeOffset.FromUnixTimeMilliseconds((_clock.UnixMicros - _time.WallAheadMicros) / 1_000);
         IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), logTime);
-        return TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
+        return Timers.AddTo(TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers));
     }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;

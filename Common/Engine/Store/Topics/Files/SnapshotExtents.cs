@@ -25,7 +25,7 @@ internal static class SnapshotExtents
             while (section != SnapshotSection.Sessions && KvPieces.TryRead(
                 ref piece, out ReadOnlySpan<byte> key, out ReadOnlySpan<byte> value, out KvAttributes attributes))
             {
-                if (!key.IsEmpty)
+                if (!key.IsEmpty || attributes.Flags == (uint)StorePart.Timers)
                     return records;
                 if (attributes.Flags == (uint)StorePart.Topics && TopicRecord.Parser.ParseOrNull(value) is
                     { BodyCase: Body.Extent or Body.Partition or Body.LastId } one)

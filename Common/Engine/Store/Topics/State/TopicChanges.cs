@@ -17,8 +17,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         if (step.Kind == Kind.NewProducer)
             return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
+        if (step.Kind == Kind.Cancel && state.Find(step.Topic) is null)
+            return new TopicResult();
         Topic topic = state.Find(step.Topic) ?? state.Create(
-            step.Topic, step.Kind.IsPublish() ? null : step.Settings, timeMicros, PartitionerOf(step));
+            step.Topic, step.Kind.IsCreation() ? step.Settings : null, timeMicros, PartitionerOf(step));
         if (step.Kind == Kind.Grow)
             state.Grow(topic, step.Settings.Partitions, index, timeMicros);
         TopicResult result = TopicConditions.ResultOf(topic);
@@ -43,6 +45,15 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.Keep:
                 batches.TryDequeue(out BatchSummary block);
                 KeepSteps.Apply(state, topic.Partitions[step.Partition], step, block, index, timeMicros);
+                break;
+            case Kind.Schedule:
+                new TimerSteps(state, topic, timeMicros).Set(step, result);
+                return result;
+            case Kind.Cancel:
+                new TimerSteps(state, topic, timeMicros).Cancel(step.Timer, result);
+                return result;
+            case Kind.Fire:
+                new TimerSteps(state, topic, timeMicros).Fire(step);
                 break;
             case Kind.Delete:
                 state.Delete(topic, index);

@@ -26,6 +26,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
                 failure = Check(topic, step, index);
             else if (step.Kind.IsCreation() || (step.Kind.IsPublish() && step.TopicId == 0))
                 failure = CheckNew(step, created ??= []);
+            else if (step is { Kind: Kind.Schedule or Kind.Cancel, TopicId: 0 })
+                failure = step.Kind == Kind.Schedule ? CheckNew(step, created ??= []) : null;
             else
                 failure = Fail(Failure.NoTopic, $"there is no topic {step.Topic}");
             if (failure is null && step.Kind == Kind.Settle && JobRules.HasEffects(steps, isEdit))
@@ -84,7 +86,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     {
         if (!topic.Settings.Compact)
             return null;
-        bool hasKeyless = step.Kind == Kind.Publish ? MessageBatch.HasKeyless(step.Messages.Span) : step.HasKeyless;
+        bool hasKeyless = step.Kind.MayBeCompressed() ? step.HasKeyless : MessageBatch.HasKeyless(step.Messages.Span);
         return hasKeyless ? Fail(Failure.NoKey, TopicRules.NoKeyText(topic.Name)) : null;
     }
 
@@ -211,6 +213,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             Kind.Share when topic.IsCompacted => Fail(
                 Failure.Compacted, $"topic {topic.Name} is or was compacted, which would remove jobs; read it with an "
                     + "ordered consumer, or use another topic for the queue"),
+            Kind.Schedule => CheckKeys(topic, step),
+            Kind.Fire when Retention.IsFull(topic) && !TimerMutants.FullTopicsDropTimers => Full(topic),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer or Kind.Share =>
                 CheckKind(topic, step) ?? CheckConsumer(topic, step),

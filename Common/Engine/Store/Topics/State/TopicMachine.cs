@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
+using Chorus.Common.State;
 using Chorus.Raft;
 using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
@@ -12,14 +13,15 @@ namespace Chorus.Common.KeyValue;
 /// <param name="keys">Applies the other half of a transaction.</param>
 /// <param name="slots">Says which topics this group serves.</param>
 /// <param name="options">Limits.</param>
-internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachineOptions options) : IStorePart
+internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachineOptions options)
+    : IStorePart, IStateExpansion
 {
     /// <summary>A job holds its error twice: as a field, and in its record for snapshots.</summary>
     public const int ErrorCopies = 2;
 
     private const int DueCommandsMax = 64;
 
-    private readonly TopicState _state = new();
+    private readonly TopicState _state = new(options);
 
     // Two, because another thread may apply while the loop validates.
     private readonly TopicStepsReader _validated = new();
@@ -36,12 +38,12 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         get
         {
             lock (_state.Lock)
-                return _state.Digest.Value;
+                return _state.Digest.Value + _state.Timers.Digest;
         }
     }
 
-    /// <summary>The errors of jobs. All else of topics has fixed limits.</summary>
-    public long UsedBytes => (long)ErrorCopies * _state.JobErrorBytes;
+    /// <summary>Timers, and the errors of jobs. All else of topics has fixed limits.</summary>
+    public long UsedBytes => _state.Timers.UsedBytes + ((long)ErrorCopies * _state.JobErrorBytes);
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins
@@ -53,7 +55,13 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         }
     }
 
+    /// <inheritdoc/>
+    public long ExpandedBytes => _state.Timers.ExpandedBytes;
+
     private TopicConditions Conditions => field ??= new(_state, slots);
+
+    /// <inheritdoc/>
+    public long GrowthBytes(in StoreCommand command, bool looksUp) => TimerGrowth.Of(_state, command, looksUp);
 
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
@@ -170,6 +178,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         };
         foreach (byte[] record in _state.Encode())
             snapshot.Add(StorePart.Topics, since, record);
+        lock (_state.Lock)
+            snapshot.Timers = _state.Timers.BeginSnapshot();
     }
 
     /// <inheritdoc/>
@@ -275,6 +285,12 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.CommandVersion = _state.EnabledVersion;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
             info.Consumers.Add(named.Describe());
+        info.Timers = (ulong)_state.Timers.CountOf(topic);
+        if (query is { Timers: { } timers, Prefix: false })
+        {
+            int limit = timers.Limit is 0 or > TimerRules.ListedMax ? TimerRules.ListedMax : (int)timers.Limit;
+            info.TimerPage = _state.Timers.List(topic, timers.Prefix, timers.After, limit);
+        }
         if (query is { OpenJobs: true, Prefix: false })
             info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List() ?? [] } };
         else if (query is { ErrorsOf.Count: > 0, Prefix: false })

@@ -16,7 +16,12 @@ internal sealed class TopicState
     private Rules? _rules;
 
     /// <summary>Starts without topics.</summary>
-    public TopicState() => (Producers, KafkaProducers) = (new Producers(Digest), new KafkaProducers(Digest));
+    public TopicState(KvStateMachineOptions? options = null)
+    {
+        Producers = new Producers(Digest);
+        KafkaProducers = new KafkaProducers(Digest);
+        Timers = new TimerTable(this, options ?? new KvStateMachineOptions());
+    }
 
     /// <summary>The settings of a topic that names none.</summary>
     public static TopicSettings Defaults => new()
@@ -74,6 +79,9 @@ internal sealed class TopicState
 
     /// <summary>The same for Kafka's.</summary>
     public KafkaProducers KafkaProducers { get; }
+
+    /// <summary>The timers of all topics.</summary>
+    public TimerTable Timers { get; }
 
     /// <summary>What this node remembers of deleted topics.</summary>
     public DeletedTopics Deleted { get; } = new();
@@ -276,6 +284,7 @@ internal sealed class TopicState
     {
         foreach (Consumer consumer in topic.Consumers.Values.ToArray())
             Delete(topic, consumer);
+        Timers.Forget(topic);
         RemoveFiles(topic, index);
         if (topic.Companion is not null)
             RemoveFiles(topic.Companion, index);
@@ -435,7 +444,7 @@ internal sealed class TopicState
         [
             _ids, .. StoredTopics, .. StoredTopics.SelectMany(topic => topic.Partitions), .. ExtentsOf(StoredTopics),
             .. Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Blocks),
-            .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
+            .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All, .. Timers.Entries,
         ];
         entries = entries.Concat(KafkaProducers.All);
         if (!TopicMutants.JobsOutsideSnapshot)
@@ -455,6 +464,7 @@ internal sealed class TopicState
         KafkaProducers.Clear();
         Digest.Clear();
         Unread.Clear();
+        Timers.Clear();
         JobCount = 0;
         JobErrorBytes = 0;
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
@@ -467,6 +477,9 @@ internal sealed class TopicState
         {
             case { Rules: >= CommandVersions.Retention and <= CommandVersions.Newest } record:
                 Adopt((byte)record.Rules);
+                return true;
+            case { BodyCase: Body.LastTimerSerial } record:
+                Timers.NoteSerial(record.LastTimerSerial);
                 return true;
             case { BodyCase: Body.LastId } record:
                 _ids.Last = record.LastId;

@@ -61,6 +61,13 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
         return true;
     }
 
+    /// <summary>Whether the leader's own publishes to a topic must wait.</summary>
+    public bool AwaitsPass(Topic topic)
+    {
+        ForgetApplied();
+        return SizeLimit.AllOf(topic).Any(limit => MustWait(limit, bytes: 0));
+    }
+
     private static bool IsOver(Topic topic, TopicSettings settings) => settings.HasPartitionBytes
         ? topic.Partitions.Any(partition => partition.Bytes >= (long)settings.PartitionBytes)
         : topic.Bytes >= (long)settings.Bytes;

@@ -1,0 +1,85 @@
+using System.Buffers;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Common.Store;
+
+/// <summary>
+/// Writes the first run into each step that sets a cron timer, and refuses a command if one has none. Used by the
+/// leader's loop.
+/// </summary>
+/// <remarks>
+/// The refusal comes after the sessions, so a write that another leader has applied gets its first response again,
+/// even if this one lacks its time zone.
+/// </remarks>
+internal sealed class CronAdmission(ReplicaContext replica, CronTimes cron) : IAdmissionCheck
+{
+    // For the command that was completed last, which is the next one to be admitted.
+    private TimerObstacle? _refusal;
+
+    /// <summary>The command to append in place of a valid one.</summary>
+    public ReadOnlySpan<byte> Complete(ReadOnlySpan<byte> command, byte version)
+    {
+        _refusal = null;
+        if (version < CommandVersions.Timers || !SetsTimers(new StoreCommand(command)))
+            return command;
+        TopicSteps steps = new StoreCommand(command).ReadTopicSteps()!;
+        bool isChanged = false;
+        foreach (TopicStep step in steps.Steps.Where(step => step is { Kind: Kind.Schedule, Timer.Cron.Length: > 0 }))
+        {
+            TimerStep timer = step.Timer;
+            // One spelling, so that the timer counts as unchanged when it is set again with the other.
+            if (timer.Zone.Equals("UTC", StringComparison.OrdinalIgnoreCase))
+                timer.Zone = "";
+            _refusal = cron.FindNext(timer.Cron, timer.Zone, PresentMicros(), out long firstMicros);
+            if (_refusal is not null)
+                return command;
+            timer.FirstMicros = firstMicros;
+            isChanged = true;
+        }
+        return isChanged ? WithSteps(command, steps) : command;
+    }
+
+    /// <inheritdoc/>
+    public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
+    {
+        if (_refusal is not null)
+            replica.Responder.Fail(target, Code.BadRequest, _refusal.Cause, _refusal.Cure);
+        return _refusal is null;
+    }
+
+    private static bool SetsTimers(in StoreCommand command)
+    {
+        for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)
+        {
+            if (steps.Field == TopicSteps.StepsFieldNumber && TopicCommand.KindOf(steps.Bytes) == Kind.Schedule)
+                return true;
+        }
+        return false;
+    }
+
+    // The other fields keep their bytes, so that no parser can differ on them.
+    private static ReadOnlySpan<byte> WithSteps(ReadOnlySpan<byte> command, TopicSteps steps)
+    {
+        var output = new ArrayBufferWriter<byte>();
+        var fields = new WireReader(command);
+        for (int start = 0; fields.Read(); start = fields.Position)
+        {
+            if (fields.Field != KvCommand.TopicFieldNumber)
+                output.Write(command[start..fields.Position]);
+        }
+        new KvCommand { Topic = steps.ToByteString() }.WriteTo(output);
+        return output.WrittenSpan;
+    }
+
+    // By a log that lags, the timer would get a run from before it was set.
+    private long PresentMicros()
+    {
+        long logMicros = replica.Time.NowMicros;
+        return replica.Time.Voters.Agreed() is { } agreed
+            ? Math.Max(agreed.ReachedMicros, Math.Min(logMicros, agreed.NotPassedMicros))
+            : logMicros;
+    }
+}

@@ -1,0 +1,97 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+
+namespace Chorus.Common.Store;
+
+/// <summary>The times by which a leader judges timers.</summary>
+/// <param name="LogMicros">The time of the log.</param>
+/// <param name="WallMicros">The time that the clocks of a majority of the voters have reached.</param>
+internal readonly record struct TimerTimes(long LogMicros, long WallMicros)
+{
+    /// <summary>The present ones.</summary>
+    public static TimerTimes Of(LogClock time) =>
+        new(time.NowMicros, time.Voters.Agreed()?.ReachedMicros ?? time.Voters.EarliestMicros);
+
+    /// <summary>Up to when timers are due. Either time may be wrong, so a date waits for both.</summary>
+    public long ReachedMicros(bool isDelay) =>
+        isDelay || TimerMutants.DatesIgnoreClocks ? LogMicros : Math.Min(LogMicros, WallMicros);
+
+    /// <summary>Up to when timers should have fired, if the later of the two times is right.</summary>
+    public long ExpectedMicros(bool isDelay) => isDelay ? LogMicros : Math.Max(LogMicros, WallMicros);
+}
+
+/// <summary>Chooses the timers that fire in one round, within its limits. Needs the lock of the state.</summary>
+internal sealed class TimerRound(TimerTable table, CronTimes cron, TimerOptions options, TimerTimes times)
+{
+    // What a FIRE takes beside the names: for its topic and route, and for each timer.
+    private const int CommandBytes = 64;
+    private const int FiredBytes = 32;
+
+    private int _countLeft = options.RoundCountMax;
+    private int _bytesLeft = options.RoundBytes;
+
+    /// <summary>The due time of a topic's first timer that can fire now; null if none can.</summary>
+    public long? FirstDueMicros(TopicTimers timers)
+    {
+        long? firstMicros = null;
+        foreach (TimerQueue queue in timers.Queues.Values)
+        {
+            if (TimerMutants.UnknownZonesHoldTopic && !cron.Knows(queue.Clock.Zone))
+                return null;
+            if (IsDue(queue))
+                firstMicros = Math.Min(firstMicros ?? long.MaxValue, table.FirstDueMicros(queue));
+        }
+        return firstMicros;
+    }
+
+    /// <summary>The FIRE for a topic, which gets an equal share of what is left. It may name no timer.</summary>
+    /// <param name="timers">Those of the topic.</param>
+    /// <param name="topicsLeft">The topics that have yet to get their share, with this one.</param>
+    /// <param name="commandBytesMax">The longest command that the log takes.</param>
+    public TopicStep Plan(TopicTimers timers, int topicsLeft, int commandBytesMax)
+    {
+        var step = new TopicStep { Kind = TopicStep.Types.Kind.Fire, Topic = timers.Topic.Name };
+        int countKept = _countLeft - (_countLeft / topicsLeft);
+        int bytesKept = _bytesLeft - (_bytesLeft / topicsLeft);
+        int commandBytes = CommandBytes + (2 * step.Topic.Length);
+        foreach (TimerInfo timer in DueInOrder(timers))
+        {
+            commandBytes += FiredBytes + timer.Name.Length;
+            if (commandBytes > commandBytesMax)
+                break;
+            // The next run counts from now, so runs that were missed become one message.
+            long nextMicros = 0;
+            if (timer.Cron.Length == 0
+                || cron.FindNext(timer.Cron, timer.Zone, times.ReachedMicros(isDelay: false), out nextMicros) is null)
+                step.Fired.Add(new FiredTimer { Name = timer.Name, Serial = timer.Serial, NextMicros = nextMicros });
+            _countLeft--;
+            _bytesLeft -= timer.Message.Length;
+            if (_countLeft <= countKept || (_bytesLeft <= bytesKept && !TimerMutants.FiringIgnoresSize))
+                break;
+        }
+        return step;
+    }
+
+    private bool IsDue(TimerQueue queue) =>
+        table.FirstDueMicros(queue) <= times.ReachedMicros(queue.Clock.IsDelay) && cron.Knows(queue.Clock.Zone);
+
+    // Merges the queues of a topic.
+    private IEnumerable<TimerInfo> DueInOrder(TopicTimers timers)
+    {
+        var heads = new PriorityQueue<IEnumerator<TimerInfo>, (long DueMicros, ulong Serial)>();
+        foreach (TimerQueue queue in timers.Queues.Values.Where(IsDue))
+            Advance(table.DueBy(queue, times.ReachedMicros(queue.Clock.IsDelay)).GetEnumerator());
+        while (heads.TryDequeue(out IEnumerator<TimerInfo>? head, out _))
+        {
+            yield return head.Current;
+            Advance(head);
+        }
+
+        void Advance(IEnumerator<TimerInfo> queue)
+        {
+            if (queue.MoveNext())
+                heads.Enqueue(queue, (queue.Current.DueMicros, queue.Current.Serial));
+        }
+    }
+}
