@@ -354,6 +354,18 @@ tests:
           {labels: '{alertname="ChorusConsumerStalled",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusOldJob",severity="warning"}', value: 1}]}
 
+  - name: a timer is overdue at the leader, and then fires
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x30'}
+      - {series: 'chorus_topic_timer_overdue_seconds{job="chorus",instance="a",topic="mails"}', values: '0+60x10 0x10'}
+      - {series: 'chorus_topic_timer_overdue_seconds{job="chorus",instance="b",topic="mails"}', values: '0x20'}
+      - {series: 'chorus_finding{job="chorus",instance="a",code="timer_overdue",severity="warning"}', values: '1x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: [
+          {labels: '{alertname="ChorusTimerOverdue",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 13m, exp_samples: []}
+
   - name: findings without an alert of their own fire that of their severity
     interval: 1m
     input_series:

@@ -228,6 +228,13 @@ groups:
         annotations:
           summary: "A job of consumer {{ $labels.consumer }} of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} old"
           description: The topic keeps all later messages. Client consumer jobs shows whether the job keeps failing.
+      - alert: ChorusTimerOverdue
+        expr: max by (job, topic) (chorus_topic_timer_overdue_seconds) >= 60
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A timer of topic {{ $labels.topic }} is {{ $value | humanizeDuration }} overdue"
+          description: It is kept, and fires when the cause is gone. Client doctor names the timer and the cause.
       - alert: ChorusConsumerStalled
         expr: max by (job, topic, consumer) (chorus_consumer_stalled_seconds unless on (job, instance) chorus_ready == 0) >= 900
         labels: {severity: warning}
@@ -288,7 +295,7 @@ groups:
       - alert: ChorusWarningFinding
         expr: |
           chorus_finding{severity="warning",
-            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired"}
+            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired|timer_overdue"}
           or (chorus_finding{code=~"disk_full|disk_hangs"} unless on (job, instance) chorus_info)
         for: 5m
         labels: {severity: warning}

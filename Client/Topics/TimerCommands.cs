@@ -91,7 +91,8 @@ internal sealed class TimerCommands(CommandContext context)
             string value = timer.Data switch
             {
                 null => "-",
-                { Length: > ShownBytesMax } data => $"{text.OneLine(data.Span[..ShownBytesMax])}...",
+                { Length: > ShownBytesMax } data =>
+                    $"{text.OneLine(TimerDescription.BeginningOf(data.Span, ShownBytesMax))}...",
                 { } data => text.OneLine(data.Span),
             };
             string zone = timer.Cron is null ? "-" : timer.Zone ?? "UTC";

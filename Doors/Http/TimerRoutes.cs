@@ -57,9 +57,19 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
         TopicStep step = TimerRequests.CancelStep(TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "timer"));
         if (context.Request.Query.Keys.Any(name => name != "_"))
             throw JsonFields.Invalid("this request has no parameters");
-        if (TopicConditions.Of(context) is { MustExist: true } or { MustBeMissing: true })
-            throw JsonFields.Invalid("a cancel can have neither If-Match nor If-None-Match");
-        TopicResult[] results = await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
-        await TopicRoutes.RespondAsync(context, budget, TimerRequests.JsonOf(step, results[0])).ConfigureAwait(false);
+        var conditions = TopicConditions.Of(context);
+        if (conditions.MustBeMissing)
+            throw JsonFields.Invalid("a cancel cannot have If-None-Match: *");
+        step.TopicId = conditions.TopicId;
+        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+        if (reply.Failure == TopicReply.Types.Failure.NoTopic)
+            throw TopicConditions.OtherTopic();
+        if (reply.Failure != TopicReply.Types.Failure.None)
+            throw new ProblemException(TopicProblems.Of(reply));
+        TopicResult result = reply.Results[0];
+        // With a star the caller demands the timer, and with an id only the topic.
+        if (conditions.TopicId == 0)
+            conditions.Check(topicId: null, exists: result.RemovedTimers > 0);
+        await TopicRoutes.RespondAsync(context, budget, TimerRequests.JsonOf(step, result)).ConfigureAwait(false);
     }
 }

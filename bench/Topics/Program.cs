@@ -3,7 +3,7 @@
 // AMOUNT is a number of messages for fill and replays, of consumers for idle, and seconds otherwise.
 // It prints one number. Idle consumers then stay until standard input ends.
 // The modes for work queues print JSON: work BYTES SECONDS HANDLERS BACKLOG, and work-latency BYTES SECONDS.
-// idle-workers is as idle.
+// idle-workers is as idle. timer-delay, timer-burst and timer-fill take a number of timers, and print JSON.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
@@ -21,6 +21,11 @@ await using IBroker broker = args[0] switch
 byte[] value = new byte[int.Parse(args[3], CultureInfo.InvariantCulture)];
 Random.Shared.NextBytes(value);
 int amount = int.Parse(args[4], CultureInfo.InvariantCulture);
+if (args[2] is "timer-delay" or "timer-burst" or "timer-fill")
+{
+    Console.WriteLine(await TimerBench.RunAsync(servers: args[1], mode: args[2], value, amount));
+    return;
+}
 if (args[2] is "work" or "work-latency")
 {
     var queue = new QueueBench((IQueueBroker)broker, TimeSpan.FromSeconds(amount));

@@ -5,6 +5,7 @@ using Chorus.Simulation.Faults;
 using Chorus.Simulation.Health;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Slow;
+using Chorus.Simulation.Timers;
 using Chorus.Simulation.Topics;
 using ReadMode = Chorus.Common.Protocol.ReadMode;
 
@@ -36,6 +37,7 @@ internal sealed class SimulatedRun
     private readonly OddStarts? _oddStarts;
     private readonly TopicWorkload? _topics;
     private readonly ArchiveWorkload? _archives;
+    private readonly TimerWorkload? _timers;
 
     private SimulatedRun(ulong seed, SimulationOptions options)
     {
@@ -67,6 +69,8 @@ internal sealed class SimulatedRun
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
         if (_context.Topics is not null && seed % 2 == 1)
             _archives = new ArchiveWorkload(_cluster);
+        if (Plan.KindOf(seed) == RunKind.Timers)
+            _timers = new TimerWorkload(_cluster, _operator, TidyAndPass);
     }
 
     /// <summary>Runs a seed.</summary>
@@ -77,7 +81,8 @@ internal sealed class SimulatedRun
         if (Plan.KindOf(seed) == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(seed, options);
         if (Plan.KindOf(seed) is not (
-            RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction))
+            RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction
+            or RunKind.Timers))
             return Shards.ShardedRun.Run(seed, options);
         SimulatedRun simulation = new(seed, options);
         string? failure = null;
@@ -110,6 +115,7 @@ internal sealed class SimulatedRun
         _lateVoter?.Stop();
         _oddStarts?.Stop();
         _topics?.StopFaults();
+        _timers?.StopFaults();
         _archives?.StopFaults();
         _nemesis!.Stop();
     }
@@ -127,6 +133,7 @@ internal sealed class SimulatedRun
         _topics?.Drain();
         Await("everybody converges", ConvergenceMicros, HasConverged);
         _topics?.CheckReplicas();
+        _timers?.Finish(() => Await("everybody converges", ConvergenceMicros, HasConverged));
         _archives?.Finish(_topics!.Await);
         // Now the last message of all may be lost: nothing comes behind it that would show the gap.
         _context.Network.Feed.LosesBatches = _context.Plan.Following.LosesLastBatches;

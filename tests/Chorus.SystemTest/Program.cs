@@ -27,6 +27,7 @@ var run = new Run(
     HasKafka = args[6] is "kafka" or "kafka-sharded" or "streamiz",
     HasStreamiz = args[6] == "streamiz",
     HasTopics = args[6] == "topics",
+    HasTimers = args[6] == "timers",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",
     IsUnattended = args[6] == "unattended",

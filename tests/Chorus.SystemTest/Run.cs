@@ -53,6 +53,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="StreamizScenario"/> runs in its place.</summary>
     public bool HasStreamiz { get; init; }
 
+    /// <summary>Whether <see cref="TimerScenario"/> runs.</summary>
+    public bool HasTimers { get; init; }
+
     /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
     public bool HasQueues { get; init; }
 

@@ -37,6 +37,8 @@ internal static class TimerMutants
         TimersOutliveTopic = false,
         // Timers are left out of snapshots and digests.
         TimersOutsideSnapshot = false,
+        // A delay ends early while the time of the log catches up with the clocks.
+        DelaysShrinkWithLag = false,
         // A date is due by the time of the log alone.
         DatesIgnoreClocks = false;
 }

@@ -48,6 +48,9 @@ internal static class TimerRules
             return "the step must name a timer";
         if (step.Kind == Kind.Cancel)
             return timer is { Prefix: true, Name: "" } ? null : TopicRules.CheckName("timer", timer.Name);
+        // HTTP clients would resolve such a part, and send the request that cancels this timer to something else.
+        if (timer.Name.Contains("/.", StringComparison.Ordinal) && timer.Name.Split('/').Any(one => one is "." or ".."))
+            return "the name of a timer cannot have . or .. as a part after a slash";
         return TopicRules.CheckName("timer", timer.Name) ?? CheckSchedule(timer) ?? CheckMessage(step);
     }
 

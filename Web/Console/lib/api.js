@@ -85,6 +85,7 @@ function segmentOf(name) {
 }
 
 export const topicPath = (topic) => `topic/${segmentOf(topic)}`;
+export const timerPath = (topic, timer) => `${topicPath(topic)}/timer/${segmentOf(timer)}`;
 export const consumerPath = (topic, consumer) => `${topicPath(topic)}/consumer/${segmentOf(consumer)}`;
 
 /** The present state of the topic with this name and id. */

@@ -126,7 +126,8 @@ export function trimTopic(page, topic, onDone) {
       if (removed === 0) return { text: "The replicas have no message before that place." };
       const messages = `${topic.compact ? "up to " : ""}${count(removed, "message")}`;
       const text = `This removes ${messages} from the replicas, also unread ones and unfinished jobs.`;
-      return { text: `${text} Loggers and backups keep their copies.`, losesData: true };
+      const timers = now.timers > 0 ? " Timers stay." : "";
+      return { text: `${text} Loggers and backups keep their copies.${timers}`, losesData: true };
     },
     async run() {
       const path = `${topicPath(topic.topic)}/trim`;
@@ -145,7 +146,8 @@ export function deleteTopic(page, topic) {
       const now = await reloadTopic(topic.topic, topic.id, signal);
       const consumers =
         now.consumer_count > 0 ? `, and the offsets and jobs of ${count(now.consumer_count, "consumer")}` : "";
-      const text = `This deletes ${count(now.messages, "message")} (${size(now.bytes)})${consumers}. It cannot be undone.`;
+      const timers = now.timers > 0 ? ` and ${count(now.timers, "timer")}` : "";
+      const text = `This deletes ${count(now.messages, "message")} (${size(now.bytes)})${timers}${consumers}. It cannot be undone.`;
       return { text, losesData: true };
     },
     async run() {

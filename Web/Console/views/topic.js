@@ -10,6 +10,7 @@ import { badge, button, empty, figures, heading, link, meter, poll, tabs } from 
 import { rowLink, table } from "../parts/table.js";
 import { changeTopic, deleteTopic, publish, trimTopic } from "../parts/topic-actions.js";
 import { messagesTab } from "./messages.js";
+import { timersTab } from "./timers.js";
 import { rateMeter, retentionOf } from "./topics.js";
 
 // `open(page, element, topic)` fills a tab, and may return a function that gets each newer state of the topic.
@@ -18,6 +19,7 @@ const TABS = [
   { name: "messages", label: "Messages", open: messagesTab },
   { name: "partitions", label: "Partitions", open: partitionsTab, count: (topic) => topic.partition_count },
   { name: "consumers", label: "Consumers", open: consumersTab, count: (topic) => topic.consumer_count },
+  { name: "timers", label: "Timers", open: timersTab, count: (topic) => topic.timers },
 ];
 
 export function show(page) {

@@ -159,6 +159,16 @@ internal enum Situation : byte
     CommitOverEviction,
     CommitOverPause,
 
+    // In runs with timers.
+    TimerFired,
+    TimerChangedUnderFire,
+    CronRunsMerged,
+    DueCronSetAgain,
+    TimersDeletedWithTopic,
+    TimerRefusedAtQuota,
+    TimerRefusedForZone,
+    TimerHeld,
+
     // In runs with compacted topics.
     PassEnded,
     PassResumedByAnotherLeader,
@@ -189,7 +199,8 @@ internal sealed class Situations
         < Situation.TopicRefusedInMovingSlot => RunKind.Topics,
         < Situation.MemberLeft => RunKind.ShardedTopics,
         < Situation.ProducerResumed => RunKind.KafkaGroups,
-        < Situation.PassEnded => RunKind.KafkaClients,
+        < Situation.TimerFired => RunKind.KafkaClients,
+        < Situation.PassEnded => RunKind.Timers,
         _ => RunKind.Compaction,
     });
 

@@ -26,6 +26,7 @@ internal sealed record Arguments
           sharded-topics      3,000,000  a sharded store with topics
           kafka-groups        4,000,000  Kafka's consumer groups in a sharded store
           kafka-clients       5,000,000  Kafka's clients over deletions and restores
+          timers              7,000,000  a cluster with timers, up to 8,000,000
           bucket          1,000,000,000  Loggers that upload to a bucket which fails and loses objects
           history         2,000,000,000  a reader of what those Loggers and their bucket have
 

@@ -56,7 +56,7 @@ internal static class MutantSwitch
     [
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
         typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
-        typeof(CompactionMutants), typeof(HealthMutants),
+        typeof(CompactionMutants), typeof(HealthMutants), typeof(TimerMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -70,6 +70,7 @@ internal static class MutantSwitch
         RunKind.Slow => NamesIn(typeof(SlowMutants)),
         RunKind.Sharded => NamesIn(typeof(ShardMutants)),
         RunKind.Topics => [.. NamesIn(typeof(TopicMutants)).Where(name => name != OfShardedTopics)],
+        RunKind.Timers => NamesIn(typeof(TimerMutants)),
         RunKind.Compaction => NamesIn(typeof(CompactionMutants)),
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),

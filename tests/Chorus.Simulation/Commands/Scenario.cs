@@ -19,7 +19,8 @@ internal sealed record Scenario(string Name, SeedRange Seeds)
         Between("compaction", Plan.LastSeedWithoutCompaction, Plan.LastUnshardedTopicSeed),
         Between("sharded-topics", Plan.LastUnshardedTopicSeed + LastPartial, Plan.LastSeedWithoutKafkaGroups),
         Between("kafka-groups", Plan.LastSeedWithoutKafkaGroups + LastPartial, Plan.LastSeedWithoutKafkaClients),
-        Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutBucket),
+        Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutTimers),
+        Between("timers", Plan.LastSeedWithoutTimers, Plan.LastTimerSeed),
         Between("bucket", Plan.LastSeedWithoutBucket, Plan.LastSeedWithoutHistory),
         Between("history", Plan.LastSeedWithoutHistory, Plan.LastSeedWithoutHistory + Plan.LastSeedWithoutBucket),
     ];

@@ -83,6 +83,13 @@ internal sealed class Plan
     /// <summary>Higher seeds run Kafka's clients while their topic and their cluster are replaced.</summary>
     public const ulong LastSeedWithoutKafkaClients = 5_000_000;
 
+    /// <summary>The million after this one runs a cluster with timers: see <see cref="Timers.TimerWorkload"/>.
+    /// </summary>
+    public const ulong LastSeedWithoutTimers = 7_000_000;
+
+    /// <summary>Higher seeds run Kafka's clients again, because tests name some.</summary>
+    public const ulong LastTimerSeed = 8_000_000;
+
     /// <summary>Higher seeds run Loggers that upload to a bucket: see <see cref="Buckets.BucketRun"/>.</summary>
     public const ulong LastSeedWithoutBucket = 1_000_000_000;
 
@@ -236,6 +243,8 @@ internal sealed class Plan
             return new Plan(random);
         if (KindOf(seed) == RunKind.Health)
             return new Plan(random) { ManagesResources = true };
+        if (KindOf(seed) == RunKind.Timers)
+            return OfTimers(random);
         Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
             ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
             : new Plan(random, seed);
@@ -260,6 +269,7 @@ internal sealed class Plan
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch
     {
+        > LastSeedWithoutTimers and <= LastTimerSeed => RunKind.Timers,
         <= LastSeedWithoutHealth => RunKind.Cluster,
         <= LastSeedWithoutSlowParts => RunKind.Health,
         <= LastUnshardedSeed => RunKind.Slow,
@@ -272,6 +282,27 @@ internal sealed class Plan
         <= LastSeedWithoutHistory => RunKind.Bucket,
         _ => RunKind.History,
     };
+
+    // As a group of a sharded store, whose runs have few events and whose clocks nearly agree.
+    private static Plan OfTimers(SeededRandom random)
+    {
+        int voters = random.Pick([1, 3, 3, 3, 3]);
+        var plan = new Plan(random, hasTopics: true)
+        {
+            IsSharded = false,
+            Voters = voters,
+            StartsFixed = voters > 1,
+            Following = new FollowingPlan(loggers: 0),
+            ManagesResources = true,
+            MemoryQuotaBytes = random.Pick([0L, 0, 7_000]),
+            RestartBytes = random.Pick([0L, 3_000]),
+        };
+        plan.Log = plan.Log with { SegmentSizeBytes = 8 << 10, ChunkBytes = 4 << 10, PayloadBytesMax = 2 << 10 };
+        plan.Snapshots = new SnapshotPlan(
+            random, isFollowed: plan.Topics!.KeepsWholeLog, everyBytesMin: 2_000, plan.Topics.CutsLogEarly);
+        (plan.Workload.Clients, plan.Workload.ThinkMicros, plan.Workload.PaddingMax) = (1, 150_000, 0);
+        return plan;
+    }
 
     private static Workload WorkloadOf(SeededRandom random) => new()
     {
@@ -297,7 +328,7 @@ internal sealed class Plan
     };
 
     /// <summary>Whether the clusters are groups of a sharded store.</summary>
-    public bool IsSharded { get; }
+    public bool IsSharded { get; private init; }
 
     /// <summary>How replicas store messages; null: they have no topics.</summary>
     public TopicPlan? Topics { get; }
@@ -315,15 +346,15 @@ internal sealed class Plan
     public bool ManagesResources { get; private init; }
 
     /// <summary>The memory quota of every replica; 0: none.</summary>
-    public long MemoryQuotaBytes { get; }
+    public long MemoryQuotaBytes { get; private init; }
 
     /// <summary>Voters at the beginning.</summary>
-    public int Voters { get; }
+    public int Voters { get; private init; }
 
     /// <summary>
     /// Whether all voters start together (<c>-peer</c>); otherwise one starts and the others join it.
     /// </summary>
-    public bool StartsFixed { get; }
+    public bool StartsFixed { get; private init; }
 
     /// <summary>
     /// Whether one of those that start together loses its data as soon as the others can tell, and comes back as if the
@@ -356,13 +387,13 @@ internal sealed class Plan
     public long CatchUpBytesPerRound { get; }
 
     /// <summary>Who follows the log, and how.</summary>
-    public FollowingPlan Following { get; }
+    public FollowingPlan Following { get; private init; }
 
     /// <summary>When sessions of clients end by themselves.</summary>
     public SessionLimits Sessions { get; }
 
     /// <summary>When replicas take snapshots.</summary>
-    public SnapshotPlan Snapshots { get; }
+    public SnapshotPlan Snapshots { get; private set; }
 
     /// <summary>Length of the part with faults.</summary>
     public long DurationMicros { get; }
@@ -373,7 +404,7 @@ internal sealed class Plan
 
     public RaftOptions Raft { get; }
 
-    public LogOptions Log { get; }
+    public LogOptions Log { get; private set; }
 
     public long BatchWaitMicros { get; }
 
@@ -415,6 +446,7 @@ internal enum RunKind
     Sharded,
     Topics,
     Compaction,
+    Timers,
     ShardedTopics,
     KafkaGroups,
     KafkaClients,

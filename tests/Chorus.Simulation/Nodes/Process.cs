@@ -138,7 +138,9 @@ internal sealed class Process : IMachineProcess
             MakeState = _ => MakeState(),
             Compaction = CompactionWorkload.OptionsOf(context.Seed),
         };
-        context.Topics?.Files.Watch(node);
+        if (Plan.KindOf(context.Seed) == RunKind.Timers)
+            _topics = Timers.TimerWorkload.Adapt(_topics, context.Seed, node);
+        context.Files?.Watch(node);
     }
 
     public SimulatedDisk Disk { get; }

@@ -28,6 +28,9 @@ internal sealed class SimulatedNode(SimulationContext context, string name) : Ma
     /// <summary>By how much the election timeout of its next process is longer than the plan's.</summary>
     public int ElectionFactor { get; set; } = 1;
 
+    /// <summary>Whether the machine has time zone data.</summary>
+    public bool HasTimeZones { get; set; } = true;
+
     /// <summary>The running process; null while there is none.</summary>
     public Process? Process => (Process?)Running;
 

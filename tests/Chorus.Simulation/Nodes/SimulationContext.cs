@@ -27,6 +27,12 @@ internal sealed class SimulationContext
             ClusterId = ClusterIds.WithVersion(ClusterId, Plan.FoundingVersionOf(seed));
         if (Plan.KindOf(seed) is RunKind.Topics or RunKind.Compaction)
             Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
+        Files = Topics?.Files;
+        if (Plan.KindOf(seed) == RunKind.Timers)
+        {
+            ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
+            Files = new FileLedger();
+        }
     }
 
     /// <summary>A further cluster in the same world, with checks of its own.</summary>
@@ -59,6 +65,9 @@ internal sealed class SimulationContext
 
     /// <summary>The model of the topics; null except in runs of a single cluster with topics.</summary>
     public TopicLedger? Topics { get; }
+
+    /// <summary>What the message files must hold; null in runs that do not check them.</summary>
+    public FileLedger? Files { get; }
 
     /// <summary>The committed records; null except in sharded runs.</summary>
     public CommittedRecords? Records { get; init; }

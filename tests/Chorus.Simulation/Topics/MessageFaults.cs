@@ -79,7 +79,7 @@ internal sealed class MessageFaults
         foreach (string name in SomeFilesOf(leaving))
         {
             int length = _cluster.Nodes.Max(node => (int)(node.Messages!.Find(name, isDurable: false)?.Length ?? 0));
-            if (!_context.Topics!.Files.IsSafe(leaving.Messages!, name, length))
+            if (!_context.Files!.IsSafe(leaving.Messages!, name, length))
                 continue;
             foreach (SimulatedNode node in _cluster.Nodes.Where(node => node != leaving))
                 Damage(node, [name]);
@@ -93,7 +93,7 @@ internal sealed class MessageFaults
     }
 
     private bool IsWholeVoter(SimulatedNode node) => _context.Invariants.Members.IsTargetVoter(new(node.Name))
-        && node.DamagedMessages.All(file => _context.Topics!.Files.IsWritten(node.Messages!, file.Key, file.Value));
+        && node.DamagedMessages.All(file => _context.Files!.IsWritten(node.Messages!, file.Key, file.Value));
 
     // Only the logs have these messages then.
     private void DamageAllCopies()
@@ -168,7 +168,7 @@ internal sealed class MessageFaults
         {
             foreach ((string name, int bytes) in node.DamagedMessages)
             {
-                FileLedger files = _context.Topics!.Files;
+                FileLedger files = _context.Files!;
                 if (!files.IsSafe(node.Messages!, name, bytes))
                     continue;
                 node.DamagedMessages.Remove(name);

@@ -36,6 +36,9 @@ internal sealed class TopicCaller : IEndpoint
 
     public SeededRandom Random { get; }
 
+    /// <summary>Whether the program expects a refusal that others must never get.</summary>
+    public Predicate<Response> Expects { get; init; } = _ => false;
+
     public TopicLedger Ledger => _cluster.Context.Topics!;
 
     /// <summary>Whether programs begin new work.</summary>
@@ -125,7 +128,8 @@ internal sealed class TopicCaller : IEndpoint
                 && response.Message.Contains("not switched on", StringComparison.Ordinal);
             _cluster.Context.Invariants.Situations.NoteIf(awaitsSwitch, Situation.RefusedBeforeSwitch);
             if (!awaitsMember && !awaitsSwitch && response.Code is not (Code.Ok or Code.ConditionFailed
-                or Code.NotLeader or Code.Overloaded or Code.DiskFull or Code.OutcomeUnknown or Code.Internal))
+                or Code.NotLeader or Code.Overloaded or Code.DiskFull or Code.OutcomeUnknown or Code.Internal)
+                && !Expects(response))
                 throw new Violation("clients understood", $"{Name}: {response.Code} {response.Message}");
             End(response.Id, response);
         }

@@ -22,7 +22,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     };
 
     private static readonly RunKind[] Kinds =
-        [RunKind.Topics, RunKind.Compaction, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients];
+    [
+        RunKind.Topics, RunKind.Compaction, RunKind.Timers, RunKind.ShardedTopics, RunKind.KafkaGroups,
+        RunKind.KafkaClients,
+    ];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
 
@@ -33,6 +36,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Compacted_topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Compaction, 8)[Situation.TableRestored]);
+
+    [Fact]
+    public void Timers_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Timers, 12)[Situation.TimerHeld]);
 
     [Fact]
     public void Kafka_groups_under_faults_keep_every_promise() =>
@@ -139,6 +146,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         {
             RunKind.Topics => Plan.LastSeedWithoutTopics,
             RunKind.Compaction => Plan.LastSeedWithoutCompaction,
+            RunKind.Timers => Plan.LastSeedWithoutTimers,
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
             RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
             _ => Plan.LastSeedWithoutKafkaClients,

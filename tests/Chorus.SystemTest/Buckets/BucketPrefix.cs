@@ -16,13 +16,17 @@ internal sealed class BucketPrefix(Run run, Programs programs, SeaweedServer ser
     public Task<string[]> ListAsync(string folder) => server.ListAsync($"{name}/{folder}");
 
     /// <summary>Waits until what a cluster has committed so far can be restored.</summary>
-    public async Task UploadedAsync(Cluster cluster, Server logger)
+    public Task UploadedAsync(Cluster cluster, Server logger) =>
+        UploadedAsync(run, programs, Arguments, cluster, logger);
+
+    /// <summary>The same for any bucket.</summary>
+    public static async Task UploadedAsync(Run run, Programs programs, string[] source, Cluster cluster, Server logger)
     {
         Status leader = await cluster.LeaderStatusAsync();
         var id = new Guid(leader.ClusterId.Span);
         await run.UntilClearAsync($"the bucket has index {leader.CommitIndex} of {cluster.Name}", async () =>
         {
-            Output output = await programs.TryAsync("Logger", ["verify", .. Arguments, "-o", "json"]);
+            Output output = await programs.TryAsync("Logger", ["verify", .. source, "-o", "json"]);
             bool isThere = output.ExitCode == 0 && JsonDocument.Parse(output.Text).RootElement.EnumerateArray()
                 .Where(folder => folder.GetProperty("cluster").GetGuid() == id)
                 .SelectMany(folder => folder.GetProperty("restorable").EnumerateArray())

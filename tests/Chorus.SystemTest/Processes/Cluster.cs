@@ -152,11 +152,11 @@ internal sealed class Cluster : IDisposable
         node.Start("-join", Nodes.First(other => other != node).Join);
     }
 
-    /// <summary>Destroys the cluster, and starts a new one from a backup at the same addresses.</summary>
-    public async Task RestoreAsync(string backup)
+    /// <summary>Destroys the cluster, and starts a new one from a backup or a bucket at the same addresses.</summary>
+    public async Task RestoreAsync(params string[] source)
     {
         await Task.WhenAll(Nodes.Select(node => node.WipeAsync()));
-        await _programs.RunAsync("Client", ["restore", backup, .. Nodes[0].Identity]);
+        await _programs.RunAsync("Client", ["restore", .. source, .. Nodes[0].Identity]);
         await StartAsync();
     }
 

@@ -74,10 +74,10 @@ internal sealed class Programs(Run run) : IDisposable
             start.Environment["TMPDIR"] = run.Folder;
         if (heapBytes > 0)
             start.Environment["DOTNET_GCHeapHardLimit"] = $"0x{heapBytes:x}";
-        if (ClockAhead > TimeSpan.Zero)
+        if (ClockAhead != TimeSpan.Zero)
         {
             start.Environment["LD_PRELOAD"] = FakeTime;
-            start.Environment["FAKETIME"] = $"+{(long)ClockAhead.TotalSeconds}";
+            start.Environment["FAKETIME"] = $"{(long)ClockAhead.TotalSeconds:+0;-0}";
             start.Environment["FAKETIME_DONT_FAKE_MONOTONIC"] = "1";
         }
         lock (_started)

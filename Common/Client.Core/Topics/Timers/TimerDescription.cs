@@ -1,4 +1,7 @@
+using System.Buffers;
+using System.Text;
 using System.Text.Json.Nodes;
+using System.Text.Unicode;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Client;
@@ -46,12 +49,21 @@ public sealed class TimerDescription
         if (Message.HasKey)
             AddBytes(json, "key", Message.Key.Span);
         if (Message.HasValue)
-            AddBytes(json, "value", Message.Value.Span[..Math.Min(Message.Value.Length, valueBytesMax)]);
+            AddBytes(json, "value", BeginningOf(Message.Value.Span, valueBytesMax));
         if (Message.Value.Length > valueBytesMax)
             json["value_bytes"] = Message.Value.Length;
         if (Message.Headers.Count > 0)
             json["headers"] = new JsonArray([.. Message.Headers.Select(JsonOf)]);
         return json;
+    }
+
+    /// <summary>Cuts a value, but not within a character, so that a text stays one.</summary>
+    internal static ReadOnlySpan<byte> BeginningOf(ReadOnlySpan<byte> value, int bytesMax)
+    {
+        if (value.Length <= bytesMax)
+            return value;
+        bool isSplit = Rune.DecodeLastFromUtf8(value[..bytesMax], out _, out int last) == OperationStatus.NeedMoreData;
+        return value[..(isSplit ? bytesMax - last : bytesMax)];
     }
 
     private static JsonObject JsonOf(TopicHeader header)
@@ -65,8 +77,8 @@ public sealed class TimerDescription
 
     private static void AddBytes(JsonObject json, string field, ReadOnlySpan<byte> bytes)
     {
-        if (System.Text.Unicode.Utf8.IsValid(bytes))
-            json[field] = System.Text.Encoding.UTF8.GetString(bytes);
+        if (Utf8.IsValid(bytes))
+            json[field] = Encoding.UTF8.GetString(bytes);
         else
             json[field + "_base64"] = Convert.ToBase64String(bytes);
     }

@@ -85,6 +85,9 @@ internal sealed class LogClock
     /// </summary>
     public long? LagMicros { get; private set; }
 
+    /// <summary>How much the time has yet to gain on the monotonic clock, by running faster.</summary>
+    public long BehindMicros => _aim is { } aim ? Math.Max(0, _clock.MonotonicMicros + aim.From - NowMicros) : 0;
+
     /// <summary>Whether the node has led or heard a new record since its start. Until then it can only guess.</summary>
     public bool IsRunning => _anchor is not null;
 

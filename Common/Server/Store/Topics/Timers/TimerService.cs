@@ -57,12 +57,12 @@ internal sealed class TimerService
         _table = table;
         _store = store;
         _cron = new CronTimes(options.FindZone, replica.Clock);
-        Admission = new CronAdmission(replica, _cron);
+        Admission = new TimerAdmission(replica, _cron);
         table.FindZone = options.FindZone;
     }
 
-    /// <summary>Checks and completes the commands that set cron timers.</summary>
-    public CronAdmission Admission { get; }
+    /// <summary>Checks and completes the commands that set timers.</summary>
+    public TimerAdmission Admission { get; }
 
     /// <summary>Adds the route of a sharded store to a command; null if the group would refuse it.</summary>
     public Func<byte[], byte[]?> AddRoute { private get; set; } = command => command;

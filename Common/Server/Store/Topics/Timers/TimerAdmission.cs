@@ -7,15 +7,18 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.Store;
 
 /// <summary>
-/// Writes the first run into each step that sets a cron timer, and refuses a command if one has none. Used by the
-/// leader's loop.
+/// Completes the steps that set timers with what only a leader knows: the first run of a cron timer, and the lag of
+/// the log's time. It refuses a command if a cron timer has no run. Used by the leader's loop.
 /// </summary>
 /// <remarks>
 /// The refusal comes after the sessions, so a write that another leader has applied gets its first response again,
 /// even if this one lacks its time zone.
 /// </remarks>
-internal sealed class CronAdmission(ReplicaContext replica, CronTimes cron) : IAdmissionCheck
+internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : IAdmissionCheck
 {
+    // A smaller lag is not worth writing the command anew.
+    private const long BehindMicrosMin = 1_000;
+
     // For the command that was completed last, which is the next one to be admitted.
     private TimerObstacle? _refusal;
 
@@ -26,17 +29,18 @@ internal sealed class CronAdmission(ReplicaContext replica, CronTimes cron) : IA
         if (version < CommandVersions.Timers || !SetsTimers(new StoreCommand(command)))
             return command;
         TopicSteps steps = new StoreCommand(command).ReadTopicSteps()!;
+        long behindMicros = TimerMutants.DelaysShrinkWithLag ? 0 : replica.Time.BehindMicros;
         bool isChanged = false;
-        foreach (TopicStep step in steps.Steps.Where(step => step is { Kind: Kind.Schedule, Timer.Cron.Length: > 0 }))
+        foreach (TimerStep timer in steps.Steps.Where(step => step.Kind == Kind.Schedule).Select(step => step.Timer))
         {
-            TimerStep timer = step.Timer;
-            // One spelling, so that the timer counts as unchanged when it is set again with the other.
-            if (timer.Zone.Equals("UTC", StringComparison.OrdinalIgnoreCase))
-                timer.Zone = "";
-            _refusal = cron.FindNext(timer.Cron, timer.Zone, PresentMicros(), out long firstMicros);
+            if (timer.HasCron)
+                _refusal = SetFirstRun(timer);
+            else if (timer.HasDelayMicros && behindMicros >= BehindMicrosMin)
+                Lengthen(timer, behindMicros);
+            else
+                continue;
             if (_refusal is not null)
                 return command;
-            timer.FirstMicros = firstMicros;
             isChanged = true;
         }
         return isChanged ? WithSteps(command, steps) : command;
@@ -60,6 +64,13 @@ internal sealed class CronAdmission(ReplicaContext replica, CronTimes cron) : IA
         return false;
     }
 
+    // A log that is behind runs faster until it has caught up, which would end the delay early.
+    private static void Lengthen(TimerStep timer, long behindMicros)
+    {
+        long gainMicros = Math.Min(behindMicros, timer.DelayMicros / LogClock.CorrectionPart);
+        timer.DelayMicros = Math.Min(timer.DelayMicros + gainMicros, TimerRules.DelayMicrosMax);
+    }
+
     // The other fields keep their bytes, so that no parser can differ on them.
     private static ReadOnlySpan<byte> WithSteps(ReadOnlySpan<byte> command, TopicSteps steps)
     {
@@ -72,6 +83,16 @@ internal sealed class CronAdmission(ReplicaContext replica, CronTimes cron) : IA
         }
         new KvCommand { Topic = steps.ToByteString() }.WriteTo(output);
         return output.WrittenSpan;
+    }
+
+    private TimerObstacle? SetFirstRun(TimerStep timer)
+    {
+        // One spelling, so that the timer counts as unchanged when it is set again with the other.
+        if (timer.Zone.Equals("UTC", StringComparison.OrdinalIgnoreCase))
+            timer.Zone = "";
+        TimerObstacle? refusal = cron.FindNext(timer.Cron, timer.Zone, PresentMicros(), out long firstMicros);
+        timer.FirstMicros = firstMicros;
+        return refusal;
     }
 
     // By a log that lags, the timer would get a run from before it was set.
