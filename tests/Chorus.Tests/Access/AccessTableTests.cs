@@ -133,6 +133,9 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("GET HEAD", "/consumers?prefix=KEY", Readers, Limit.OwnKeys),
         .. Http("GET", "/consumers", Readers, Limit.Excludes),
         .. Http("GET HEAD", "/topic/{topic}/offsets", Readers, Limit.OwnKeys),
+        .. Http("GET HEAD", "/topic/{topic}/timers", Readers, Limit.OwnKeys),
+        .. Http("DELETE", "/topic/{topic}/timer/{**timer}", Writers, Limit.OwnKeys),
+        .. Http("POST", "/topic/{topic}/messages?after=1h", Writers, Limit.OwnKeys, "1"),
         .. Http("POST", "/topic/{topic}/trim", Writers, Limit.OwnKeys, "{}"),
         .. Http("GET HEAD", "/topic/{topic}", Readers, Limit.OwnKeys),
         .. Http("GET HEAD", "/topic/{topic}/messages", Readers, Limit.OwnKeys),
@@ -239,7 +242,8 @@ public sealed class AccessTableTests(GuardedServer server)
         methods.Split(' ').Select(method => new Row(
             $"http {method} {path.Split('?')[0]}", roles, limit, async (user, key) =>
             {
-                string url = path.Replace("KEY", key).Replace("{topic}", Uri.EscapeDataString(key));
+                string url = path.Replace("KEY", key).Replace("{topic}", Uri.EscapeDataString(key))
+                    .Replace("{**timer}", "t");
                 using HttpResponseMessage response = await user.SendAsync(method, url, body?.Replace("KEY", key));
                 return response.StatusCode is not (HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden);
             }, path));

@@ -68,7 +68,10 @@ internal static class FormatsWriter
             groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
         }
         if (set >= 7)
+        {
             groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
+            groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
+        }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -91,7 +94,7 @@ internal static class FormatsWriter
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
-            or JobErrorFormats.Directory)
+            or JobErrorFormats.Directory or TimerFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

@@ -148,6 +148,20 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void Stored_timers_wait_or_have_fired()
+    {
+        string data = StoredFormats.Copy(7, TimerFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(7, TimerFormats.Directory), $"{store.Digest:x16}");
+        Topic topic = store.Topics.Find("mails")!;
+        Assert.Equal(2ul, topic.Partitions[0].End);
+        Assert.Equal(
+            [("cron", FormatsWriter.TimeOf(200)), ("delay", FormatsWriter.TimeOf(66))],
+            store.Topics.Timers.List(topic, "", "", 10).Timers.Select(timer => (timer.Name, timer.DueMicros)));
+    }
+
+    [Fact]
     public void Stored_jobs_have_their_errors()
     {
         string data = StoredFormats.Copy(7, JobErrorFormats.Directory, _folder.Path);

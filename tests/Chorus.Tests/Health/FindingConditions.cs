@@ -59,6 +59,10 @@ internal static class FindingConditions
         ["bucket_damaged"] = scene => scene.Count(LoggerStatus.DamagedObjects),
         ["topic_losing_keys"] = scene => scene.Leader.Topics =
             new TopicSummary { Largest = { new TopicUsage { Name = "t", LiveExceedsLimit = true } } }.ToByteString(),
+        ["timer_overdue"] = scene => scene.Leader.Topics = new TopicSummary
+        {
+            TimerTopics = { new TimerUsage { Topic = "t", OverdueMs = 60_000, Cause = "full", Cure = "Trim it" } },
+        }.ToByteString(),
         ["memory_quota_near"] = scene => (scene.Follower.StateBytes, scene.Follower.MemoryQuotaBytes) = (85, 100),
         ["memory_low"] = scene => scene.LoggerProcess = new() { HeapShare = 0.95 },
         ["disk_slow"] = scene => scene.Logger = scene.Logger! with { SlowFlushMicros = 2 * Second },

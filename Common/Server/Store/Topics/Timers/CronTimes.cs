@@ -90,7 +90,8 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
         }
         catch (FormatException error)
         {
-            return Invalid(cron, $"is not valid: {error.Message.TrimEnd('.')}", FormCure);
+            string reason = error.Message.Replace("The given cron expression has an invalid format. ", "");
+            return Invalid(cron, $"is not valid: {reason.TrimEnd('.')}", FormCure);
         }
         // Cronos would run it when both match, and crontab when either does.
         if (fields is [.., [not ('*' or '?'), ..], _, [not ('*' or '?'), ..]])

@@ -1,0 +1,66 @@
+using System.Text.Json.Nodes;
+using Chorus.Tests.Doors;
+
+namespace Chorus.Tests.Timers;
+
+/// <summary>Timers by HTTP, at a running replica. Each test has a topic of its own.</summary>
+[Collection(DoorServers.Collection)]
+public sealed class TimerRouteTests(DoorServers servers)
+{
+    private readonly string _topic = $"timers-{Guid.NewGuid():N}";
+
+    [Fact]
+    public async Task Timers_are_replaced_listed_in_pages_and_cancelled()
+    {
+        Assert.False((bool)(await SendAsync("POST", "messages?after=1h&timer=a/1", 202))["replaced"]!);
+        Assert.True((bool)(await SendAsync("POST", "messages?after=2h&timer=a/1", 202))["replaced"]!);
+        await SendAsync("POST", "messages?cron=0+9+1+1+*&zone=Europe/Berlin&timer=b", 202);
+
+        Assert.True((bool)(await SendAsync("GET", "timers?limit=1"))["more"]!);
+        Assert.EndsWith("01-01T08:00:00.000Z", $"{(await SendAsync("GET", "timers?after=a/1"))["timers"]![0]!["due"]}");
+        Assert.True((bool)(await SendAsync("DELETE", "timer/a/1"))["cancelled"]!);
+        Assert.False((bool)(await SendAsync("DELETE", "timer/a%2F1"))["cancelled"]!);
+    }
+
+    [Fact]
+    public async Task A_repeated_acknowledgement_sets_and_cancels_its_timers_once()
+    {
+        await SendAsync("POST", "messages?after=1h&timer=timeout", 202);
+        await SendAsync("POST", "messages?after=0", 202);
+        JsonNode job = (await SendAsync("POST", "consumer/c/take?wait=30"))["messages"]![0]!;
+        string ack = $$"""
+            {"receipts": ["{{job["receipt"]}}"], "cancel": [{"topic": "{{_topic}}", "timer": "timeout"}],
+             "publish": [{"topic": "{{_topic}}", "value": "next", "after": 3600}]}
+            """;
+
+        await SendAsync("POST", "consumer/c/ack", body: ack);
+        await SendAsync("POST", "consumer/c/ack", body: ack);
+
+        Assert.Equal("next", $"{Assert.Single((await SendAsync("GET", "timers"))["timers"]!.AsArray())!["value"]}");
+    }
+
+    [Theory]
+    [InlineData("timer=a", "exactly one")]
+    [InlineData("after=1&at=2030-01-01", "exactly one")]
+    [InlineData("after=", "duration")]
+    [InlineData("after=-1", "duration")]
+    [InlineData("after=1&batch", "one message")]
+    [InlineData("after=1&timer=a/..", "slash")]
+    [InlineData("cron=@daily", "needs timer")]
+    [InlineData("cron=0+0+30+2+*&timer=a", "never occurs")]
+    public async Task A_bad_timer_is_refused_with_its_cause_and_creates_no_topic(string query, string cause)
+    {
+        Assert.Contains(cause, $"{await SendAsync("POST", $"messages?{query}", 400)}");
+        await SendAsync("GET", "timers", 404);
+    }
+
+    private async Task<JsonNode> SendAsync(string method, string path, int status = 200, string body = "")
+    {
+        using var request = new HttpRequestMessage(new HttpMethod(method), $"topic/{_topic}/{path}");
+        request.Content = new StringContent(body);
+        using HttpResponseMessage response = await servers.Http.SendAsync(request);
+        string text = await response.Content.ReadAsStringAsync();
+        Assert.True((int)response.StatusCode == status, $"{path}: {response.StatusCode} {text}");
+        return JsonNode.Parse(text)!;
+    }
+}

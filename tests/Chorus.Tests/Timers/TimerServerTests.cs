@@ -1,0 +1,56 @@
+using Chorus.Common.Client;
+using Chorus.Tests.Log;
+using Chorus.Tests.Shards;
+
+namespace Chorus.Tests.Timers;
+
+/// <summary>Timers at running replicas: the shell, the memory quota, and a sharded store.</summary>
+public sealed class TimerServerTests
+{
+    [Fact]
+    public async Task At_the_quota_a_timer_can_be_replaced_fired_and_cancelled_but_not_added()
+    {
+        using var folder = new TemporaryDirectory();
+        using var replica = new RunningReplica(
+            "a", folder.Path, change: options => options with { MemoryQuotaBytes = 25_000 });
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
+        await using var store = new KeyValueStore(client);
+        TopicClient topic = store.Topic("t");
+        await SetAsync("a");
+        await SetAsync("b");
+
+        Assert.Contains("quota", (await Assert.ThrowsAnyAsync<ChorusClientException>(() => SetAsync("c"))).Message);
+        await SetAsync("a", hours: 0);
+        await Waiting.UntilAsync(async () => await topic.DescribeAsync() is { Timers: 1 }, "it has fired");
+        await SetAsync("c");
+        Assert.True(await topic.CancelTimerAsync("b"));
+        await topic.DeleteAsync();
+        await replica.UntilAsync(status => status.StateBytes == 0, "the memory is free");
+
+        Task SetAsync(string name, int hours = 1) =>
+            topic.ScheduleAsync(new byte[10_000], TimerSchedule.After(TimeSpan.FromHours(hours)), name);
+    }
+
+    [Fact]
+    public void The_shell_sets_lists_and_cancels_timers_in_a_group_of_a_sharded_store()
+    {
+        using var store = new RunningStore();
+        store.Init();
+        store.Join("b");
+        store.Wait();
+        string topic = ShardedTopicTests.TopicIn(1023);
+
+        Assert.StartsWith("set timer a/1,", store.Run("publish", topic, "x", "-after", "1h", "-timer", "a/1"));
+        store.Run("publish", topic, "x", "-at", "2100-01-01T01:00:00+01:00", "-timer", "a/2");
+        store.Run(
+            "txn", $"set {{{topic}}}k v", $"cancel {topic} a/1", $"publish {topic} tick -cron @every_second -timer c");
+
+        Assert.Equal("tick", store.Run("subscribe", topic, "-from", "start", "-count", "1").Trim());
+        Assert.Contains("2100-01-01T00:00:00.000Z", store.Run("timer", "list", topic, "a/"));
+        Assert.Contains("has no timer a/1", store.Run("timer", "cancel", topic, "a/1"));
+        Assert.NotEqual(0, store.TryRun("timer", "cancel", topic, "-prefix", ""));
+        Assert.NotEqual(0, store.TryRun("timer", "cancel", "mistyped", "c"));
+        Assert.StartsWith("cancelled 2 timers", store.Run("timer", "cancel", topic, "-all"));
+    }
+}
