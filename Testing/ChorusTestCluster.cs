@@ -130,7 +130,7 @@ public sealed class ChorusTestCluster : IAsyncDisposable
     /// </summary>
     /// <remarks>
     /// They wake for the first 1,000 times at which timers are due. Later timers fire at the end of the span, where the
-    /// remaining runs of a cron timer become one message.
+    /// remaining runs of a cron timer become one message. The call adds the moment that the last ones need to fire.
     /// </remarks>
     /// <param name="span">The time to advance by.</param>
     public void Advance(TimeSpan span)
@@ -143,6 +143,9 @@ public sealed class ChorusTestCluster : IAsyncDisposable
             span = awake;
         }
         _world.RunUntil(() => false, span);
+        // A test that advances by exactly the delay of a timer expects its message.
+        long endMicros = _world.Do(() => _world.Clock.UnixMicros);
+        _world.RunUntil(() => (NextDueMicros() ?? long.MaxValue) > endMicros, awake);
         _world.NoteChange();
     }
 
@@ -223,14 +226,16 @@ public sealed class ChorusTestCluster : IAsyncDisposable
         _world.Sleep(span);
     }
 
-    private TimeSpan? TimeToNextTimer()
+    private TimeSpan? TimeToNextTimer() =>
+        NextDueMicros() is { } due ? TimeSpan.FromMicroseconds(Math.Max(0, due - _world.Clock.UnixMicros)) : null;
+
+    private long? NextDueMicros()
     {
         if (FindLeader()?.Process!.StateMachine.Find<TopicMachine>()?.State.Timers is not { } table)
             return null;
-        long? dueMicros = table.Topics.Where(timers => !Retention.IsFull(timers.Topic))
+        return table.Topics.Where(timers => !Retention.IsFull(timers.Topic))
             .SelectMany(timers => timers.Queues.Values)
             .Min(queue => (long?)table.FirstDueMicros(queue));
-        return dueMicros is { } due ? TimeSpan.FromMicroseconds(Math.Max(0, due - _world.Clock.UnixMicros)) : null;
     }
 
     private TestNode? FindLeader() => _nodes

@@ -27,6 +27,14 @@ internal static class NoRoute
                     ? "Write a slash in a name as %2F or ~, as in /topic/shop%2Forders/messages. A Logger only "
                         + "lists topics and reads messages"
                     : "Kvstore lists its routes at /openapi.json");
+        if (isTopic && context.Request.Path.Value!.Split('/') is [_, _, _, "timer" or "timers", ..])
+        {
+            problem = problem with
+            {
+                Cure = "At a replica, GET /topic/NAME/timers?prefix=TEXT lists timers, and "
+                    + "DELETE /topic/NAME/timer/TIMER cancels one",
+            };
+        }
         await problem.AnswerAsync(context).ConfigureAwait(false);
     }
 }

@@ -47,7 +47,6 @@ def measure_all(options: Options, command: list[str]) -> None:
         cluster.start("-snapshot", "512M", doors=["-http"])
         # Shows that cron and time zones work in these programs, which may be native ones.
         cluster.run("publish", "cron", "x", "-cron", "0 0 29 2 *", "-zone", "Europe/Berlin", "-timer", "leap")
-        burst = runner.note(options, generate(command, cluster, "timer-burst", BURST))
         fill = runner.note(options, generate(command, cluster, "timer-fill", WAITING))
         filled = time.monotonic()
         filling_ms = longest_round_ms(cluster)
@@ -57,15 +56,18 @@ def measure_all(options: Options, command: list[str]) -> None:
         records = cluster.status()["commit"] - before
         delay = runner.note(options, generate(command, cluster, "timer-delay", DELAYS))
         time.sleep(max(0, filled + ROUND_MEMORY_SECONDS - time.monotonic()))
+        waiting_ms = longest_round_ms(cluster)
+        snapshot_ms = during_snapshot(cluster)
+        burst = runner.note(options, generate(command, cluster, "timer-burst", BURST))
         runner.print_table([f"timers of {VALUE_BYTES} bytes", "measured:", "target:"], [
             ["from the due time to a reader, p50, ms", f"{delay['p50']:.0f}", ""],
             ["the same, p99", f"{delay['p99']:.0f}", 250],
             [f"records in {options.dur} s while timers wait", records, 0],
-            ["set by one client, a second", f"{fill['rate']:,.0f}", ""],
+            ["set by four stores, a second", f"{fill['rate']:,.0f}", ""],
             [f"counted memory of {WAITING:,}, MB", f"{metric(cluster, 'chorus_timers_bytes') / 1e6:.0f}", 600],
             ["resident at the leader, MiB", f"{harness.rss_mb(cluster.leader):.0f}", ""],
             ["longest round of the loop while they are set, ms", f"{filling_ms:.1f}", ""],
-            ["the same while they wait", f"{longest_round_ms(cluster):.1f}", 20],
-            ["the same during a snapshot", f"{during_snapshot(cluster):.1f}", 20],
+            ["the same while they wait", f"{waiting_ms:.1f}", 20],
+            ["the same during a snapshot", f"{snapshot_ms:.1f}", 20],
             [f"seconds to fire {BURST:,} that are due together", f"{burst['seconds']:.1f}", 5],
             ["key writes meanwhile, against none", f"{burst['ratio']:.2f}", 0.5]])

@@ -22,7 +22,14 @@ internal sealed class TimerCommands(CommandContext context)
         string name = step.Timer.Name;
         bool existed = result.RemovedTimers > 0;
         if (step.Kind == TopicStep.Types.Kind.Schedule)
-            return $"{(existed ? "replaced" : "set")} timer {name}, due at {TimerRules.TextOf(result.DueMicros)}";
+        {
+            bool hasPassed = step.Timer.HasAtMicros && TimerRules.TimeOf(result.DueMicros) < DateTimeOffset.UtcNow;
+            return $"{(existed ? "replaced" : "set")} timer {name}, due at {TimerRules.TextOf(result.DueMicros)}"
+                + (hasPassed ? "; that has passed, so it fires at once" : "")
+                + (result.EndedCron ? "; it was a cron timer, and no longer repeats" : "");
+        }
+        if (result.TopicId == 0)
+            return $"there is no topic {step.Topic}, so timer {name} was not cancelled";
         return existed
             ? $"cancelled timer {name}"
             : $"topic {step.Topic} has no timer {name}; it has fired, was cancelled, or was never set";
@@ -51,7 +58,7 @@ internal sealed class TimerCommands(CommandContext context)
     }
 
     public Command Create() =>
-        new("timer", "Lists and cancels timers, which publish -after, -at and -cron set.")
+        new("timer", "Lists and cancels timers. To set one, use publish with -after, -at or -cron.")
         {
             List().AlsoCalled("ls"), Cancel(),
         };
@@ -106,7 +113,7 @@ internal sealed class TimerCommands(CommandContext context)
         Argument<string?> prefix = CommandParts.Optional("PREFIX", "beginning of the names (default: all timers)");
         FlagOption<int> limit =
             Flag.Integer("limit", "N", "most timers to print", DefaultLimit, 1, 10_000_000).WithoutVariable();
-        return new Command("list", "Shows the timers of a topic that wait, by name.") { _topic, prefix }.Does(
+        return new Command("list", "Shows a topic's timers, sorted by name.") { _topic, prefix }.Does(
             context, [limit], [new("Client timer list mails welcome/", "-o json shows the whole messages")],
             (parsed, topics) => ListAsync(
                 topics, parsed.GetRequiredValue(_topic), parsed.GetValue(prefix) ?? "", parsed.GetValue(limit)));

@@ -96,7 +96,7 @@ internal static class TopicWords
     }
 
     /// <summary>The step that sets a timer for a publish; the publish itself if no flag asks for one.</summary>
-    public static TopicStep Postpone(TopicStep publish, TimerFields timer)
+    public static TopicStep ToTimer(TopicStep publish, TimerFields timer)
     {
         try
         {
@@ -153,7 +153,7 @@ internal static class TopicWords
             }
         }
         TopicStep publish = Publish(topic, Message(text, key, headers), text.Read(value, "value"), partition);
-        return Postpone(publish, new TimerFields(name => timer.GetValueOrDefault(name), "-"));
+        return ToTimer(publish, new TimerFields(name => timer.GetValueOrDefault(name), "-"));
     }
 
     private static long? Number(string text) =>

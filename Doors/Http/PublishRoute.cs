@@ -43,7 +43,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
         if (timer.AreGiven)
         {
-            await ScheduleAsync(context, timer.ApplyTo(StepOf(parts[0]))).ConfigureAwait(false);
+            await ScheduleAsync(context, TimerRoutes.Apply(timer, StepOf(parts[0]))).ConfigureAwait(false);
             return;
         }
         TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);

@@ -30,6 +30,20 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
         return fields;
     }
 
+    /// <summary>The step that sets the timer; the publish itself if no parameter asks for one.</summary>
+    public static TopicStep Apply(TimerFields parameters, TopicStep publish)
+    {
+        try
+        {
+            return parameters.ApplyTo(publish);
+        }
+        catch (JsonFieldException error)
+        {
+            throw new ProblemException(
+                Problem.BadRequest(error.Message, "Correct the parameter. In a URL, write a plus as %2B"));
+        }
+    }
+
     public async Task ListAsync(HttpContext context)
     {
         string topic = TopicRequest.TopicOf(context);
@@ -70,6 +84,9 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
         // With a star the caller demands the timer, and with an id only the topic.
         if (conditions.TopicId == 0)
             conditions.Check(topicId: null, exists: result.RemovedTimers > 0);
+        // After a mistyped topic the timer would still fire.
+        if (result.TopicId == 0)
+            throw TopicProblems.NoTopic(step.Topic);
         await TopicRoutes.RespondAsync(context, budget, TimerRequests.JsonOf(step, result)).ConfigureAwait(false);
     }
 }

@@ -5,22 +5,24 @@ using Chorus.Common.Client;
 namespace Chorus.Bench.Topics;
 
 /// <summary>The measurements of <c>bench/topics timers</c>. Client and servers share one clock.</summary>
-internal sealed class TimerBench(KeyValueStore store, byte[] value)
+internal sealed class TimerBench(ChorusClient client, byte[] value)
 {
     private const int Writers = 16;
-    private const int Window = 4_096;
+    private const int Setters = 4;
+    private const int Window = 1_024;
 
     // Long enough for the replicas to become idle, and no multiple of their ticks.
-    private static readonly TimeSpan Spacing = TimeSpan.FromMilliseconds(263);
+    private static readonly TimeSpan Spacing = TimeSpan.FromMilliseconds(213);
     private static readonly TimeSpan BaseTime = TimeSpan.FromSeconds(2);
 
-    private readonly TopicClient _topic = store.Topic($"timers-{Guid.NewGuid():N}");
+    private readonly KeyValueStore _store = new(client);
+    private readonly TopicClient _topic = new KeyValueStore(client).Topic($"timers-{Guid.NewGuid():N}");
     private long _writes;
 
     public static async Task<JsonObject> RunAsync(string servers, string mode, byte[] value, int count)
     {
         await using var client = new ChorusClient(new() { Servers = [servers], Timeout = TimeSpan.FromSeconds(30) });
-        var bench = new TimerBench(new KeyValueStore(client), value);
+        var bench = new TimerBench(client, value);
         return mode switch
         {
             "timer-delay" => await bench.MeasureDelayAsync(count),
@@ -45,7 +47,7 @@ internal sealed class TimerBench(KeyValueStore store, byte[] value)
     // The rate of key writes while the timers fire is compared with that just before and just after.
     private async Task<JsonObject> MeasureBurstAsync(int count)
     {
-        DateTimeOffset due = DateTimeOffset.UtcNow + (4 * BaseTime);
+        DateTimeOffset due = DateTimeOffset.UtcNow + (5 * BaseTime);
         await SetAsync(count, TimerSchedule.At(due));
         using var stop = new CancellationTokenSource();
         Task writing = Task.WhenAll(Enumerable.Range(0, Writers).Select(number => WriteAsync(number, stop.Token)));
@@ -66,13 +68,20 @@ internal sealed class TimerBench(KeyValueStore store, byte[] value)
     private async Task<double> SetAsync(int count, TimerSchedule schedule)
     {
         var clock = Stopwatch.StartNew();
+        await Task.WhenAll(Enumerable.Range(0, Setters).Select(_ => SetShareAsync(count / Setters, schedule)));
+        return count / clock.Elapsed.TotalSeconds;
+    }
+
+    // A store has one command for a topic's timers under way at a time.
+    private async Task SetShareAsync(int count, TimerSchedule schedule)
+    {
+        var store = new KeyValueStore(client);
         for (int number = 1; number <= count; number++)
         {
-            _ = _topic.ScheduleAsync(value, schedule);
+            _ = store.Topic(_topic.Name).ScheduleAsync(value, schedule);
             if (number % Window == 0 || number == count)
                 await store.FlushAsync();
         }
-        return count / clock.Elapsed.TotalSeconds;
     }
 
     private async Task AwaitAllFiredAsync()
@@ -84,7 +93,7 @@ internal sealed class TimerBench(KeyValueStore store, byte[] value)
     private async Task WriteAsync(int number, CancellationToken stop)
     {
         for (; !stop.IsCancellationRequested; Interlocked.Increment(ref _writes))
-            await store.SetAsync($"{number}", value, cancellation: CancellationToken.None);
+            await _store.SetAsync($"{number}", value, cancellation: CancellationToken.None);
     }
 
     private async Task<double> WriteRateAsync(Task period)

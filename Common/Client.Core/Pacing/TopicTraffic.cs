@@ -47,7 +47,8 @@ internal static class TopicTraffic
     private static bool IsPublish(ReadOnlySpan<byte> command)
     {
         var steps = new WireReader(TopicCommand.FieldOf(command, KvCommand.TopicFieldNumber));
-        return steps.Read() && TopicCommand.KindOf(steps.Bytes).IsPublish();
+        return steps.Read() && TopicCommand.KindOf(steps.Bytes) is var kind
+            && (kind.IsPublish() || kind == TopicStep.Types.Kind.Schedule);
     }
 
     private static ulong NumberOf(ReadOnlySpan<byte> query, int field)

@@ -25,7 +25,7 @@ internal static class TimerMutants
         FiringIgnoresSize = false,
         // A full topic loses its due timers.
         FullTopicsDropTimers = false,
-        // The leader keeps writing a FIRE that a full topic refuses.
+        // The leader fires timers into a full topic.
         FullTopicsGetRecords = false,
         // Topics fire in the order of their names.
         TopicsFireByName = false,
@@ -39,6 +39,8 @@ internal static class TimerMutants
         TimersOutsideSnapshot = false,
         // A delay ends early while the time of the log catches up with the clocks.
         DelaysShrinkWithLag = false,
+        // A delay ends when a log that lags jumps to the clocks.
+        DelaysEndAtJump = false,
         // A date is due by the time of the log alone.
         DatesIgnoreClocks = false;
 }

@@ -61,6 +61,9 @@ internal static class TimerRules
                 + $"{MessageBytesMax}; store the data in a key, and schedule its name"
             : null;
 
+    /// <summary>The due time that users see. That of a delay would be in the past if the log's time lags.</summary>
+    public static long ShownDueMicros(TimerInfo timer) => timer.Wall?.UntilMicros ?? timer.DueMicros;
+
     /// <summary>A due time as a date.</summary>
     public static DateTimeOffset TimeOf(long micros) =>
         DateTimeOffset.UnixEpoch.AddTicks(Math.Clamp(micros, 0, TimeMicrosMax) * TimeSpan.TicksPerMicrosecond);

@@ -83,7 +83,11 @@ internal static class PostedEffects
             step.Partition = (uint)partition;
             step.KnowsPartitioner = posted.Message.HasKey;
         }
-        return new TimerFields(field => TimerTextOf(item, field)).ApplyTo(step);
+        var timer = new TimerFields(field => TimerTextOf(item, field));
+        // JavaScript writes NaN and an invalid date as null, and the message would be published at once.
+        if (!timer.AreGiven && (item.TryGetProperty("after", out _) || item.TryGetProperty("at", out _)))
+            throw JsonFields.Invalid("after or at is null; leave it out to publish at once");
+        return timer.ApplyTo(step);
     }
 
     private static string? TimerTextOf(JsonElement item, string field)

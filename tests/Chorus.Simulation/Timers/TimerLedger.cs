@@ -15,6 +15,8 @@ namespace Chorus.Simulation.Timers;
 internal sealed record ModelTimer(TopicStep Step, long DueMicros)
 {
     public TopicMessage Message => TopicMessages.Parser.ParseFrom(Step.Messages).Messages[0];
+
+    public long ShownMicros => Step.Timer.Wall?.UntilMicros ?? DueMicros;
 }
 
 /// <summary>
@@ -148,9 +150,10 @@ internal sealed class TimerLedger : IMessageSink
             bool correctsWrongClock = TimeMicros < dueMicros && dueMicros < old.DueMicros;
             dueMicros = correctsWrongClock ? dueMicros : old.DueMicros;
         }
-        Require(dueMicros > 0 && result.DueMicros == dueMicros, "a timer is due when it was set for", step);
+        var set = new ModelTimer(step, dueMicros);
+        Require(dueMicros > 0 && result.DueMicros == set.ShownMicros, "a timer is due when it was set for", step);
         Require(result.RemovedTimers == (old is null ? 0 : 1), "a timer replaces the one of its name", step);
-        Timers[(step.Topic, timer.Name)] = new ModelTimer(step, dueMicros);
+        Timers[(step.Topic, timer.Name)] = set;
     }
 
     private void Fire(TopicStep step)
@@ -178,6 +181,18 @@ internal sealed class TimerLedger : IMessageSink
             Timers[(step.Topic, name)] = timer with { DueMicros = nextMicros };
         }
         _published.Clear();
+        foreach (FiredTimer moved in step.Fired.Where(fired => fired.Postpones))
+            Postpone(step.Topic, moved);
+    }
+
+    private void Postpone(string topic, FiredTimer moved)
+    {
+        // It may have been cancelled or replaced meanwhile.
+        if (State.Timers.Find(State.Find(topic)!, moved.Name)?.DueMicros != moved.NextMicros)
+            return;
+        ModelTimer timer = Timers[(topic, moved.Name)];
+        Require(moved.NextMicros <= timer.ShownMicros, "a delay moves only up to its end by the clocks", timer);
+        Timers[(topic, moved.Name)] = timer with { DueMicros = moved.NextMicros };
     }
 
     private void CheckMessage(ModelTimer timer, ExtentKey key, TopicMessage message)
@@ -185,7 +200,7 @@ internal sealed class TimerLedger : IMessageSink
         Require(timer.DueMicros <= TimeMicros, "no timer fires early", timer);
         Require(
             message.Value == timer.Message.Value && message.Key == timer.Message.Key
-                && HeaderOf(message, TimerRules.DueHeader) == TimerRules.TextOf(timer.DueMicros),
+                && HeaderOf(message, TimerRules.DueHeader) == TimerRules.TextOf(timer.ShownMicros),
             "a timer publishes its message", timer);
         Topic topic = State.Find(timer.Step.Topic)!;
         int partition = message.HasKey ? ShardSlots.Of(message.Key.Span) % topic.Partitions.Length : key.Partition;

@@ -23,12 +23,13 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
     private TopicSummary? LeaderSummary =>
         TopicStatus.Of(cluster.Leader?.Process!.Replica.Loop.Report.Describe(out _));
 
-    public void RunOne(SeededRandom random) =>
-        random.Pick<Action>([FillTopic, FillDisks, SetClocksBack, SetClocksAhead, RemoveZone, CauseBacklog])();
+    public void RunOne(SeededRandom random) => random.Pick<Action>(
+        [FillTopic, FillDisks, SetClocksBack, SetClocksAhead, TrustClocks, CorrectClocks, RemoveZone, CauseBacklog])();
 
     private void FillTopic()
     {
         FireOther(Topic, valueBytes: 1_000);
+        Set(new TimerStep { Name = Held, DelayMicros = Hour });
         workload.Write(TimerUser.Shrink(Topic));
         Set(new TimerStep { Name = Held, DelayMicros = 0 });
         FireOther("unrelated");
@@ -69,16 +70,48 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
     private void SetClocksAhead()
     {
         const long DelayMicros = 800_000;
-        foreach (SimulatedNode node in cluster.Nodes)
-            node.Clock.JumpWall(Hour);
-        workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time.BehindMicros > Hour / 2
-            ? null
-            : "the leader does not see that the log lags");
+        LetLogLag();
         long sentMicros = cluster.Context.Events.Now;
         Set(new TimerStep { Name = Held, DelayMicros = DelayMicros });
         AwaitFired(Held);
         if (cluster.Context.Events.Now - sentMicros < DelayMicros)
             throw new Violation("no timer fires early", "a delay has shrunk while the log's time caught up");
+    }
+
+    // The operator lets the log's time jump, which happens within a second.
+    private void TrustClocks()
+    {
+        const long DelayMicros = 1_500_000;
+        LetLogLag();
+        long sentMicros = cluster.Context.Events.Now;
+        Set(new TimerStep { Name = Held, DelayMicros = DelayMicros });
+        cluster.Leader?.Process!.Replica.Context.Time.TrustsClocks = true;
+        AwaitFired(Held);
+        // The simulated clocks drift.
+        if (cluster.Context.Events.Now - sentMicros < DelayMicros * 0.9)
+            throw new Violation("no timer fires early", "the log's time has jumped over a delay");
+    }
+
+    // What was set while all clocks were wrong must not wait for their time.
+    private void CorrectClocks()
+    {
+        LetLogLag();
+        Set(new TimerStep { Name = Held, Cron = TimerUser.EverySecond });
+        Set(new TimerStep { Name = Other, DelayMicros = 500_000 });
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.Clock.JumpWall(-Hour);
+        AwaitFired(Other);
+        AwaitFired(Held);
+        workload.Write(TimerUser.Cancel(Topic, Held));
+    }
+
+    private void LetLogLag()
+    {
+        foreach (SimulatedNode node in cluster.Nodes)
+            node.Clock.JumpWall(Hour);
+        workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time.BehindMicros > Hour / 2
+            ? null
+            : "the leader does not see that the log lags");
     }
 
     private void RemoveZone()

@@ -116,16 +116,16 @@ internal sealed class TimerScenario(Run run, Programs programs, Cluster cluster)
         node.Start();
     }
 
-    // The timers are set for an hour ago, so that the finding needs no wait.
+    // The timers are moved to an hour ago, so that the finding needs no wait.
     private async Task FillTopicAsync(KeyValueStore store, TimerLoad load)
     {
         const int Count = 50;
         TopicClient full = store.Topic($"full-{_random.Next()}");
         await full.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
+        await SetAllAsync(DateTimeOffset.UtcNow.AddHours(1));
         await full.PublishAsync(new byte[600_000]);
         await full.PublishAsync(new byte[600_000]);
-        var past = TimerSchedule.At(DateTimeOffset.UtcNow.AddHours(-1));
-        await Task.WhenAll(Enumerable.Range(0, Count).Select(number => full.ScheduleAsync(number, past, $"f{number}")));
+        await SetAllAsync(DateTimeOffset.UtcNow.AddHours(-1));
         await run.UntilClearAsync("doctor names the timer and the cause", async () =>
         {
             string text = (await programs.TryAsync("Client", "doctor", "-servers", cluster.Servers)).Text;
@@ -139,6 +139,9 @@ internal sealed class TimerScenario(Run run, Programs programs, Cluster cluster)
         List<int> fired = await full.ReadAsync<int>(TopicPosition.At(2), new() { StopAtEnd = true })
             .Select(message => message.Value).ToListAsync(run.Stop);
         Run.Expect(fired.SequenceEqual(Enumerable.Range(0, Count)), $"they have fired as {string.Join(' ', fired)}");
+
+        Task SetAllAsync(DateTimeOffset time) => Task.WhenAll(
+            Enumerable.Range(0, Count).Select(one => full.ScheduleAsync(one, TimerSchedule.At(time), $"f{one}")));
     }
 
     private async Task RestoreAsync()

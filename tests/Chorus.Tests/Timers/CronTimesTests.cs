@@ -31,6 +31,7 @@ public sealed class CronTimesTests
     [Theory]
     [InlineData("0 0 30 2 *", "", "never occurs")]
     [InlineData("0 0 1 * MON", "", "restricts both")]
+    [InlineData("0 9 * * ? *", "", "a year")]
     [InlineData("H * * * *", "", "uses H")]
     [InlineData("* * * *", "", "five fields")]
     [InlineData("61 * * * *", "", "is not valid")]

@@ -33,6 +33,7 @@ public sealed class TimerRouteTests(DoorServers servers)
              "publish": [{"topic": "{{_topic}}", "value": "next", "after": 3600}]}
             """;
 
+        await SendAsync("POST", "consumer/c/ack", 400, ack.Replace(": 3600", ": null"));
         await SendAsync("POST", "consumer/c/ack", body: ack);
         await SendAsync("POST", "consumer/c/ack", body: ack);
 
@@ -52,6 +53,7 @@ public sealed class TimerRouteTests(DoorServers servers)
     {
         Assert.Contains(cause, $"{await SendAsync("POST", $"messages?{query}", 400)}");
         await SendAsync("GET", "timers", 404);
+        await SendAsync("DELETE", "timer/a", 404);
     }
 
     private async Task<JsonNode> SendAsync(string method, string path, int status = 200, string body = "")

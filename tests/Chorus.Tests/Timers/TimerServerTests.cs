@@ -33,6 +33,33 @@ public sealed class TimerServerTests
     }
 
     [Fact]
+    public async Task A_full_topic_refuses_new_timers_and_fires_its_own_when_their_memory_is_needed()
+    {
+        using var folder = new TemporaryDirectory();
+        using var replica = new RunningReplica(
+            "a", folder.Path, change: options => options with { MemoryQuotaBytes = 25_000 });
+        await using var client = new ChorusClient(
+            new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });
+        var store = new KeyValueStore(client);
+        TopicClient topic = store.Topic("t");
+        var now = TimerSchedule.After(TimeSpan.Zero);
+        await topic.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true });
+        await topic.ScheduleAsync(0, TimerSchedule.After(TimeSpan.FromHours(1)), "a");
+        await topic.PublishAsync(new byte[600_000]);
+        await topic.PublishAsync(new byte[600_000]);
+        await topic.ScheduleAsync(new byte[20_000], now, "a");
+
+        TopicException refusal = await Assert.ThrowsAsync<TopicException>(() => topic.ScheduleAsync(0, now));
+        Assert.Equal(TopicError.Full, refusal.Error);
+        await Assert.ThrowsAnyAsync<ChorusClientException>(SetKeyAsync);
+
+        await Waiting.UntilAsync(async () => await topic.DescribeAsync() is { Timers: 0 }, "it has fired");
+        await SetKeyAsync();
+
+        async Task SetKeyAsync() => await store.SetAsync("effect", new byte[10_000]);
+    }
+
+    [Fact]
     public void The_shell_sets_lists_and_cancels_timers_in_a_group_of_a_sharded_store()
     {
         using var store = new RunningStore();
@@ -49,8 +76,10 @@ public sealed class TimerServerTests
         Assert.Equal("tick", store.Run("subscribe", topic, "-from", "start", "-count", "1").Trim());
         Assert.Contains("2100-01-01T00:00:00.000Z", store.Run("timer", "list", topic, "a/"));
         Assert.Contains("has no timer a/1", store.Run("timer", "cancel", topic, "a/1"));
+        Assert.Contains("no longer repeats", store.Run("publish", topic, "x", "-after", "1h", "-timer", "c"));
         Assert.NotEqual(0, store.TryRun("timer", "cancel", topic, "-prefix", ""));
         Assert.NotEqual(0, store.TryRun("timer", "cancel", "mistyped", "c"));
         Assert.StartsWith("cancelled 2 timers", store.Run("timer", "cancel", topic, "-all"));
+        Assert.Contains("has passed", store.Run("publish", topic, "x", "-at", "2001-01-01"));
     }
 }

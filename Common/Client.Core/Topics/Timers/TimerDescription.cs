@@ -21,7 +21,7 @@ public sealed class TimerDescription
     public string Name => _timer.Name;
 
     /// <summary>When it fires next.</summary>
-    public DateTimeOffset Due => TimerRules.TimeOf(_timer.DueMicros);
+    public DateTimeOffset Due => TimerRules.TimeOf(TimerRules.ShownDueMicros(_timer));
 
     /// <summary>Its cron expression; null if it fires once.</summary>
     public string? Cron => _timer.Cron.Length > 0 ? _timer.Cron : null;
@@ -37,7 +37,7 @@ public sealed class TimerDescription
 
     internal TopicMessage Message { get; }
 
-    internal string DueText => TimerRules.TextOf(_timer.DueMicros);
+    internal string DueText => TimerRules.TextOf(TimerRules.ShownDueMicros(_timer));
 
     /// <summary>The timer with its message, in the fields that a publish takes.</summary>
     /// <param name="valueBytesMax">A longer value is cut, and its length added.</param>

@@ -19,7 +19,7 @@ internal sealed class TimerFields(Func<string, string?> textOf, string mark = ""
     {
         try
         {
-            return AreGiven ? ReadSchedule().Postpone(publish, textOf("timer")) : publish;
+            return AreGiven ? ReadSchedule().ToTimer(publish, textOf("timer")) : publish;
         }
         catch (ArgumentException error)
         {
@@ -31,7 +31,7 @@ internal sealed class TimerFields(Func<string, string?> textOf, string mark = ""
     {
         string? zone = textOf("zone");
         if (zone is not null && textOf("cron") is null)
-            throw JsonFields.Invalid($"{mark}zone is only for {mark}cron; a time has its own offset, such as +01:00");
+            throw JsonFields.Invalid($"{mark}zone is only for {mark}cron; end a time with its offset from UTC");
         return (textOf("after"), textOf("at"), textOf("cron")) switch
         {
             ({ } delay, null, null) => ReadDelay(delay),
@@ -44,12 +44,14 @@ internal sealed class TimerFields(Func<string, string?> textOf, string mark = ""
     private TimerSchedule ReadDelay(string text) =>
         TimeText.Seconds(text) is >= 0 and <= TimerRules.DelayMicrosMax / 1e6 and var seconds
             ? TimerSchedule.After(TimeSpan.FromSeconds(seconds))
-            : throw JsonFields.Invalid($"{mark}after must be a duration of up to 100 years, such as 90s, 1h30m or 7d");
+            : throw JsonFields.Invalid(
+                $"{mark}after must be a duration of up to 100 years in ms, s, m, h or d, such as 90s, 1h30m or 7d");
 
     private TimerSchedule ReadTime(string text) => TimeText.Time(text) is { } time && time >= DateTimeOffset.UnixEpoch
         ? TimerSchedule.At(time)
         : throw JsonFields.Invalid(
-            $"{mark}at must be a time since 1970, such as 2030-01-31T12:00:00Z or the Unix time @1896091200");
+            $"{mark}at must be a date and time such as 2030-01-31T12:00:00Z, or a Unix time such as @1896091200, "
+            + $"and {ByteText.Show(text)} is neither");
 
     private TimerSchedule ReadCron(string cron, string? zone)
     {

@@ -4,7 +4,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Sends the steps for one topic's timers in the order of the calls, so that a cancel never overtakes the step that
+/// Sends the steps for each timer of a topic in the order of the calls, so that a cancel never overtakes the step that
 /// sets its timer. One command is under way at a time, and the steps that wait go together. Thread-safe.
 /// </summary>
 internal sealed class TimerLane(TopicRequests requests)
@@ -31,9 +31,10 @@ internal sealed class TimerLane(TopicRequests requests)
         return call.Task;
     }
 
-    // The cluster works, and has changed nothing.
-    private static bool IsRefusal(Exception error) =>
-        error is TopicException or ClientException { Result.Code: Code.BadRequest or Code.TooLarge or Code.Refused };
+    // Nothing has changed, and other steps may pass. None would if the topic cannot be created.
+    private static bool IsRefusal(Exception error) => error
+        is TopicException { Error: TopicError.Full or TopicError.NoKey or TopicError.NoPartition }
+        or ClientException { Result.Code: Code.BadRequest or Code.TooLarge or Code.Refused };
 
     private async Task RunAsync()
     {
@@ -87,9 +88,15 @@ internal sealed class TimerLane(TopicRequests requests)
                 return;
             }
             // One bad timer must not fail the others, and a cancel must pass at the memory quota.
-            foreach (Call call in batch)
-                await SendAsync([call]).ConfigureAwait(false);
+            await Task.WhenAll(batch.GroupBy(call => call.Step.Timer.Name).Select(SendSinglyAsync))
+                .ConfigureAwait(false);
         }
+    }
+
+    private async Task SendSinglyAsync(IEnumerable<Call> calls)
+    {
+        foreach (Call call in calls)
+            await SendAsync([call]).ConfigureAwait(false);
     }
 
     // Those that wait fail too. Otherwise each batch would take a timeout of its own during an outage.

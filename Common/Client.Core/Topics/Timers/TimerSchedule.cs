@@ -50,6 +50,8 @@ public sealed class TimerSchedule
     public static TimerSchedule Cron(string expression, string? zone = null)
     {
         ArgumentException.ThrowIfNullOrWhiteSpace(expression);
+        if (zone is "")
+            throw new ArgumentException("the time zone is empty; name one, or pass null for UTC", nameof(zone));
         return new TimerSchedule { Expression = expression, Zone = zone };
     }
 
@@ -71,12 +73,12 @@ public sealed class TimerSchedule
         };
         if (options.Partition is { } partition)
             step.Partition = (uint)partition;
-        return Postpone(step, name);
+        return ToTimer(step, name);
     }
 
     /// <summary>Turns the publish of one message into the step that sets its timer.</summary>
     /// <exception cref="ArgumentException">The result would not be valid.</exception>
-    internal TopicStep Postpone(TopicStep publish, string? name)
+    internal TopicStep ToTimer(TopicStep publish, string? name)
     {
         // Each start of a program would add another one, and all would run for ever.
         if (name is null && Expression is not null)

@@ -44,6 +44,7 @@ internal sealed class LogClock
     // close to the majority's time, it is taken as the more exact one: to jump to, and to be drawn towards.
     private const long JumpToleranceMicros = 1_000_000;
     private const long AimToleranceMicros = 10_000_000;
+    private const long TravelMicrosMax = 500_000;
 
     private const long DayMicros = 86_400_000_000;
     private const long AnchorMicros = 10_000;
@@ -85,8 +86,16 @@ internal sealed class LogClock
     /// </summary>
     public long? LagMicros { get; private set; }
 
-    /// <summary>How much the time has yet to gain on the monotonic clock, by running faster.</summary>
-    public long BehindMicros => _aim is { } aim ? Math.Max(0, _clock.MonotonicMicros + aim.From - NowMicros) : 0;
+    /// <summary>How much the time may yet gain on the monotonic clock, by running faster.</summary>
+    public long BehindMicros
+    {
+        get
+        {
+            // A leader with a wrong clock goes by the messages of the others. Its successor makes up for their travel.
+            long unseen = Math.Abs(WallAheadMicros) > AimToleranceMicros ? TravelMicrosMax : 0;
+            return _aim is { } aim ? Math.Max(0, _clock.MonotonicMicros + aim.From + unseen - NowMicros) : 0;
+        }
+    }
 
     /// <summary>Whether the node has led or heard a new record since its start. Until then it can only guess.</summary>
     public bool IsRunning => _anchor is not null;

@@ -145,8 +145,13 @@ internal sealed class ExtentReplay(
         else if (Fits(copy.Machine.Find<IStateSize>()?.UsedBytes ?? 0))
         {
             LogIndex from = _next;
-            byte[] records = log.Read(from, log.Fit(from, _last.Next, StepBytes, out _), out _next).ToArray();
-            disk.Run(() => Apply(copy, records, from), hasRoom => (hasRoom ? Continue : (Action)Postpone)());
+            byte[] records = log.Read(from, log.Fit(from, _last.Next, StepBytes, out _), out _).ToArray();
+            LogIndex next = from;
+            disk.Run(() => { next = Apply(copy, records, from); }, hasRoom =>
+            {
+                _next = next;
+                (hasRoom ? Continue : (Action)Postpone)();
+            });
         }
     }
 
@@ -157,11 +162,19 @@ internal sealed class ExtentReplay(
         End();
     }
 
-    private static void Apply(ReplicatedState copy, byte[] records, LogIndex from)
+    // Returns the next index. Records that fire timers write far more than their own size, and end the step early.
+    private static LogIndex Apply(ReplicatedState copy, byte[] records, LogIndex from)
     {
         var answers = new ArrayBufferWriter<byte>();
-        for (var reader = new RecordReader(records, from, verify: false); reader.Read(); answers.ResetWrittenCount())
+        TopicMachine topics = copy.Machine.Find<TopicMachine>()!;
+        long expandedBytesMax = topics.ExpandedBytes + StepBytes;
+        var reader = new RecordReader(records, from, verify: false);
+        for (; topics.ExpandedBytes < expandedBytesMax && reader.Read(); from = from.Next)
+        {
             copy.Apply(reader.Header, reader.Payload, answers);
+            answers.ResetWrittenCount();
+        }
+        return from;
     }
 
     // Postpones the replay if the memory quota has no room for the second state.

@@ -213,8 +213,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             Kind.Share when topic.IsCompacted => Fail(
                 Failure.Compacted, $"topic {topic.Name} is or was compacted, which would remove jobs; read it with an "
                     + "ordered consumer, or use another topic for the queue"),
-            Kind.Schedule => CheckKeys(topic, step),
-            Kind.Fire when Retention.IsFull(topic) && !TimerMutants.FullTopicsDropTimers => Full(topic),
+            Kind.Schedule => CheckKeys(topic, step) ?? CheckRoomForTimer(topic, step.Timer.Name),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
             Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer or Kind.Share =>
                 CheckKind(topic, step) ?? CheckConsumer(topic, step),
@@ -235,6 +234,13 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             && !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)))
             return Fail(Failure.Limit, DeclaredSettings.TooLongText);
         return CheckCompaction(topic, step);
+    }
+
+    // Timers that cannot fire would otherwise pile up until they have taken the whole memory quota.
+    private TopicReply? CheckRoomForTimer(Topic topic, string name)
+    {
+        lock (state.Lock)
+            return Retention.IsFull(topic) && state.Timers.Find(topic, name) is null ? Full(topic) : null;
     }
 
     private TopicReply? CheckGrowth(Topic topic, int added) =>

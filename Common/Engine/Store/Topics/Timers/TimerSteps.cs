@@ -26,6 +26,7 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             IsDelay = step.Timer.ScheduleCase == Schedule.DelayMicros,
             Cron = step.Timer.Cron,
             Zone = step.Timer.Zone,
+            Wall = step.Timer.HasDelayMicros ? step.Timer.Wall?.Clone() : null,
             Message = ByteString.CopyFrom(TopicCommand.FieldOf(step.Messages.Span, TopicMessages.MessagesFieldNumber)),
         };
         if (step.HasPartition)
@@ -42,10 +43,11 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             return;
         TimerInfo? old = state.Timers.Find(topic, timer.Name);
         timer.DueMicros = Math.Max(0, DueMicrosOf(step.Timer, old));
-        result.DueMicros = timer.DueMicros;
+        result.DueMicros = TimerRules.ShownDueMicros(timer);
         if (old is not null)
         {
             result.RemovedTimers = 1;
+            result.EndedCron = old.Cron.Length > 0 && timer.Cron.Length == 0;
             timer.Files = old.Files;
             timer.Serial = old.Serial;
             // A new serial number would void a FIRE that is under way, so constant repeats could starve the timer.
@@ -85,8 +87,11 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             if (state.Timers.Find(topic, fired.Name) is not { } timer
                 || (timer.Serial != fired.Serial && !TimerMutants.ReplacedTimersFire))
                 continue;
-            TopicMessage message = MessageOf(timer);
-            (byPartition[PartitionOf(timer, message)] ??= []).Add(message);
+            if (!fired.Postpones)
+            {
+                TopicMessage message = MessageOf(timer);
+                (byPartition[PartitionOf(timer, message)] ??= []).Add(message);
+            }
             state.Timers.Remove(timer);
             if (fired.NextMicros <= timer.DueMicros)
                 continue;
@@ -106,7 +111,7 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             if (message.Headers[i].Name == NameHeader || message.Headers[i].Name == DueHeader)
                 message.Headers.RemoveAt(i);
         }
-        string due = TimerRules.TextOf(timer.DueMicros);
+        string due = TimerRules.TextOf(TimerRules.ShownDueMicros(timer));
         message.Headers.Add(new TopicHeader { Name = NameHeader, Value = ByteString.CopyFromUtf8(timer.Name) });
         message.Headers.Add(new TopicHeader { Name = DueHeader, Value = ByteString.CopyFromUtf8(due) });
         return message;

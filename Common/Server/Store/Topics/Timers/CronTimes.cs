@@ -1,4 +1,3 @@
-using System.Security;
 using System.Text.RegularExpressions;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -13,7 +12,10 @@ namespace Chorus.Common.Store;
 internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IClock clock)
 {
     private const string FormCure =
-        "Write minute, hour, day of the month, month and day of the week, such as '30 2 * * MON-FRI'";
+        "Write minute, hour, day of the month, month and day of the week, such as '30 2 * * MON-FRI', or one of "
+        + "@hourly, @daily, @weekly, @monthly and @yearly";
+
+    private const string OtherCure = "Set the timer with another expression or time zone";
 
     // A lookup reads a file. A missing zone is tried again, so that installing it needs no restart.
     private const long RetryMicros = 5_000_000;
@@ -37,8 +39,7 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
             TimeZoneInfo zone = TimeZoneInfo.FindSystemTimeZoneById(name);
             return zone.Id == name ? zone : null;
         }
-        catch (Exception error) when (error is TimeZoneNotFoundException or InvalidTimeZoneException
-            or SecurityException or IOException)
+        catch (Exception error) when (error is not OutOfMemoryException)
         {
             return null;
         }
@@ -60,13 +61,30 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
         {
             return new(
                 $"the leader does not know the time zone '{ByteText.Show(zoneName)}'",
-                "Use an IANA name such as Europe/Berlin, and install tzdata on all replicas");
+                "Use an IANA name with its exact capitals, such as Europe/Berlin, and install tzdata on all replicas");
         }
+        try
+        {
+            return Compute(cron, zone, afterMicros, out nextMicros);
+        }
+        catch (Exception error) when (error is not OutOfMemoryException)
+        {
+            // With a stored timer, the exception would stop each leader in turn.
+            return Invalid(cron, $"cannot be computed: {error.Message.TrimEnd('.')}", OtherCure);
+        }
+    }
+
+    private static TimerObstacle? Compute(string cron, TimeZoneInfo zone, long afterMicros, out long nextMicros)
+    {
+        nextMicros = 0;
         if (Parse(cron, out CronExpression? expression) is { } mistake)
             return mistake;
         DateTime after = TimerRules.TimeOf(afterMicros).UtcDateTime;
         if (after.Year >= YearMax || expression!.GetNextOccurrence(after, zone) is not { } next)
             return Invalid(cron, "never occurs", "Check its day and month");
+        // Apply would take such a time for the end of the timer.
+        if (next <= after)
+            return Invalid(cron, "has no next run at present", OtherCure);
         nextMicros = TimerRules.MicrosOf(next - DateTime.UnixEpoch);
         return null;
     }
@@ -78,7 +96,10 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
         if (cron.Any(letter => letter is not ('\t' or (>= ' ' and <= '~'))))
             return Invalid(cron, "has a character that is not printable ASCII", FormCure);
         if (fields is not ([['@', ..]] or { Length: 5 or 6 }))
-            return Invalid(cron, "must have five fields, or six with the second first", FormCure);
+            return Invalid(cron, "must have five fields, or six that begin with seconds", FormCure);
+        // The six fields of AWS end with the year, so a daily job would run every hour.
+        if (fields is [_, _, "?", _, _, _] or [_, _, _, _, "?", _])
+            return Invalid(cron, "seems to end with a year, which is not supported", FormCure);
         try
         {
             expression =

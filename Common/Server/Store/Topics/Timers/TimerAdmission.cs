@@ -64,9 +64,14 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
         return false;
     }
 
-    // A log that is behind runs faster until it has caught up, which would end the delay early.
-    private static void Lengthen(TimerStep timer, long behindMicros)
+    // A log that is behind runs faster until it has caught up, or jumps. Either would end the delay early.
+    private void Lengthen(TimerStep timer, long behindMicros)
     {
+        if (behindMicros > LogClock.DifferenceMaxMicros)
+        {
+            long wallMicros = TimerTimes.Of(replica.Time).WallMicros;
+            timer.Wall = new WallDelay { FromMicros = wallMicros, UntilMicros = wallMicros + timer.DelayMicros };
+        }
         long gainMicros = Math.Min(behindMicros, timer.DelayMicros / LogClock.CorrectionPart);
         timer.DelayMicros = Math.Min(timer.DelayMicros + gainMicros, TimerRules.DelayMicrosMax);
     }
@@ -95,11 +100,13 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
         return refusal;
     }
 
-    // By a log that lags, the timer would get a run from before it was set.
+    // By a log that lags, the timer would get a run from before it was set. But clocks that are far ahead of it may be
+    // wrong, and by them the timer would silently skip all runs until then.
     private long PresentMicros()
     {
         long logMicros = replica.Time.NowMicros;
         return replica.Time.Voters.Agreed() is { } agreed
+            && agreed.ReachedMicros - logMicros <= LogClock.DifferenceMaxMicros
             ? Math.Max(agreed.ReachedMicros, Math.Min(logMicros, agreed.NotPassedMicros))
             : logMicros;
     }

@@ -19,6 +19,16 @@ internal readonly record struct TimerTimes(long LogMicros, long WallMicros)
 
     /// <summary>Up to when timers should have fired, if the later of the two times is right.</summary>
     public long ExpectedMicros(bool isDelay) => isDelay ? LogMicros : Math.Max(LogMicros, WallMicros);
+
+    /// <summary>What is left of a delay that was set while the log lagged, and that has ended by the log.</summary>
+    public long RestMicrosOf(WallDelay delay)
+    {
+        // Unless the log has got to where those clocks were, it has not jumped, and they may have been wrong.
+        if (LogMicros + LogClock.DifferenceMaxMicros < delay.FromMicros || TimerMutants.DelaysEndAtJump)
+            return 0;
+        long nowMicros = Math.Max(LogMicros, WallMicros);
+        return Math.Max(nowMicros, delay.UntilMicros) - nowMicros;
+    }
 }
 
 /// <summary>Chooses the timers that fire in one round, within its limits. Needs the lock of the state.</summary>
@@ -60,17 +70,34 @@ internal sealed class TimerRound(TimerTable table, CronTimes cron, TimerOptions 
             commandBytes += FiredBytes + timer.Name.Length;
             if (commandBytes > commandBytesMax)
                 break;
-            // The next run counts from now, so runs that were missed become one message.
-            long nextMicros = 0;
-            if (timer.Cron.Length == 0
-                || cron.FindNext(timer.Cron, timer.Zone, times.ReachedMicros(isDelay: false), out nextMicros) is null)
-                step.Fired.Add(new FiredTimer { Name = timer.Name, Serial = timer.Serial, NextMicros = nextMicros });
+            if (FiringOf(timer) is { } fired)
+                step.Fired.Add(fired);
             _countLeft--;
             _bytesLeft -= timer.Message.Length;
             if (_countLeft <= countKept || (_bytesLeft <= bytesKept && !TimerMutants.FiringIgnoresSize))
                 break;
         }
         return step;
+    }
+
+    // Null if the timer must wait.
+    private FiredTimer? FiringOf(TimerInfo timer)
+    {
+        var fired = new FiredTimer { Name = timer.Name, Serial = timer.Serial };
+        if (timer.Cron.Length > 0)
+        {
+            // The next run counts from now, so runs that were missed become one message.
+            long nowMicros = times.ReachedMicros(isDelay: false);
+            if (cron.FindNext(timer.Cron, timer.Zone, nowMicros, out long nextMicros) is not null)
+                return null;
+            fired.NextMicros = nextMicros;
+        }
+        else if (timer.Wall is { } wall && times.RestMicrosOf(wall) is > 0 and var restMicros)
+        {
+            fired.Postpones = true;
+            fired.NextMicros = times.LogMicros + restMicros;
+        }
+        return fired;
     }
 
     private bool IsDue(TimerQueue queue) =>

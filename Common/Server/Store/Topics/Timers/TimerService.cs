@@ -49,6 +49,7 @@ internal sealed class TimerService
     private readonly CronTimes _cron;
     private (Term Term, LogIndex Index) _lastFire;
     private long _roundAtMicros;
+    private long _quotaRefusals;
 
     public TimerService(ReplicaContext replica, TimerOptions options, TimerTable table, MessageStore store)
     {
@@ -73,9 +74,13 @@ internal sealed class TimerService
     // With an entry of this term, all those of earlier leaders are applied.
     private bool Leads => _replica.Node.Role == Role.Leader && _replica.Applier.AppliedTerm == _replica.Node.Term;
 
+    private long QuotaRefusals => _replica.Counters.QuotaRefusals;
+
     /// <summary>Once a round of the loop, where the core takes commands.</summary>
     public void Work()
     {
+        if (_table.Count == 0)
+            _quotaRefusals = QuotaRefusals;
         if ((_table.Count == 0 && !_table.CanSweep) || _replica.Clock.MonotonicMicros < _roundAtMicros)
             return;
         RaftNode node = _replica.Node;
@@ -87,6 +92,7 @@ internal sealed class TimerService
         _table.Sweep(TimerRules.CountMax);
         if (Leads && node.TransferTarget.IsNone)
             Fire();
+        _quotaRefusals = QuotaRefusals;
     }
 
     /// <summary>Adds the timers to a status. Only a leader can tell which are overdue.</summary>
@@ -151,7 +157,10 @@ internal sealed class TimerService
 
     private TimerObstacle? ObstacleOf(Topic topic)
     {
-        if (Retention.IsFull(topic) && !TimerMutants.FullTopicsGetRecords && !TimerMutants.FullTopicsDropTimers)
+        // The consumers that would make room may be waiting for the memory that these timers take.
+        bool mayOverflow = QuotaRefusals != _quotaRefusals
+            || TimerMutants.FullTopicsGetRecords || TimerMutants.FullTopicsDropTimers;
+        if (Retention.IsFull(topic) && !mayOverflow)
             return TopicFull;
         if (AwaitsPass(topic))
             return AwaitsCompaction;
@@ -172,16 +181,16 @@ internal sealed class TimerService
 
     private TimerUsage UsageOf(TopicTimers timers, TimerTimes times)
     {
-        TimerQueue latest = timers.Queues.Values.MaxBy(queue => OverdueMicros(queue, times))!;
+        TimerQueue mostOverdue = timers.Queues.Values.MaxBy(queue => OverdueMicros(queue, times))!;
         var usage = new TimerUsage
         {
             Topic = timers.Topic.Name,
             Count = (ulong)timers.Count,
-            OverdueMs = (ulong)OverdueMicros(latest, times) / 1_000,
+            OverdueMs = (ulong)OverdueMicros(mostOverdue, times) / 1_000,
         };
         if (usage.OverdueMs == 0)
             return usage;
-        TimerInfo timer = _table.DueBy(latest, long.MaxValue).First();
+        TimerInfo timer = _table.DueBy(mostOverdue, long.MaxValue).First();
         usage.OverdueName = timer.Name;
         (usage.Cause, usage.Cure) = DiskObstacle() ?? ObstacleOf(timers.Topic) ?? ObstacleOf(timer, times)
             ?? (_replica.Log.IsDiskFull ? DiskFull : Backlog);
