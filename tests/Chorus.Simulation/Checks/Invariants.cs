@@ -30,6 +30,9 @@ internal sealed class Invariants(LeasePromises leases)
     /// <summary>What has occurred.</summary>
     public Situations Situations { get; } = new();
 
+    /// <summary>Whether the operator has told a leader to trust the clocks.</summary>
+    public bool MayTimeJump { get; set; }
+
     /// <summary>Whether the node that led last has a joint configuration.</summary>
     public bool IsJoint { get; private set; }
 
@@ -219,9 +222,9 @@ internal sealed class Invariants(LeasePromises leases)
     }
 
     // Whatever happens to its wall clock. It may have stood still between an entry and this look.
-    private static void CheckTime(NodeWatch watch, bool isNew)
+    private void CheckTime(NodeWatch watch, bool isNew)
     {
-        if (isNew)
+        if (isNew || MayTimeJump)
             watch.LedFrom = (watch.Log.LastIndex.Value, watch.Log.LastTimeMicros, watch.MonotonicMicros);
         if (watch.LedFrom.Index == watch.Log.LastIndex.Value)
             return;

@@ -85,6 +85,7 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
         LetLogLag();
         long sentMicros = cluster.Context.Events.Now;
         Set(new TimerStep { Name = Held, DelayMicros = DelayMicros });
+        cluster.Context.Invariants.MayTimeJump = true;
         cluster.Leader?.Process!.Replica.Context.Time.TrustsClocks = true;
         AwaitFired(Held);
         // The simulated clocks drift.

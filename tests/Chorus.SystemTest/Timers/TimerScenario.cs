@@ -155,7 +155,7 @@ internal sealed class TimerScenario(Run run, Programs programs, Cluster cluster)
         await cluster.ClientAsync("publish", "pulse", "x", "-cron", "* * * * * *", "-timer", "pulse");
 
         run.Say("a restore from a backup");
-        await cluster.ClientAsync("backup", backup);
+        await cluster.ClientAsync("backup", "-out", backup);
         await cluster.RestoreAsync(backup);
         await ExpectRestoredAsync();
 
