@@ -1,5 +1,3 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Common.Store;
 
 /// <summary>How a leader fires timers. What exceeds the limits of a round waits for the next one.</summary>
@@ -8,8 +6,8 @@ internal sealed record TimerOptions
     /// <summary>The least time between two rounds, which leaves the loop to other writes during a backlog.</summary>
     public long RoundMicros { get; init; } = 10_000;
 
-    /// <summary>Most timers of a round.</summary>
-    public int RoundCountMax { get; init; } = TimerRules.CountMax / 2;
+    /// <summary>Most timers of a round. So many take the loop a little over a millisecond.</summary>
+    public int RoundCountMax { get; init; } = 240;
 
     /// <summary>The size of the messages of a round. Each of its topics may exceed that by one message.</summary>
     public int RoundBytes { get; init; } = 1 << 20;
