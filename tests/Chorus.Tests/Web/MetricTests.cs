@@ -167,7 +167,8 @@ public sealed partial class MetricTests
         status.Shards = new ShardSummary { Group = "a" }.ToByteString();
         var queue = new ConsumerLag { Jobs = new(), Progress = new() };
         var compacted = new TopicUsage { UncompactedBytes = 1 };
-        status.Topics = new TopicSummary { Largest = { compacted }, Lags = { queue } }.ToByteString();
+        var topics = new TopicSummary { Largest = { compacted }, Lags = { queue }, TimerTopics = { new TimerUsage() } };
+        status.Topics = topics.ToByteString();
         foreach (Member.Types.Kind kind in (Member.Types.Kind[])[Member.Types.Kind.Voter, Member.Types.Kind.Observer])
         {
             status.Members.Add(new MemberStatus
