@@ -28,6 +28,7 @@ var run = new Run(
     HasStreamiz = args[6] is "streamiz" or "streamiz-transactions",
     HasTransactions = args[6] is "transactions" or "streamiz-transactions",
     HasTopics = args[6] == "topics",
+    HasTimers = args[6] == "timers",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",
     IsUnattended = args[6] == "unattended",

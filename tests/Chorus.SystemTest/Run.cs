@@ -56,6 +56,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether Streamiz uses transactions, or else <see cref="TransactionScenario"/> runs.</summary>
     public bool HasTransactions { get; init; }
 
+    /// <summary>Whether <see cref="TimerScenario"/> runs.</summary>
+    public bool HasTimers { get; init; }
+
     /// <summary>Whether <see cref="QueueScenario"/> runs.</summary>
     public bool HasQueues { get; init; }
 

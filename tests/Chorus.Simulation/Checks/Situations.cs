@@ -174,6 +174,16 @@ internal enum Situation : byte
     ResetOfHeldOffsetsRefused,
     EndInDoubt,
 
+    // In runs with timers.
+    TimerFired,
+    TimerChangedUnderFire,
+    CronRunsMerged,
+    DueCronSetAgain,
+    TimersDeletedWithTopic,
+    TimerRefusedAtQuota,
+    TimerRefusedForZone,
+    TimerHeld,
+
     // In runs with compacted topics.
     PassEnded,
     PassResumedByAnotherLeader,
@@ -205,7 +215,8 @@ internal sealed class Situations
         < Situation.MemberLeft => RunKind.ShardedTopics,
         < Situation.ProducerResumed => RunKind.KafkaGroups,
         < Situation.StagedBatchRepeated => RunKind.KafkaClients,
-        < Situation.PassEnded => RunKind.Transactions,
+        < Situation.TimerFired => RunKind.Transactions,
+        < Situation.PassEnded => RunKind.Timers,
         _ => RunKind.Compaction,
     });
 

@@ -21,6 +21,7 @@ internal sealed record Scenario(string Name, SeedRange Seeds)
         Between("kafka-groups", Plan.LastSeedWithoutKafkaGroups + LastPartial, Plan.LastSeedWithoutKafkaClients),
         Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutTransactions),
         Between("transactions", Plan.LastSeedWithoutTransactions + LastPartial, Plan.LastTransactionSeed),
+        Between("timers", Plan.LastSeedWithoutTimers, Plan.LastTimerSeed),
         Between("bucket", Plan.LastSeedWithoutBucket, Plan.LastSeedWithoutHistory),
         Between("history", Plan.LastSeedWithoutHistory, Plan.LastSeedWithoutHistory + Plan.LastSeedWithoutBucket),
     ];

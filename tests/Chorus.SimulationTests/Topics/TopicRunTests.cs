@@ -23,8 +23,8 @@ public sealed class TopicRunTests(ITestOutputHelper output)
 
     private static readonly RunKind[] Kinds =
     [
-        RunKind.Topics, RunKind.Compaction, RunKind.ShardedTopics, RunKind.KafkaGroups, RunKind.KafkaClients,
-        RunKind.Transactions,
+        RunKind.Topics, RunKind.Compaction, RunKind.Timers, RunKind.ShardedTopics, RunKind.KafkaGroups,
+        RunKind.KafkaClients, RunKind.Transactions,
     ];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
@@ -36,6 +36,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Compacted_topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Compaction, 8)[Situation.TableRestored]);
+
+    [Fact]
+    public void Timers_under_faults_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Timers, 12)[Situation.TimerHeld]);
 
     [Fact]
     public void Kafka_groups_under_faults_keep_every_promise() =>
@@ -148,6 +152,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         {
             RunKind.Topics => Plan.LastSeedWithoutTopics,
             RunKind.Compaction => Plan.LastSeedWithoutCompaction,
+            RunKind.Timers => Plan.LastSeedWithoutTimers,
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
             RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
             RunKind.Transactions => Plan.LastSeedWithoutTransactions,

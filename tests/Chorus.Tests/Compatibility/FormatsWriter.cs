@@ -71,6 +71,7 @@ internal static class FormatsWriter
         {
             groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
             groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
+            groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
         }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
@@ -94,7 +95,7 @@ internal static class FormatsWriter
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
-            or JobErrorFormats.Directory)
+            or JobErrorFormats.Directory or TimerFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

@@ -88,6 +88,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         Reads = new TopicReads(replica, port, state, _store, _disk, new PageFinder(state, _store, _freshness));
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
+        Timers = new TimerService(replica, port.Timers, state.Timers, _store);
         _store.Appended = Reads.Waits.NoteAppend;
         Transactions = new TransactionAdmission(replica, state, _store);
         _jobWaits = new JobWaits(state, _responder, options.OutstandingRequestsMax, IsLagging, clock);
@@ -103,6 +104,9 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     /// <summary>Decides which steps of Kafka's transactions this node appends while it leads.</summary>
     public TransactionAdmission Transactions { get; }
+
+    /// <summary>Fires timers while this node leads.</summary>
+    public TimerService Timers { get; }
 
     /// <summary>The last index that a restart applies without hearing from a leader.</summary>
     public LogIndex StoredCommit { private get; set; }
@@ -226,6 +230,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         {
             _freshness.Ask();
             Cleaner.Work();
+            Timers.Work();
         }
     }
 
@@ -399,7 +404,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         TopicSummary summary = TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
-        return summary;
+        return Timers.AddTo(summary);
     }
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;

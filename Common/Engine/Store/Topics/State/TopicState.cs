@@ -16,10 +16,11 @@ internal sealed class TopicState
     private Rules? _rules;
 
     /// <summary>Starts without topics.</summary>
-    public TopicState()
+    public TopicState(KvStateMachineOptions? options = null)
     {
         Producers = new Producers(Digest);
         KafkaProducers = new KafkaProducers(Digest);
+        Timers = new TimerTable(this, options ?? new KvStateMachineOptions());
         Transactions = new TransactionTable(this);
     }
 
@@ -82,6 +83,9 @@ internal sealed class TopicState
 
     /// <summary>Kafka's transactions.</summary>
     public TransactionTable Transactions { get; }
+
+    /// <summary>The timers of all topics.</summary>
+    public TimerTable Timers { get; }
 
     /// <summary>What this node remembers of deleted topics.</summary>
     public DeletedTopics Deleted { get; } = new();
@@ -287,6 +291,7 @@ internal sealed class TopicState
     {
         foreach (Consumer consumer in topic.Consumers.Values.ToArray())
             Delete(topic, consumer);
+        Timers.Forget(topic);
         RemoveFiles(topic, index);
         if (topic.Companion is not null)
             RemoveFiles(topic.Companion, index);
@@ -448,7 +453,7 @@ internal sealed class TopicState
         [
             _ids, .. StoredTopics, .. StoredTopics.SelectMany(topic => topic.Partitions), .. ExtentsOf(StoredTopics),
             .. Topics.SelectMany(topic => topic.Partitions).SelectMany(partition => partition.Blocks),
-            .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All,
+            .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All, .. Timers.Entries,
         ];
         entries = entries.Concat(KafkaProducers.All).Concat(Transactions.All);
         if (!TopicMutants.JobsOutsideSnapshot)
@@ -469,6 +474,7 @@ internal sealed class TopicState
         Transactions.Clear();
         Digest.Clear();
         Unread.Clear();
+        Timers.Clear();
         JobCount = 0;
         JobErrorBytes = 0;
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
@@ -481,6 +487,9 @@ internal sealed class TopicState
         {
             case { Rules: >= CommandVersions.Retention and <= CommandVersions.Newest } record:
                 Adopt((byte)record.Rules);
+                return true;
+            case { BodyCase: Body.LastTimerSerial } record:
+                Timers.NoteSerial(record.LastTimerSerial);
                 return true;
             case { BodyCase: Body.LastId } record:
                 _ids.Last = record.LastId;

@@ -1,0 +1,92 @@
+using System.Text.Json.Nodes;
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Web;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Doors;
+
+/// <summary><c>GET /topic/NAME/timers</c> and <c>DELETE /topic/NAME/timer/NAME</c>. A publish sets a timer.</summary>
+internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
+{
+    private const int DefaultLimit = 100;
+
+    /// <summary>The parameters of a publish that make it a timer.</summary>
+    public static TimerFields FieldsOf(HttpContext context)
+    {
+        var fields = new TimerFields(name => context.Request.Query[name] switch
+        {
+            [] => null,
+            [var text] => text,
+            _ => throw JsonFields.Invalid($"{name} is given more than once"),
+        });
+        if (fields.AreGiven && context.Request.IsOn("batch"))
+            throw new ProblemException(Problem.BadRequest("a timer has one message", "Send a request for each"));
+        if (fields.AreGiven && context.Request.Headers.ContainsKey("Idempotency-Key"))
+        {
+            throw new ProblemException(Problem.BadRequest(
+                "a timer cannot have an Idempotency-Key", "Name it with ?timer=NAME, so that a repeat replaces it"));
+        }
+        return fields;
+    }
+
+    /// <summary>The step that sets the timer; the publish itself if no parameter asks for one.</summary>
+    public static TopicStep Apply(TimerFields parameters, TopicStep publish)
+    {
+        try
+        {
+            return parameters.ApplyTo(publish);
+        }
+        catch (JsonFieldException error)
+        {
+            throw new ProblemException(
+                Problem.BadRequest(error.Message, "Correct the parameter. In a URL, write a plus as %2B"));
+        }
+    }
+
+    public async Task ListAsync(HttpContext context)
+    {
+        string topic = TopicRequest.TopicOf(context);
+        TopicRequest.AllowOnly(context, "prefix", "after", "limit", "shorten");
+        int valueBytesMax = TopicRequest.ShortenOf(context) ?? int.MaxValue;
+        var query = new TimerQuery
+        {
+            Prefix = context.Request.Query["prefix"].FirstOrDefault() ?? "",
+            After = context.Request.Query["after"].FirstOrDefault() ?? "",
+            Limit = (uint)(TopicRequest.IntegerOf(context, "limit", 1, TimerRules.ListedMax) ?? DefaultLimit),
+        };
+        TimerPage page = await requests.ListTimersAsync(topic, query, context.RequestAborted).ConfigureAwait(false)
+            ?? throw TopicProblems.NoTopic(topic);
+        var json = new JsonObject
+        {
+            ["timers"] = new JsonArray([.. page.Timers.Select(one => new TimerDescription(one).ToJson(valueBytesMax))]),
+            ["more"] = page.HasMore,
+        };
+        await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+    }
+
+    /// <summary>As for keys, this succeeds if there is no such timer. The response says whether there was.</summary>
+    public async Task CancelAsync(HttpContext context)
+    {
+        TopicStep step = TimerRequests.CancelStep(TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "timer"));
+        if (context.Request.Query.Keys.Any(name => name != "_"))
+            throw JsonFields.Invalid("this request has no parameters");
+        var conditions = TopicConditions.Of(context);
+        if (conditions.MustBeMissing)
+            throw JsonFields.Invalid("a cancel cannot have If-None-Match: *");
+        step.TopicId = conditions.TopicId;
+        TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
+        if (reply.Failure == TopicReply.Types.Failure.NoTopic)
+            throw TopicConditions.OtherTopic();
+        if (reply.Failure != TopicReply.Types.Failure.None)
+            throw new ProblemException(TopicProblems.Of(reply));
+        TopicResult result = reply.Results[0];
+        // With a star the caller demands the timer, and with an id only the topic.
+        if (conditions.TopicId == 0)
+            conditions.Check(topicId: null, exists: result.RemovedTimers > 0);
+        // After a mistyped topic the timer would still fire.
+        if (result.TopicId == 0)
+            throw TopicProblems.NoTopic(step.Topic);
+        await TopicRoutes.RespondAsync(context, budget, TimerRequests.JsonOf(step, result)).ConfigureAwait(false);
+    }
+}
