@@ -27,7 +27,7 @@ internal sealed class BatchStager(StageStore store)
     private Task _lastSent = Task.CompletedTask;
     private Task _lastEnded = Task.CompletedTask;
     private int _entryCount;
-    private bool _hasMissedBatches;
+    private long _missedCount;
     private Refusal? _refusal;
 
     /// <summary>The last transaction of which a limit has refused a part on this connection; 0 if none.</summary>
@@ -62,14 +62,14 @@ internal sealed class BatchStager(StageStore store)
     public void Offer(ProducerEpoch producer, RequestPlace place, ulong index)
     {
         lock (_lock)
-            OrderOf(producer.Id, producer.Epoch).Offer(place, index);
+            OrderOf(producer.Id, producer.Epoch).Offer(place, index, _missedCount);
     }
 
     /// <summary>The port has refused a batch without reading its header. Later ones must not take its place.</summary>
     public void NoteMissedBatch()
     {
         lock (_lock)
-            _hasMissedBatches = true;
+            _missedCount++;
     }
 
     private StagingOrder OrderOf(ulong producer, uint epoch)
@@ -78,7 +78,7 @@ internal sealed class BatchStager(StageStore store)
         {
             _orders.Clear();
             _entryCount = 0;
-            _hasMissedBatches = true;
+            _missedCount++;
         }
         if (_orders.TryGetValue((producer, epoch), out StagingOrder? order))
             return order;
@@ -91,14 +91,14 @@ internal sealed class BatchStager(StageStore store)
         lock (_lock)
         {
             StagingOrder order = OrderOf(batch.Producer, batch.Epoch);
-            BatchArrival arrival = order.Add(lane, batch, place, out BatchArrival? before);
+            BatchArrival arrival = order.Add(lane, batch, place, _missedCount, out BatchArrival? before);
             if (before is null)
                 _entryCount++;
             var target = new StageTarget
             {
                 TransactionalId = id,
                 Index = arrival.Index,
-                Resumes = arrival.IsRetry || (arrival.IsFirstOpen && !_hasMissedBatches),
+                Resumes = arrival.IsRetry || arrival.IsFirstOpen,
             };
             var attempt = new Attempt(arrival, before, target, _lastSent, _lastEnded);
             _lastSent = attempt.Sent.Task;

@@ -34,18 +34,25 @@ internal sealed class StagingOrder
 {
     private readonly Dictionary<Lane, BatchArrival> _newest = [];
     private ulong _index;
+    private long _settledMissedCount;
     private (RequestPlace Place, ulong Index) _offered;
     private (long Number, ulong Index) _request;
 
     /// <summary>A step of this connection was accepted, and so was no late one. It has found an index.</summary>
-    public void Offer(RequestPlace place, ulong index) => _offered = (place, index);
+    /// <remarks>The step begins or ends a transaction, so no batch that was missed before it is still open.</remarks>
+    public void Offer(RequestPlace place, ulong index, long missedCount)
+    {
+        _offered = (place, index);
+        _settledMissedCount = missedCount;
+    }
 
     /// <summary>Takes the next batch.</summary>
     /// <param name="lane">Its partition.</param>
     /// <param name="batch">The batch.</param>
     /// <param name="place">That of its request.</param>
+    /// <param name="missedCount">How many batches the connection has refused without knowing their producer.</param>
     /// <param name="before">The last arrival for the same partition.</param>
-    public BatchArrival Add(Lane lane, KafkaBatch batch, RequestPlace place, out BatchArrival? before)
+    public BatchArrival Add(Lane lane, KafkaBatch batch, RequestPlace place, long missedCount, out BatchArrival? before)
     {
         before = _newest.GetValueOrDefault(lane);
         // The batches behind a refused one may have waited unread. Only going back shows that the client is there.
@@ -62,7 +69,7 @@ internal sealed class StagingOrder
         {
             Index = _request.Index,
             IsRetry = isRetry,
-            IsFirstOpen = before is null or { IsStaged: true },
+            IsFirstOpen = before is null or { IsStaged: true } && missedCount == _settledMissedCount,
         };
     }
 }

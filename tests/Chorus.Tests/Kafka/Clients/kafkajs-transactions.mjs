@@ -3,7 +3,7 @@
 import { Kafka, logLevel } from 'kafkajs'
 
 const [servers, topic, ...values] = process.argv.slice(2)
-const kafka = new Kafka({ brokers: [servers], logLevel: logLevel.NOTHING, retry: { initialRetryTime: 20 } })
+const kafka = new Kafka({ brokers: [servers], logLevel: logLevel.NOTHING, retry: { initialRetryTime: 20, retries: 12 } })
 const producer = kafka.producer({ transactionalId: topic, idempotent: true, maxInFlightRequests: 1 })
 await producer.connect()
 // Without keys, kafkajs would put the messages of a retry into other partitions, so no request may fail in part.
@@ -17,7 +17,7 @@ for (let from = 0; from < values.length; from += 5) {
   await transaction.commit()
 }
 
-const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 })
+const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100, retry: { retries: 12 } })
 await consumer.connect()
 await consumer.subscribe({ topic, fromBeginning: true })
 let left = values.length
