@@ -1,6 +1,11 @@
 using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
+using Chorus.Tests.Replica;
 using Chorus.Tests.Shards;
+using Chorus.Tests.Topics;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Timers;
 
@@ -57,6 +62,26 @@ public sealed class TimerServerTests
         await SetKeyAsync();
 
         async Task SetKeyAsync() => await store.SetAsync("effect", new byte[10_000]);
+    }
+
+    [Fact]
+    public void Publishes_that_keep_a_topic_full_do_not_starve_its_timers()
+    {
+        using var world = new MessageWorld(1);
+        ResourceWorld.Node leader = world.Cluster.Leader;
+        world.Cluster.Ask(new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) });
+        world.Do(new() { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20, UntilConsumed = true } });
+        var timer = new TimerStep { Name = "a", DelayMicros = 1_000_000 };
+        world.Do(new TopicStep(MessageWorld.Publish("t", 1)) { Kind = Kind.Schedule, Timer = timer });
+        for (int i = 0; i < 100; i++)
+            world.Cluster.Ask(MessageWorld.Write(MessageWorld.Publish("t", 11_000)));
+        world.Cluster.Run(2_000);
+        Assert.Equal(1ul, MessageWorld.SummaryOf(leader).Timers);
+
+        leader.Send(MessageWorld.Write(new() { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = 1_070_000 } }));
+        leader.Send(MessageWorld.Write(MessageWorld.Publish("t", 30_000)));
+
+        world.RunUntil(() => MessageWorld.SummaryOf(leader).Timers == 0);
     }
 
     [Fact]

@@ -96,7 +96,18 @@ internal sealed class TimerLane(TopicRequests requests)
     private async Task SendSinglyAsync(IEnumerable<Call> calls)
     {
         foreach (Call call in calls)
-            await SendAsync([call]).ConfigureAwait(false);
+        {
+            try
+            {
+                await SendAsync([call]).ConfigureAwait(false);
+            }
+            catch (ChorusClientException error)
+            {
+                // The others get the first error of all, which might hide that this outcome is unknown.
+                call.SetException(error);
+                throw;
+            }
+        }
     }
 
     // Those that wait fail too. Otherwise each batch would take a timeout of its own during an outage.

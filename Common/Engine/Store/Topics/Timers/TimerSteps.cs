@@ -79,6 +79,7 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
     /// <summary>Applies a FIRE.</summary>
     public void Fire(TopicStep step)
     {
+        state.Timers.NoteFiring(topic);
         bool drops = TimerMutants.FullTopicsDropTimers && Retention.IsFull(topic);
         var byPartition = new List<TopicMessage>?[topic.Partitions.Length];
         foreach (FiredTimer fired in step.Fired)

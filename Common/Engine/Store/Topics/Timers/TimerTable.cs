@@ -65,6 +65,9 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
     /// <summary>The number of a topic's timers.</summary>
     public int CountOf(Topic topic) => _topics.GetValueOrDefault(topic.Files)?.Count ?? 0;
 
+    /// <summary>A topic's timers get their turn; see <see cref="TopicTimers.HeldAtEnd"/>.</summary>
+    public void NoteFiring(Topic topic) => _topics.GetValueOrDefault(topic.Files)?.HeldAtEnd = null;
+
     /// <summary>The number of timers that are due at a time. It reads them all.</summary>
     public int CountDueBy(long timeMicros) =>
         Topics.SelectMany(timers => timers.Queues.Values).Sum(queue => DueBy(queue, timeMicros).Count());

@@ -15,6 +15,9 @@ internal sealed class TopicTimers(Topic topic)
     /// <summary>Their share of the digest.</summary>
     public ulong Digest { get; set; }
 
+    /// <summary>The sum of the topic's ends when the leader first found it too full to fire. Not replicated.</summary>
+    public long? HeldAtEnd { get; set; }
+
     /// <summary>The queues that have timers.</summary>
     public Dictionary<TimerClock, TimerQueue> Queues { get; } = [];
 }

@@ -143,7 +143,7 @@ internal sealed class TimerService
         [
             .. due.OrderBy(one => one.DueMicros).ThenBy(one => one.Timers.Topic.Name, StringComparer.Ordinal)
                 .Select(one => one.Timers)
-                .Where(timers => ObstacleOf(timers.Topic) is null)
+                .Where(timers => ObstacleOf(timers) is null)
                 .Take(_options.RoundTopicsMax),
         ];
     }
@@ -155,12 +155,21 @@ internal sealed class TimerService
         return _store.IsBehind ? DiskBehind : null;
     }
 
-    private TimerObstacle? ObstacleOf(Topic topic)
+    // Publishes that are under way can take all room that consumers free before the leader sees it.
+    private static bool HaveBeenOvertaken(TopicTimers timers)
     {
+        long end = timers.Topic.Partitions.Sum(partition => (long)partition.End);
+        timers.HeldAtEnd ??= end;
+        return end > timers.HeldAtEnd;
+    }
+
+    private TimerObstacle? ObstacleOf(TopicTimers timers)
+    {
+        Topic topic = timers.Topic;
         // The consumers that would make room may be waiting for the memory that these timers take.
         bool mayOverflow = QuotaRefusals != _quotaRefusals
             || TimerMutants.FullTopicsGetRecords || TimerMutants.FullTopicsDropTimers;
-        if (Retention.IsFull(topic) && !mayOverflow)
+        if (Retention.IsFull(topic) && !mayOverflow && !HaveBeenOvertaken(timers))
             return TopicFull;
         if (AwaitsPass(topic))
             return AwaitsCompaction;
@@ -192,7 +201,7 @@ internal sealed class TimerService
             return usage;
         TimerInfo timer = _table.DueBy(mostOverdue, long.MaxValue).First();
         usage.OverdueName = timer.Name;
-        (usage.Cause, usage.Cure) = DiskObstacle() ?? ObstacleOf(timers.Topic) ?? ObstacleOf(timer, times)
+        (usage.Cause, usage.Cure) = DiskObstacle() ?? ObstacleOf(timers) ?? ObstacleOf(timer, times)
             ?? (_replica.Log.IsDiskFull ? DiskFull : Backlog);
         return usage;
     }
