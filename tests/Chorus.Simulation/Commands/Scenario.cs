@@ -20,7 +20,7 @@ internal sealed record Scenario(string Name, SeedRange Seeds)
         Between("sharded-topics", Plan.LastUnshardedTopicSeed + LastPartial, Plan.LastSeedWithoutKafkaGroups),
         Between("kafka-groups", Plan.LastSeedWithoutKafkaGroups + LastPartial, Plan.LastSeedWithoutKafkaClients),
         Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutTransactions),
-        Between("transactions", Plan.LastSeedWithoutTransactions + LastPartial, Plan.LastTransactionSeed),
+        Between("transactions", Plan.LastSeedWithoutTransactions + LastPartial, Plan.LastSeedWithoutTimers),
         Between("timers", Plan.LastSeedWithoutTimers, Plan.LastTimerSeed),
         Between("bucket", Plan.LastSeedWithoutBucket, Plan.LastSeedWithoutHistory),
         Between("history", Plan.LastSeedWithoutHistory, Plan.LastSeedWithoutHistory + Plan.LastSeedWithoutBucket),

@@ -86,9 +86,6 @@ internal sealed class Plan
     /// <summary>The million after this seed runs Kafka's transactions.</summary>
     public const ulong LastSeedWithoutTransactions = 6_000_000;
 
-    /// <summary>The end of that million.</summary>
-    public const ulong LastTransactionSeed = 7_000_000;
-
     /// <summary>The million after this one runs a cluster with timers: see <see cref="Timers.TimerWorkload"/>.
     /// </summary>
     public const ulong LastSeedWithoutTimers = 7_000_000;
@@ -286,7 +283,7 @@ internal sealed class Plan
         <= LastUnshardedTopicSeed => RunKind.Compaction,
         <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
         <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
-        > LastSeedWithoutTransactions and <= LastTransactionSeed => RunKind.Transactions,
+        > LastSeedWithoutTransactions and <= LastSeedWithoutTimers => RunKind.Transactions,
         <= LastSeedWithoutBucket => RunKind.KafkaClients,
         <= LastSeedWithoutHistory => RunKind.Bucket,
         _ => RunKind.History,

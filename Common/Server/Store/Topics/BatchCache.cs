@@ -111,7 +111,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             if (IsLong(oldest.Buffer.Length))
                 _spares.Add(oldest.Buffer);
             else if (oldest.Buffer.Length >= length && oldest.Buffer.Length <= 2 * length)
-                buffer = oldest.Buffer;
+                buffer ??= oldest.Buffer;
         }
         buffer ??= IsLong(length) ? _spares.Take(length) : GC.AllocateUninitializedArray<byte>(length);
         var block = new Block(key, position, buffer);

@@ -275,7 +275,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
         if (step.Kind != Kind.Leave && topic.Consumers.GetValueOrDefault(step.Consumer) is { Holds.Count: > 0 }
             && !TransactionMutants.HeldConsumersTakenOver)
-            return Fail(Failure.Fenced, HeldOffsets.HolderText(state, step.Consumer));
+            return Fail(Failure.Fenced, HeldOffsets.HolderText(state, topic, step.Consumer));
         if (step.Kind is Kind.Join or Kind.Commit or Kind.Share && consumer?.Kafka is not null
             && state.KafkaGroups?.Serves(step.Consumer) == false)
         {

@@ -57,7 +57,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     }
 
     /// <inheritdoc/>
-    public long ExpandedBytes => _state.Timers.ExpandedBytes;
+    public long ExpandedBytes => _state.Timers.ExpandedBytes + _state.Transactions.Activity.CommittedBytes;
 
     private TopicConditions Conditions => field ??= new(_state, slots);
 

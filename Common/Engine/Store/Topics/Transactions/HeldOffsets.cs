@@ -55,9 +55,11 @@ internal static class HeldOffsets
     }
 
     /// <summary>Why the consumer of a group with held offsets cannot be changed. Sessions store this text.</summary>
-    public static string HolderText(TopicState state, string group)
+    public static string HolderText(TopicState state, Topic topic, string group)
     {
-        TransactionalId holder = state.Transactions.Open.First(id => id.Open!.Members.Any(one => one.Group == group));
+        bool Holds(StagedEntry entry) =>
+            entry.Offsets?.Group == group && entry.Offsets.Topics.Any(one => one.Files == topic.Files);
+        TransactionalId holder = state.Transactions.Open.First(id => id.Open!.Entries.Exists(Holds));
         return $"the open Kafka transaction of transactional.id '{TransactionRules.Show(holder.Info.Name)}' holds "
             + $"offsets of consumer {group}; stop its producer and wait for up to {holder.Info.TimeoutMs} ms, or abort "
             + "it by starting a producer with that id";

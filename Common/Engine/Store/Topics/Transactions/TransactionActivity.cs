@@ -18,8 +18,12 @@ internal sealed class TransactionActivity
     /// <summary>Hears the id of each transaction that has committed without its messages for a deleted topic.</summary>
     public Action<string>? LostTopic { get; set; }
 
+    /// <summary>The size of all transactions that have committed.</summary>
+    public long CommittedBytes { get; private set; }
+
     public void NoteCommit(long bytes)
     {
+        CommittedBytes += bytes;
         _totals.Committed++;
         Committed?.Invoke(bytes);
     }
