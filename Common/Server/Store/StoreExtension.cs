@@ -90,7 +90,8 @@ internal sealed class StoreExtension : IReplicaExtension
 
     // A write for another group is redirected even while this one is full.
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
-        new[] { _gate, Topics?.Timers.Admission, room, Topics?.Transactions, _topicAdmission }.OfType<IAdmissionCheck>();
+        new[] { _gate, Topics?.Timers.Admission, room, Topics?.Transactions, _topicAdmission }
+            .OfType<IAdmissionCheck>();
 
     public bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command) =>
         _gate?.IsForThisCluster(target, command) ?? true;

@@ -71,11 +71,16 @@ public sealed class TimerServerTests
         ResourceWorld.Node leader = world.Cluster.Leader;
         world.Cluster.Ask(new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) });
         world.Do(new() { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20, UntilConsumed = true } });
-        var timer = new TimerStep { Name = "a", DelayMicros = 1_000_000 };
-        world.Do(new TopicStep(MessageWorld.Publish("t", 1)) { Kind = Kind.Schedule, Timer = timer });
+        void SetTimer(long delayMicros) => world.Do(new TopicStep(MessageWorld.Publish("t", 1))
+        {
+            Kind = Kind.Schedule,
+            Timer = new TimerStep { Name = "a", DelayMicros = delayMicros },
+        });
+        SetTimer(TimerRules.DelayMicrosMax);
         for (int i = 0; i < 100; i++)
             world.Cluster.Ask(MessageWorld.Write(MessageWorld.Publish("t", 11_000)));
-        world.Cluster.Run(2_000);
+        SetTimer(delayMicros: 0);
+        world.Cluster.Run(1_000);
         Assert.Equal(1ul, MessageWorld.SummaryOf(leader).Timers);
 
         leader.Send(MessageWorld.Write(new() { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = 1_070_000 } }));
