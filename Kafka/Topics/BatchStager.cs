@@ -166,7 +166,8 @@ internal sealed class BatchStager(StageStore store)
             return false;
         if (!ProducerOrder.ShareEpoch(_refusal.Arrival.Batch, arrival.Batch))
             return false;
-        return reply is null
+        // The refusal of a fenced producer names no transaction.
+        return reply is null || _refusal.Transaction == 0
             ? !arrival.Place.FollowsResponseTo(_refusal.Arrival.Place)
             : reply.Transaction == _refusal.Transaction;
     }

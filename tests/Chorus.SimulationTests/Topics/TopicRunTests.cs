@@ -83,6 +83,12 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.Null(Run(RunKind.KafkaClients, number).Failure);
 
     [Theory]
+    // A fenced batch made its connection forget an earlier refusal, so the next batch was told to retry.
+    [InlineData(201_701)]
+    public void A_seed_with_transactions_that_has_failed_stays_clean(int number) =>
+        Assert.Null(Run(RunKind.Transactions, number).Failure);
+
+    [Theory]
     [InlineData(RunKind.Topics)]
     [InlineData(RunKind.Compaction)]
     [InlineData(RunKind.KafkaClients)]
