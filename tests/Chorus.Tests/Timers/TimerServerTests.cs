@@ -77,14 +77,14 @@ public sealed class TimerServerTests
             Timer = new TimerStep { Name = "a", DelayMicros = delayMicros },
         });
         SetTimer(TimerRules.DelayMicrosMax);
-        for (int i = 0; i < 100; i++)
-            world.Cluster.Ask(MessageWorld.Write(MessageWorld.Publish("t", 11_000)));
+        for (int i = 0; i < 220; i++)
+            world.Cluster.Ask(MessageWorld.Write(MessageWorld.Publish("t", 5_000)));
         SetTimer(delayMicros: 0);
         world.Cluster.Run(1_000);
         Assert.Equal(1ul, MessageWorld.SummaryOf(leader).Timers);
 
-        leader.Send(MessageWorld.Write(new() { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = 1_070_000 } }));
-        leader.Send(MessageWorld.Write(MessageWorld.Publish("t", 30_000)));
+        leader.Send(MessageWorld.Write(new() { Kind = Kind.Set, Topic = "t", Settings = new() { Bytes = 1_055_000 } }));
+        leader.Send(MessageWorld.Write(MessageWorld.Publish("t", 7_000)));
 
         world.RunUntil(() => MessageWorld.SummaryOf(leader).Timers == 0);
     }
