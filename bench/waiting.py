@@ -23,6 +23,8 @@ SUBSCRIBERS = 1000
 FETCH_WAIT_MS = 500
 # A reader in .NET needs two waits to find out that its partitions are idle.
 SETTLE_SECONDS = 3
+# The replicas ask each other in bursts, every five or six seconds, which a short count would charge to the reader.
+COUNT_SECONDS = 30
 
 
 def fetch_request(topics: list[str]) -> bytes:
@@ -75,13 +77,13 @@ def dotnet_reader(cluster: Replicas, topic: str) -> Iterator[None]:
             reader.kill()
 
 
-def requests_per_second(group: Replicas, seconds: int) -> float:
+def requests_per_second(group: Replicas) -> float:
     def total() -> int:
         lines = (line for i in range(group.voters) for line in group.get("/metrics", i).splitlines())
         return sum(int(line.split()[-1]) for line in lines if line.startswith("chorus_requests_total"))
 
     before, start = total(), time.monotonic()
-    time.sleep(seconds)
+    time.sleep(COUNT_SECONDS)
     return (total() - before) / (time.monotonic() - start)
 
 
@@ -110,11 +112,11 @@ def measure_idle(programs: str, seconds: int) -> Result:
         p99_ms()
         # The groups also ask each other, and do so more often just after a join.
         time.sleep(SETTLE_SECONDS)
-        unread = requests_per_second(other, seconds)
+        unread = requests_per_second(other)
         with dotnet_reader(home, topics["other"][0]):
-            result["requests a second of a reader in .NET"] = requests_per_second(other, seconds) - unread
+            result["requests a second of a reader in .NET"] = requests_per_second(other) - unread
         with kafka_consumers(home, topics["other"][:1], 1):
-            result["requests a second through Kafka, other shard"] = requests_per_second(other, seconds) - unread
+            result["requests a second through Kafka, other shard"] = requests_per_second(other) - unread
         alone = result["key writes alone, p99, ms"] = p99_ms()
         for group, crowded in topics.items():
             with kafka_consumers(home, crowded, CROWD_CONSUMERS):
