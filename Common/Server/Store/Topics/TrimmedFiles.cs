@@ -33,7 +33,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private long _bytes;
     private double _pauseUntilMicros = double.NegativeInfinity;
 
-    // What may be deleted without a pause. Files are deleted between writes, and the cache bounds the size of a write.
+    // What may be deleted without a pause. Files are deleted between writes, so it must cover the largest write.
     private long _creditBytes;
 
     // The index that the files of an earlier process carry. They were trimmed at any time before it.
@@ -60,7 +60,8 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     }
 
     /// <summary>Lets as much more be deleted as was appended, so that deletions keep up with any load.</summary>
-    public void NoteAppend(int bytes) => _creditBytes = Math.Min(_creditBytes + bytes, 2 * port.CacheBytes);
+    public void NoteAppend(int bytes) =>
+        _creditBytes = Math.Min(_creditBytes + bytes, port.CacheBytes + TransactionRules.BytesMax);
 
     /// <summary>A file that was trimmed at an index is not here.</summary>
     public void NoteLacking(LogIndex index) => CompleteFrom = LogIndex.Max(CompleteFrom, index.Next);
@@ -140,15 +141,15 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
 
     private bool TryPace(Extent extent, long nowMicros)
     {
-        if (_creditBytes >= extent.Bytes)
+        int costBytes = Math.Max(extent.Bytes, DeletedBytesMin);
+        if (_creditBytes >= costBytes)
         {
-            _creditBytes -= extent.Bytes;
+            _creditBytes -= costBytes;
             return true;
         }
         if (nowMicros < _pauseUntilMicros)
             return false;
-        _pauseUntilMicros = Math.Max(_pauseUntilMicros, nowMicros - BurstMicros)
-            + MicrosToDelete(Math.Max(extent.Bytes, DeletedBytesMin));
+        _pauseUntilMicros = Math.Max(_pauseUntilMicros, nowMicros - BurstMicros) + MicrosToDelete(costBytes);
         return true;
     }
 

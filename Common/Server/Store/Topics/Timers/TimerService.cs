@@ -136,6 +136,8 @@ internal sealed class TimerService
         {
             if (round.FirstDueMicros(timers) is { } dueMicros)
                 due.Add((timers, TimerMutants.TopicsFireByName ? 0 : dueMicros));
+            else
+                timers.HeldAtEnd = null;
         }
         if (due.Count == 0 || DiskObstacle() is not null)
             return [];
