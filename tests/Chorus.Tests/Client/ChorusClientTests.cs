@@ -190,19 +190,24 @@ public sealed class ChorusClientTests
     [Fact]
     public async Task A_leader_is_doubted_only_after_the_wait_that_a_fetch_has_asked_for()
     {
-        long createdMs = Environment.TickCount64;
         using FakeServer hung = new FakeServer(FakeServer.Ok).Leading();
         await using ChorusClient client = new(hung.Options() with { Timeout = Waiting.Patience });
-        // The response comes after those to all questions of the start.
         await client.ReadAsync(Command);
-        hung.Answer = _ => null;
-        int questions = hung.Questions;
+        // Counted when the fetch arrives, because the questions of a slow start may still be under way.
+        var questionsBefore = new TaskCompletionSource<int>(TaskCreationOptions.RunContinuationsAsynchronously);
+        hung.Answer = _ =>
+        {
+            questionsBefore.TrySetResult(hung.Questions);
+            return null;
+        };
 
         byte[] fetch = TopicCommand.Fetch("t", new TopicFetch { WaitMs = 1_000 });
+        long sentMs = Environment.TickCount64;
         _ = client.SendAsync(OperationKind.Read, fetch, default).AsTask();
 
+        int questions = await questionsBefore.Task.WaitAsync(Waiting.Patience);
         Waiting.Until(() => hung.Questions > questions + 1, "the leader is doubted");
-        Assert.InRange(Environment.TickCount64 - createdMs, 1_000, long.MaxValue);
+        Assert.InRange(Environment.TickCount64 - sentMs, 1_000, long.MaxValue);
     }
 
     [Theory]
