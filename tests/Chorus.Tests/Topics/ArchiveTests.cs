@@ -64,6 +64,20 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void A_reader_with_the_id_from_before_a_growth_is_told_the_new_one()
+    {
+        Archive logger = Open("a");
+        Publish(3);
+        ulong before = _orders.Id;
+        _state.Grow(_orders, 2, new LogIndex(1), 5);
+        logger.CatchUp();
+
+        TopicPage page = Fetch(logger, new() { TopicId = before });
+
+        Assert.Equal((PageState.NoTopic, _state.Find("orders")!.Id), (page.State, page.TopicId));
+    }
+
+    [Fact]
     public void It_keeps_what_the_cluster_trims_and_deletes()
     {
         Archive logger = Open("a");

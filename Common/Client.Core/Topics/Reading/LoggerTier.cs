@@ -70,7 +70,8 @@ internal sealed class LoggerTier(ITopicServers servers)
     private static ulong? LacksUntil(ReadResult answer, ulong firstAtReplicas) => answer switch
     {
         { Outcome: ReadOutcome.Gap } => answer.Next,
-        { Outcome: ReadOutcome.TopicGone } => firstAtReplicas,
+        // With an id, it has the topic under that newer one, which the replica does not know yet.
+        { Outcome: ReadOutcome.TopicGone, Page.Head.TopicId: 0 } => firstAtReplicas,
         // A Logger that has copied nothing yet does not know where it will begin.
         { Outcome: ReadOutcome.AtEnd, Offset: TopicLimits.RangeOffset, Page.Head: { TopicId: not 0 } range }
             when range.First < range.End || range.End >= firstAtReplicas => range.First,
@@ -90,6 +91,7 @@ internal sealed class LoggerTier(ITopicServers servers)
             $"an object in the bucket of the Logger at {logger} is damaged; Client doctor names it",
         WaitCause.Download => $"the Logger at {logger} cannot read from its bucket yet; see its log",
         WaitCause.Damaged => $"the copy of the Logger at {logger} is damaged; see its log",
+        _ when answer.Outcome == ReadOutcome.TopicGone => "the topic has just changed, and the replica is behind",
         _ => $"the Logger at {logger} is catching up",
     };
 
@@ -124,7 +126,7 @@ internal sealed class LoggerTier(ITopicServers servers)
         if (result.Outcome == ReadOutcome.Wait || !isTopicUnknown)
             return result;
 
-        // A Logger forgets the id of a topic that gets more partitions, but keeps its messages.
+        // A Logger before 0.7.0 does not say that a topic has only got a new id, with more partitions.
         var again = new TopicFetch(fetch) { Offset = trimmed.Offset, WaitMs = 0 };
         return await servers.ReadAsync(again, cancellation).ConfigureAwait(false) is { Outcome: ReadOutcome.Gap }
             ? result
