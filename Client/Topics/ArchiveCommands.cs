@@ -70,7 +70,9 @@ internal static class ArchiveCommands
             throw ChorusException.Failed(
                 "refused", $"no Logger has a deleted topic {name}", "Check the name; it may also be erased already");
         }
-        topics.Warn("note: the replicas' logs have the messages until their -keep cuts them, and backups keep theirs");
+        topics.Warn(
+            "note: the replicas' logs have the messages until their -keep cuts them, and backups keep theirs. Parts of "
+                + "a log with large batches of other topics can stay until they are eight days old");
         return Tell(topics, outcomes, "erased", "deleted topic");
     }
 

@@ -31,9 +31,8 @@ internal sealed class MessageFiles(LogFolder folder)
     /// <summary>Counts the files without reading them.</summary>
     public MessageFiles Count()
     {
-        foreach (FileInfo file in ExtentKey.In(_storage).Select(key => new FileInfo(PathOf(key)))
-            .Where(file => file.Exists))
-            (Files, Bytes) = (Files + 1, Bytes + file.Length);
+        foreach (ExtentKey key in ExtentKey.In(_storage))
+            (Files, Bytes) = (Files + 1, Bytes + ExtentReader.LengthOf(_storage, key));
         return this;
     }
 
@@ -124,20 +123,16 @@ internal sealed class MessageFiles(LogFolder folder)
     // Null if a running process has removed the file. The last of a partition may end with an incomplete write.
     private ExtentPrefix? Verify(ExtentKey key, bool isLast)
     {
-        byte[] bytes;
-        try
-        {
-            using IStorageFile file = _storage.OpenCold(key.FileName);
-            bytes = new byte[Math.Min(file.Length, ArchiveLoader.FileBytesMax)];
-            Array.Resize(ref bytes, file.Read(0, bytes));
-        }
-        catch (FileNotFoundException)
-        {
+        long listedBytes = BatchPlace.ReadList(_storage, key) is [.., { } last] ? last.End : 0;
+        long length = Math.Max(listedBytes, ExtentReader.LengthOf(_storage, key));
+        byte[] bytes = new byte[Math.Min(length, ArchiveLoader.FileBytesMax)];
+        bool isRead = ExtentReader.Read(_storage, key, 0, bytes, isCold: true) == bytes.Length;
+        if (!_storage.Exists(key.FileName) && !_storage.Exists(key.ListName))
             return null;
-        }
         ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(bytes);
         ReadOnlySpan<byte> rest = bytes.AsSpan(prefix.Bytes);
-        return rest.IsEmpty || (isLast && (!new BatchFrame(rest).IsWhole || !rest.ContainsAnyExcept((byte)0)))
+        bool isTorn = !new BatchFrame(rest).IsWhole || !rest.ContainsAnyExcept((byte)0);
+        return rest.IsEmpty || (isLast && isRead && isTorn)
             ? prefix
             : throw new LogCorruptionException(
                 $"{PathOf(key)}, offset {prefix.Bytes}: the batch of message {prefix.End} is damaged. {Remedy}.",

@@ -535,6 +535,19 @@ public sealed class RecordLog : ILogSizes, IDisposable
             : Base.TimeMicros;
     }
 
+    /// <summary>Where a large record ends on the disk; null if it is not durable, not kept, or not large.</summary>
+    internal LogPosition? FindEnd(LogIndex index) =>
+        index >= FirstIndex && index <= _durable.Index && _catalog.Find(index.Value) is var segment
+        && segment.EndOf(index.Value) is { } end
+            ? new LogPosition(_catalog.Storage, segment.Header.Name, new LogIndex(segment.Header.First), end)
+            : null;
+
+    /// <summary>The first index of the segment that has a record, or else the newest durable one.</summary>
+    internal LogIndex SegmentStartOf(LogIndex index) =>
+        LogIndex.Min(index, _durable.Index) is var durable && durable >= FirstIndex
+            ? new LogIndex(_catalog.Find(durable.Value).Header.First)
+            : FirstIndex;
+
     /// <summary>Waits for nothing; closes files. Call after the executor has stopped.</summary>
     public void Dispose()
     {

@@ -104,6 +104,28 @@ public interface IStorage
 
     /// <summary>Where the directory is, for messages to people.</summary>
     string Location { get; }
+
+    /// <summary>
+    /// Gives a file of another directory a second name in this one (a hard link). The name is not durable before
+    /// <see cref="SyncDirectory"/>.
+    /// </summary>
+    internal LinkOutcome Link(IStorage source, string sourceName, string name) => LinkOutcome.Failed;
+}
+
+/// <summary>The result of <see cref="IStorage.Link"/>.</summary>
+internal enum LinkOutcome
+{
+    /// <summary>There is no link: the file is gone or on another file system, or the system has refused.</summary>
+    Failed,
+
+    /// <summary>The link is new.</summary>
+    Created,
+
+    /// <summary>The file had that name already.</summary>
+    Existed,
+
+    /// <summary>Another file has that name.</summary>
+    NameTaken,
 }
 
 /// <summary>One open file. Calls from two threads at once are allowed when they touch different ranges.</summary>

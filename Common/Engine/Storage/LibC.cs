@@ -17,6 +17,7 @@ internal static partial class LibC
     private const uint StartWrite = 2;
     private const int PriorityOfThread = 0;
     private const int Interrupted = 4;
+    private const int AlreadyExists = 17;
     private const int InvalidArgument = 22;
     private const int NotImplemented = 38;
     private const int NotPermitted = 1;
@@ -26,6 +27,7 @@ internal static partial class LibC
     private const int WouldBlockLinux = 11;
     private const int WouldBlockMac = 35;
     private const int CurrentDirectory = -100;
+    private const int FollowsLinks = 0x400;
     private const int EmptyPath = 0x1000;
     private const uint WantsInode = 0x100;
     private const int StatusBytes = 256;
@@ -211,7 +213,6 @@ internal static partial class LibC
     {
         if (!OperatingSystem.IsLinux())
             return null;
-        // struct statx is the same on every architecture: the inode at byte 32, the device at 136.
         Span<byte> open = stackalloc byte[StatusBytes];
         Span<byte> named = stackalloc byte[StatusBytes];
         try
@@ -224,7 +225,37 @@ internal static partial class LibC
         {
             return null;
         }
-        return open[32..40].SequenceEqual(named[32..40]) && open[136..144].SequenceEqual(named[136..144]);
+        return HaveSameInode(open, named);
+    }
+
+    /// <summary>Makes a hard link, on Linux. A symbolic link in the place of the source is followed.</summary>
+    public static LinkOutcome Link(string source, string path)
+    {
+        if (!OperatingSystem.IsLinux())
+            return LinkOutcome.Failed;
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
+        Span<byte> ofSource = stackalloc byte[StatusBytes];
+        Span<byte> ofPath = stackalloc byte[StatusBytes];
+        try
+        {
+            if (Status(CurrentDirectory, source, 0, WantsInode, ofSource) != 0)
+                return LinkOutcome.Failed;
+        }
+        catch (EntryPointNotFoundException)
+        {
+            return LinkOutcome.Failed;
+        }
+        bool isNew = Uninterrupted(() => LinkAt(CurrentDirectory, source, CurrentDirectory, path, FollowsLinks)) == 0;
+        if ((!isNew && Marshal.GetLastPInvokeError() != AlreadyExists)
+            || Status(CurrentDirectory, path, 0, WantsInode, ofPath) != 0)
+            return LinkOutcome.Failed;
+        if (HaveSameInode(ofSource, ofPath))
+            return isNew ? LinkOutcome.Created : LinkOutcome.Existed;
+        if (!isNew)
+            return LinkOutcome.NameTaken;
+        // Some file systems in user space treat the two names as two files, each with its own cache.
+        File.Delete(path);
+        return LinkOutcome.Failed;
     }
 
     /// <summary>Opens a directory, to sync or to lock it.</summary>
@@ -234,6 +265,10 @@ internal static partial class LibC
         int descriptor = Uninterrupted(() => Open(path, flags));
         return descriptor >= 0 ? new SafeFileHandle(descriptor, ownsHandle: true) : throw Error("open", path);
     }
+
+    // struct statx is the same on every architecture: the inode at byte 32, the device at 136.
+    private static bool HaveSameInode(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) =>
+        one[32..40].SequenceEqual(other[32..40]) && one[136..144].SequenceEqual(other[136..144]);
 
     private static IOException Error(string call, string path) => Error(call, path, Marshal.GetLastPInvokeError());
 
@@ -255,6 +290,9 @@ internal static partial class LibC
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Status(int directory, string path, int flags, uint mask, Span<byte> status);
+
+    [LibraryImport("libc", EntryPoint = "linkat", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
+    private static partial int LinkAt(int sourceDirectory, string source, int directory, string path, int flags);
 
     [LibraryImport("libc", EntryPoint = "madvise")]
     private static partial int AdviseMemory(nint address, nint length, int advice);

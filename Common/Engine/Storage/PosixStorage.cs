@@ -125,14 +125,8 @@ public sealed class PosixStorage : IStorage
     {
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         // File.Exists takes every failure for a file that is not there; a new vote would stand in for the one that was.
-        try
-        {
-            return !File.GetAttributes(PathOf(name)).HasFlag(FileAttributes.Directory);
-        }
-        catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
-        {
-            return false;
-        }
+        // A missing file has all attributes, and costs no exception.
+        return !new FileInfo(PathOf(name)).Attributes.HasFlag(FileAttributes.Directory);
     }
 
     /// <inheritdoc/>

@@ -163,6 +163,18 @@ internal static class TopicMutants
         JobErrorsBeforeSwitch = false,
         // The errors in a snapshot do not count for the cluster's limit.
         LoadedJobErrorsUncounted = false,
+        // The link to a segment is deleted once the log is cut, although lists name it.
+        SegmentsInUseDeleted = false,
+        // A start deletes the links that none of the lists names which it has read so far.
+        UnreadListsIgnored = false,
+        // A snapshot gets its name before the lists of places are flushed.
+        SnapshotBeforePlaces = false,
+        // A place is dropped before the copy of its batch is durable.
+        PlacesGoBeforeCopies = false,
+        // Segments stay, however little of them is used.
+        SparseSegmentsStay = false,
+        // A batch is served without a look at its checksum.
+        DamagedBatchesServed = false,
         // A group lets a slot move that has a topic.
         SlotsWithTopicsMove = false;
 }

@@ -25,11 +25,19 @@ internal sealed class TopicStepsReader
             && steps.Read() && steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true }
             && WireWriter.FieldLength(steps.Bytes.Length) == command.TopicBody.Length;
         TopicStep step = _steps.Steps[0];
-        if (!isLoneStep || !TryReadPublish(steps.Bytes, step, out ReadOnlySpan<byte> inPlace))
+        if (!isLoneStep)
             return command.ReadTopicSteps();
+        if (!TryReadPublish(steps.Bytes, step, out ReadOnlySpan<byte> inPlace))
+        {
+            TopicSteps? parsed = command.ReadTopicSteps();
+            inPlace = TopicCommand.FieldOf(steps.Bytes, TopicStep.MessagesFieldNumber);
+            if (parsed is { Steps: [{ } lone] } && inPlace.SequenceEqual(lone.Messages.Span))
+                messages = new StepMessages(inPlace, command.Bytes);
+            return parsed;
+        }
         // The conditions of a PUBLISH look for keys in its step.
         step.Messages = step.Kind == Kind.Publish ? Copy(inPlace) : ByteString.Empty;
-        messages = new StepMessages(inPlace);
+        messages = new StepMessages(inPlace, command.Bytes);
         return _steps;
     }
 
@@ -127,9 +135,15 @@ internal sealed class TopicStepsReader
 
 /// <summary>The messages of a command's steps. A step cannot hold a span, and a copy of megabytes is costly.</summary>
 /// <param name="inPlace">Those of a lone step, within the command; empty if the steps have their own.</param>
-internal readonly ref struct StepMessages(ReadOnlySpan<byte> inPlace)
+/// <param name="command">That command.</param>
+internal readonly ref struct StepMessages(ReadOnlySpan<byte> inPlace, ReadOnlySpan<byte> command)
 {
     private readonly ReadOnlySpan<byte> _inPlace = inPlace;
+    private readonly ReadOnlySpan<byte> _command = command;
+
+    /// <summary>How far before the end of the command a batch begins; 0 unless it lies in the command.</summary>
+    public int DistanceOf(ReadOnlySpan<byte> batch) =>
+        _command.Overlaps(batch, out int offset) ? _command.Length - offset : 0;
 
     /// <summary>The messages of one of the steps.</summary>
     public ReadOnlySpan<byte> Of(TopicStep step) => _inPlace.IsEmpty ? step.Messages.Span : _inPlace;

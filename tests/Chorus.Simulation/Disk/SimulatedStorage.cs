@@ -66,6 +66,9 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     /// <summary>Where the loop has called it all the same; null if it has not.</summary>
     public string? CalledByLoop { get; private set; }
 
+    /// <summary>The names, for a look that is no call to the disk.</summary>
+    public IEnumerable<string> Names => _names.Keys;
+
     public string Location => location;
 
     // Of every other machine blocks are longer than a sector, so that one which is written again can be torn.
@@ -110,6 +113,23 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         _names[name] = image;
         _unsyncedNames.Add(names => names[name] = image);
         return new SimulatedFile(this, image, name, writable: true);
+    }
+
+    // A linked file takes room in both directories, as if each had a quota.
+    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name)
+    {
+        BeforeRead();
+        if (((SimulatedStorage)source).Find(sourceName, isDurable: false) is not { } image)
+            return LinkOutcome.Failed;
+        if (_names.TryGetValue(name, out FileImage? there))
+            return there == image ? LinkOutcome.Existed : LinkOutcome.NameTaken;
+        DieIf(CountOperation());
+        if (FreeBytes <= 0)
+            return LinkOutcome.Failed;
+        _images = null;
+        _names[name] = image;
+        _unsyncedNames.Add(names => names[name] = image);
+        return LinkOutcome.Created;
     }
 
     public IStorageFile Open(string name, bool writable)
@@ -210,11 +230,13 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     public FileImage? Find(string name, bool isDurable) => (isDurable ? _durableNames : _names).GetValueOrDefault(name);
 
     /// <summary>Changes, truncates or removes a file, also under a running process.</summary>
+    /// <param name="name">The file.</param>
+    /// <param name="spared">A directory whose files must not change, even if they have a name here.</param>
     /// <returns>Which of these.</returns>
-    public string Damage(string name)
+    public string Damage(string name, SimulatedStorage? spared = null)
     {
         FileImage image = _names[name];
-        if (image.Length == 0 || random.Chance(0.3))
+        if (image.Length == 0 || spared?.Has(image) == true || random.Chance(0.3))
         {
             _names.Remove(name);
             _durableNames.Remove(name);
@@ -317,6 +339,8 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         if (length > image.Length && length - image.Length > FreeBytes)
             throw NoSpace(location);
     }
+
+    private bool Has(FileImage image) => _names.ContainsValue(image) || _durableNames.ContainsValue(image);
 
     private DiskFullException NoSpace(string name)
     {

@@ -4,6 +4,7 @@ using Chorus.Common.Replica;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
+using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Nodes;
@@ -255,6 +256,7 @@ internal abstract class Machine
         if (Running is null && Storage.FlipBit())
         {
             HasFlippedBits = true;
+            NoteDamagedSegments(_ => true);
             Context.Trace.Add(Name, "has a bit flipped");
         }
     }
@@ -265,7 +267,22 @@ internal abstract class Machine
         if (Running is null && LogDamager.Damage(Storage, kind, _random) is { } what)
         {
             HasFlippedBits = IsDamaged = true;
+            NoteDamagedSegments(_ => true);
             Context.Trace.Add(Name, "has its log damaged", detail: what);
+        }
+    }
+
+    /// <summary>A file of an extent is about to be damaged.</summary>
+    public void NoteDamagedMessages(string name) => DamagedMessages[name] =
+        Math.Max(StoredExtents.LengthOf(Messages!, name), DamagedMessages.GetValueOrDefault(name));
+
+    /// <summary>The batches that were left in some segments may be damaged.</summary>
+    public void NoteDamagedSegments(Func<SegmentLink, bool> isHit)
+    {
+        foreach (string name in Messages is null ? [] : StoredExtents.In(Messages))
+        {
+            if (StoredExtents.PlacesOf(Messages!, name).Exists(place => isHit(place.Link)))
+                NoteDamagedMessages(name);
         }
     }
 

@@ -71,6 +71,12 @@ internal sealed class Plan
     /// <summary>Up to this one, every eighth seed with topics has work queues; after it, each has.</summary>
     public const ulong LastTopicSeedWithoutQueues = 2_200_000;
 
+    /// <summary>After this one, clusters with topics are founded at the newest command version.</summary>
+    public const ulong LastTopicSeedWithOldVersions = 2_600_000;
+
+    /// <summary>The same for those with compacted topics.</summary>
+    public const ulong LastCompactionSeedWithOldVersions = 2_970_000;
+
     /// <summary>Seeds after this one have only compacted topics: see <see cref="CompactionWorkload"/>.</summary>
     public const ulong LastSeedWithoutCompaction = 2_800_000;
 
@@ -269,7 +275,23 @@ internal sealed class Plan
     public static bool HasQueues(ulong seed) => HasKafka(seed) && (seed % 8 == 7 || seed > LastTopicSeedWithoutQueues);
 
     /// <summary>The founding version of a cluster that needs no operator's switch: of 0.6.0, or of today.</summary>
-    public static byte FoundingVersionOf(ulong seed) => seed % 5 < 2 ? CommandVersions.Newest : CommandVersions.Jobs;
+    public static byte FoundingVersionOf(ulong seed) =>
+        seed % 5 < 2 || HasOnlyNewestVersion(seed) ? CommandVersions.Newest : CommandVersions.Jobs;
+
+    /// <summary>See <see cref="LastTopicSeedWithOldVersions"/>.</summary>
+    public static bool HasOnlyNewestVersion(ulong seed) =>
+        seed is (> LastTopicSeedWithOldVersions and <= LastSeedWithoutCompaction)
+            or (> LastCompactionSeedWithOldVersions and <= LastUnshardedTopicSeed);
+
+    /// <summary>The length from which batches stay in the log, once command version 7 is on.</summary>
+    public static int LargeBatchBytesOf(ulong seed) => (seed % 7) switch
+    {
+        _ when KindOf(seed) == RunKind.KafkaClients => int.MaxValue,
+        2 when !HasOnlyNewestVersion(seed) => int.MaxValue,
+        < 3 => 1,
+        < 6 => 60,
+        _ => 200,
+    };
 
     /// <summary>What a seed runs.</summary>
     public static RunKind KindOf(ulong seed) => seed switch

@@ -136,6 +136,7 @@ internal sealed class Process : IMachineProcess
         _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents) with
         {
             MakeState = _ => MakeState(),
+            LargeBatchBytes = Plan.LargeBatchBytesOf(context.Seed),
             Compaction = CompactionWorkload.OptionsOf(context.Seed),
         };
         if (Plan.KindOf(context.Seed) == RunKind.Timers)

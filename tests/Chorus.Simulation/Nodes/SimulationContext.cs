@@ -25,13 +25,15 @@ internal sealed class SimulationContext
         // The others were founded by an older release.
         if ((Plan.HasKafka(seed) || Plan.KindOf(seed) == RunKind.Compaction) && seed / 4 % 2 == 1)
             ClusterId = ClusterIds.WithVersion(ClusterId, Plan.FoundingVersionOf(seed));
+        if (Plan.HasOnlyNewestVersion(seed))
+            ClusterId = ClusterIds.AsEager(ClusterIds.WithVersion(ClusterId, CommandVersions.Newest));
         if (Plan.KindOf(seed) is RunKind.Topics or RunKind.Compaction)
             Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
         Files = Topics?.Files;
         if (Plan.KindOf(seed) == RunKind.Timers)
         {
             ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
-            Files = new FileLedger();
+            Files = new FileLedger(this);
         }
     }
 

@@ -2,6 +2,7 @@ using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
@@ -10,7 +11,7 @@ using Chorus.Simulation.Nodes;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>The content of every extent at every index, and the checks of the nodes' files against it.</summary>
-internal sealed class FileLedger : IMessageSink
+internal sealed class FileLedger(SimulationContext context) : IMessageSink
 {
     private readonly SortedDictionary<string, Content> _files = new(StringComparer.Ordinal);
     private readonly List<Content> _grown = [];
@@ -39,6 +40,9 @@ internal sealed class FileLedger : IMessageSink
     public void Watch(SimulatedNode node)
     {
         node.Storage.Renamed = name => CheckSnapshot(node, name);
+        // What the newest snapshot implies must still hold after a crash, although batches have moved since.
+        if (!node.HasFlippedBits && node.Storage.Names.LastOrDefault(IsSnapshot) is { } newest)
+            CheckSnapshot(node, newest);
         node.Messages!.Deleting = name => CheckDeletion(node, name);
     }
 
@@ -48,8 +52,8 @@ internal sealed class FileLedger : IMessageSink
 
     /// <summary>Whether the beginning of a file is right, durable or not, or is no longer needed.</summary>
     public bool IsWritten(SimulatedStorage storage, string name, int bytes) => _files[name] is var file
-        && (file.TrimmedAt > 0 || (storage.Find(name, isDurable: false) is { } image
-            && image.Cold().AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
+        && (file.TrimmedAt > 0 || (StoredExtents.Read(storage, name, isDurable: false) is { } stored
+            && stored.AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
 
     /// <summary>Whether a file is kept, and has a compressed batch.</summary>
     public bool KeepsCompressed(string name) => _files[name] is { TrimmedAt: 0, HasCompressed: true };
@@ -62,13 +66,30 @@ internal sealed class FileLedger : IMessageSink
             .Any(member => member.Id.Value.StartsWith("silent", StringComparison.Ordinal)) == true;
         foreach ((string name, Content file) in _files)
         {
-            FileImage? image = node.Messages!.Find(name, isDurable: false);
+            byte[]? image = StoredExtents.Read(node.Messages!, name, isDurable: false);
             if (file.TrimmedAt > 0 && image is not null && !isAwaited)
                 return $"{node.Name} keeps {name}, which is trimmed";
-            if (file.TrimmedAt == 0 && (image is null || !file.Bytes.WrittenSpan.SequenceEqual(image.Cold())))
+            if (file.TrimmedAt == 0 && (image is null || !file.Bytes.WrittenSpan.SequenceEqual(image)))
                 return $"{node.Name} lacks {name}: it has {image?.Length} of {file.Bytes.WrittenCount} bytes";
         }
-        return null;
+        return WasteOf(node, isAwaited);
+    }
+
+    private static bool IsSnapshot(string name) => SnapshotNames.TryParse(name, out _);
+
+    // The segment that the log still writes does not count. Nobody repairs trimmed files, so they may pin segments.
+    private string? WasteOf(SimulatedNode node, bool hasTrimmedFiles)
+    {
+        SimulatedStorage folder = node.Messages!;
+        string[] links = [.. folder.Names.Where(name => SegmentLink.TryParse(name, out _))];
+        BatchPlace[] places = [.. StoredExtents.In(folder).SelectMany(name => StoredExtents.PlacesOf(folder, name))];
+        long linkedBytes = links.Sum(name => folder.Find(name, isDurable: false)!.Length);
+        long usedBytes = places.Sum(place => place.Length);
+        double allowedBytes = ((1 + SegmentReclaimer.WastedShare) * usedBytes)
+            + ((SegmentReclaimer.SpareSegments + 1) * context.Plan.Log.SegmentSizeBytes);
+        return linkedBytes > allowedBytes && !hasTrimmedFiles
+            ? $"{node.Name} keeps {linkedBytes} bytes of segments for {usedBytes} bytes of batches"
+            : null;
     }
 
     private void CheckSnapshot(SimulatedNode node, string snapshot)
@@ -87,13 +108,17 @@ internal sealed class FileLedger : IMessageSink
             {
                 throw new Violation(
                     "a snapshot implies its messages",
-                    $"{node.Name} names its snapshot at {index} before {bytes} bytes of {name} are durable");
+                    $"{node.Name} has a snapshot at {index}, and {bytes} bytes of {name} are not durable");
             }
         }
     }
 
     private void CheckDeletion(SimulatedNode node, string name)
     {
+        if (SegmentLink.TryParse(name, out SegmentLink link))
+            CheckUnused(node, link);
+        else if (ExtentKey.TryParseList(name, out ExtentKey key))
+            context.Invariants.Situations.NoteIf(_files[key.FileName].TrimmedAt == 0, Situation.BatchesCopiedOut);
         if (!_files.TryGetValue(name, out Content? file))
             return;
         ulong durable = node.Process!.Replica.Node.DurableIndex.Value;
@@ -102,6 +127,17 @@ internal sealed class FileLedger : IMessageSink
             throw new Violation(
                 "no file goes before its trim is durable",
                 $"{node.Name} deletes {name}, trimmed at {file.TrimmedAt}, with a log that is durable to {durable}");
+        }
+    }
+
+    private void CheckUnused(SimulatedNode node, SegmentLink link)
+    {
+        SimulatedStorage folder = node.Messages!;
+        context.Invariants.Situations.Note(Situation.LinkDeleted);
+        foreach (string name in StoredExtents.In(folder).Where(name => !node.DamagedMessages.ContainsKey(name)))
+        {
+            if (_files[name].TrimmedAt == 0 && StoredExtents.PlacesOf(folder, name).Exists(place => place.Link == link))
+                throw new Violation("no segment goes while it is used", $"{node.Name} deletes {link} under {name}");
         }
     }
 
@@ -117,6 +153,7 @@ internal sealed class FileLedger : IMessageSink
         public bool HasCompressed { get; set; }
 
         public bool IsDurable(SimulatedStorage storage, string name, int bytes) =>
-            storage.Find(name, isDurable: true) is { } image && image.Durable.StartsWith(Bytes.WrittenSpan[..bytes]);
+            StoredExtents.Read(storage, name, isDurable: true) is { } stored
+            && stored.AsSpan().StartsWith(Bytes.WrittenSpan[..bytes]);
     }
 }

@@ -68,7 +68,7 @@ internal sealed class MessageFaults
     private void DamageMessages(SimulatedNode node)
     {
         if (IsCalm(except: node, votersMin: 3) && StopPerhaps(node))
-            Damage(node, SomeFilesOf(node));
+            Damage(node, SomeFilesOf(node), mayHitOthers: true);
     }
 
     // No other node knows that it needs this one.
@@ -78,11 +78,11 @@ internal sealed class MessageFaults
             return;
         foreach (string name in SomeFilesOf(leaving))
         {
-            int length = _cluster.Nodes.Max(node => (int)(node.Messages!.Find(name, isDurable: false)?.Length ?? 0));
+            int length = _cluster.Nodes.Max(node => StoredExtents.LengthOf(node.Messages!, name));
             if (!_context.Files!.IsSafe(leaving.Messages!, name, length))
                 continue;
             foreach (SimulatedNode node in _cluster.Nodes.Where(node => node != leaving))
-                Damage(node, [name]);
+                Damage(node, [name], mayHitOthers: false);
             _context.Invariants.Situations.Note(Situation.LastCopyWasToLeave);
         }
         _operator.RemoveAnyway(leaving, () =>
@@ -102,7 +102,7 @@ internal sealed class MessageFaults
             return;
         string[] names = SomeFilesOf(_cluster.Leader!);
         foreach (SimulatedNode node in _cluster.Nodes)
-            Damage(node, names);
+            Damage(node, names, mayHitOthers: true);
         _context.Invariants.Situations.NoteIf(names.Length > 0, Situation.AllCopiesDamaged);
     }
 
@@ -116,16 +116,26 @@ internal sealed class MessageFaults
     private string[] SomeFilesOf(SimulatedNode node)
     {
         double share = _random.Pick([0.05, 0.3, 1.0]);
-        return [.. node.Messages!.List().Where(name => ExtentKey.TryParse(name, out _) && _random.Chance(share))];
+        return [.. StoredExtents.In(node.Messages!).Where(_ => _random.Chance(share))];
     }
 
-    private void Damage(SimulatedNode node, string[] names)
+    // A segment also has batches of other extents. Damage to those that the log still has is a fault of the log.
+    private void Damage(SimulatedNode node, string[] names, bool mayHitOthers)
     {
-        foreach (string name in names.Where(node.Messages!.Exists))
+        static bool IsLink(string file) => SegmentLink.TryParse(file, out _);
+
+        SimulatedStorage folder = node.Messages!;
+        foreach (string name in names)
         {
-            int length = (int)node.Messages.Find(name, isDurable: false)!.Length;
-            node.DamagedMessages[name] = Math.Max(length, node.DamagedMessages.GetValueOrDefault(name));
-            _context.Trace.Add(node.Name, "has a file damaged", detail: $"{name} {node.Messages.Damage(name)}");
+            string[] files = [.. StoredExtents.FilesOf(folder, name).Where(file => mayHitOthers || !IsLink(file))];
+            if (files.Length == 0)
+                continue;
+            string hit = files.Length == 1 ? files[0] : _random.Pick(files);
+            node.NoteDamagedMessages(name);
+            if (IsLink(hit))
+                node.NoteDamagedSegments(link => link.FileName == hit);
+            _context.Invariants.Situations.NoteIf(IsLink(hit), Situation.LinkDamaged);
+            _context.Trace.Add(node.Name, "has a file damaged", detail: $"{hit} {folder.Damage(hit, node.Storage)}");
         }
     }
 

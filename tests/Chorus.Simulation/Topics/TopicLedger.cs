@@ -29,6 +29,7 @@ internal sealed class TopicLedger
 
     public TopicLedger(SimulationContext context, byte foundingVersion)
     {
+        Files = new FileLedger(context);
         (AppliedLog log, Situations seen) = (context.Applied, context.Invariants.Situations);
         Compaction = new CompactionLedger(context);
         (_log, _seen) = (log, seen);
@@ -40,7 +41,7 @@ internal sealed class TopicLedger
     }
 
     /// <summary>What the message files must hold.</summary>
-    public FileLedger Files { get; } = new();
+    public FileLedger Files { get; }
 
     /// <summary>The jobs of shared consumers.</summary>
     public JobLedger Jobs { get; }

@@ -36,6 +36,8 @@ internal sealed class TopicPlan(SeededRandom random)
         BlockBytes = _blockBytes,
         CacheBytes = _cacheBytes,
         WriteMicros = _writeMicros,
+        LinkedMicrosMax = _blockBytes == 1_024 ? 1_000_000 : 100 * TimeSpan.MicrosecondsPerDay,
+        ListsPerStep = _openFilesMax,
         WriteBackBytes = _blockBytes / 16,
         DeletedBytesPerSecond = _blockBytes * (64L << 10),
         ReserveBytes = _reserveBytes,

@@ -321,7 +321,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             // Damage that is found after the start needs another voter to repair it.
             _holdsCovered &= configuration.Voters.Count > 1;
         }
-        segment.AddPoint(header.Index.Value, _cursor.Position);
+        segment.AddRecord(header.Index.Value, _cursor.Position, record.Length);
         _cursor.Advance(record.Length);
         segment.SoundEnd = _cursor.Position;
         Last = header;

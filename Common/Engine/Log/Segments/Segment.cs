@@ -9,6 +9,10 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity)
     // One entry for this many bytes: a cold read skips at most that much.
     private const long PointDistanceBytes = 64 << 10;
 
+    // Bounds the number of large records in a segment of the default size, or a smaller one.
+    private const int LargeRecordsMax = 1_024;
+
+    private readonly List<(ulong Index, long End)> _largeRecords = [];
     private List<(ulong Index, long Position)> _points = [];
 
     public SegmentHeader Header { get; } = header;
@@ -32,6 +36,24 @@ internal sealed class Segment(SegmentHeader header, uint salt, long capacity)
 
     /// <summary>Whether it has not been read yet: only its indexes are known, and it counts as empty.</summary>
     public bool IsSkipped { get; set; }
+
+    /// <summary>The length from which the exact end of a record is remembered.</summary>
+    public long LargeRecordBytes { get; } = Math.Min(capacity / LargeRecordsMax, PointDistanceBytes);
+
+    /// <summary>Takes note of where the next record stands.</summary>
+    public void AddRecord(ulong index, long position, int length)
+    {
+        AddPoint(index, position);
+        if (length >= LargeRecordBytes)
+            _largeRecords.Add((index, position + length));
+    }
+
+    /// <summary>The position after a large record; null for any other, and in a segment that was skipped.</summary>
+    public long? EndOf(ulong index) =>
+        _largeRecords.CountWhile(index, (record, limit) => record.Index <= limit) is > 0 and int count
+        && _largeRecords[count - 1].Index == index
+            ? _largeRecords[count - 1].End
+            : null;
 
     /// <summary>Takes over what was found when a skipped segment was read.</summary>
     public void Adopt(Segment read) =>

@@ -128,12 +128,12 @@ internal sealed class BatchPlanner(SegmentCatalog catalog, SegmentPreparer prepa
 
     private static void AddPoints(Segment segment, ReadOnlySpan<byte> bytes, ulong index, long position)
     {
-        if (!segment.WantsPoint(position + bytes.Length))
+        if (!segment.WantsPoint(position + bytes.Length) && bytes.Length < segment.LargeRecordBytes)
             return;
         while (bytes.Length > 0)
         {
-            segment.AddPoint(index++, position);
             int length = (int)RecordCodec.Length(bytes);
+            segment.AddRecord(index++, position, length);
             position += length;
             bytes = bytes[length..];
         }

@@ -34,6 +34,12 @@ internal sealed class SegmentWriter : IDisposable
         _staging = UncachedFile.Allocate(_stagingBytes, out _start);
     }
 
+    /// <summary>
+    /// Whether a file of this length would be written past the system's cache. A segment that has ended is cut to its
+    /// last record, and so it rarely has such a length.
+    /// </summary>
+    public static bool WritesPastCache(long fileBytes) => fileBytes % IStorage.UncachedBlockBytes == 0;
+
     /// <summary>Carries out an operation. Pieces are gathered into long writes.</summary>
     public void Execute(in DiskOperation operation)
     {
@@ -169,7 +175,7 @@ internal sealed class SegmentWriter : IDisposable
         _file.Read(_stagedAt, Staging[.._block]);
     }
 
-    private IStorageFile OpenToWrite(string name) => _capacity % IStorage.UncachedBlockBytes == 0
+    private IStorageFile OpenToWrite(string name) => WritesPastCache(_capacity)
         ? _storage.OpenUncached(name)
         : _storage.Open(name, writable: true);
 

@@ -23,17 +23,23 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     /// <summary>Whether anything waits for the disk.</summary>
     public bool HasUnwritten => _unwritten.Count > 0;
 
+    /// <summary>The source of the batch that has waited longest.</summary>
+    public BatchSource FirstUnwritten => HasUnwritten ? _unwritten[0].Source : default;
+
     /// <summary>The number of files that it belongs into.</summary>
     public int UnwrittenExtents => _unwrittenExtents.Count;
 
     /// <summary>Adds the next batch of an extent. It may keep an array as <see cref="IMessageSink.Offer"/> says.
     /// </summary>
+    /// <remarks>A batch whose source is known may stay in the log, and gets a block of its own.</remarks>
     public void Add(
-        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, byte[]? offered = null)
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, byte[]? offered = null,
+        BatchSource source = default)
     {
         int length = header.Length + messages.Length;
         Block? block = _byExtent.GetValueOrDefault(key) is [.., { } last] ? last : null;
-        if (block is null || block.Position + block.Used != position || block.Used + length > block.Buffer.Length)
+        if (block is null || block.Position + block.Used != position || block.Used + length > block.Buffer.Length
+            || source.IsKnown || block.Source.IsKnown)
         {
             // Blocks begin small, so that thousands of quiet partitions do not fill the cache.
             int usual = Math.Min(blockBytes, 4 * (block?.Buffer.Length ?? length));
@@ -43,6 +49,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
             block = offered is not null && length >= blockBytes / 4
                 ? Begin(key, position, offered.Length, offered)
                 : Begin(key, position, Math.Max(length, usual));
+            block.Source = source;
         }
         if (block.Written == block.Used)
         {
@@ -132,6 +139,9 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         /// <summary>Where it belongs in the file.</summary>
         public int Position => Block.Position + From;
 
+        /// <summary>Where the log has its one batch; null if it is to be written.</summary>
+        public LogPosition? InLog { get; init; }
+
         /// <summary>Its content.</summary>
         public ReadOnlySpan<byte> Bytes => Block.Buffer.AsSpan(From, Until - From);
     }
@@ -144,6 +154,8 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         public int Position => position;
 
         public byte[] Buffer => buffer;
+
+        public BatchSource Source { get; set; }
 
         public int Used { get; set; }
 

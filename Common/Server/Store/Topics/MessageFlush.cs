@@ -7,7 +7,7 @@ namespace Chorus.Common.Store;
 /// Flushes the message files, and keeps the list of what is durable (<see cref="HeldFile"/>). Each file is a job of its
 /// own, so writes and reads of other files go on while thousands are flushed.
 /// </summary>
-internal sealed class MessageFlush(Guid clusterId, IStorage storage, ExtentWriter writer, TopicDisk disk)
+internal sealed class MessageFlush(Guid clusterId, IStorage storage, UnsyncedFiles files, TopicDisk disk)
 {
     private List<Action> _waiting = [];
     private List<Action> _running = [];
@@ -49,12 +49,12 @@ internal sealed class MessageFlush(Guid clusterId, IStorage storage, ExtentWrite
     }
 
     /// <summary>Flushes.</summary>
-    public void Run() => disk.Run(writer.BeginSync, _ => SyncNext());
+    public void Run() => disk.Run(files.BeginSync, _ => SyncNext());
 
     private void SyncNext()
     {
         bool hasMore = true;
-        disk.Run(() => hasMore = writer.ContinueSync(), _ => (hasMore ? SyncNext : (Action)SaveList)());
+        disk.Run(() => hasMore = files.ContinueSync(), _ => (hasMore ? SyncNext : (Action)SaveList)());
     }
 
     // Without room the older list stays. It names less, so a start only has more to verify.

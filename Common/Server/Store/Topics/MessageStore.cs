@@ -27,6 +27,8 @@ internal sealed class MessageStore : IMessageSink
     private readonly MessageFlush _flush;
     private readonly MessageWriteBack _writeBack;
     private readonly PieceWriter _pieces;
+    private readonly LargeBatches _large;
+    private readonly SegmentReclaimer _reclaimer;
     private readonly FreeSpaceProbe _freeSpace;
     private readonly IDiskExecutor _reader;
     private readonly IClock _clock;
@@ -48,20 +50,23 @@ internal sealed class MessageStore : IMessageSink
     // The largest Kafka transaction that has committed since the disk fell behind.
     private long _commitBytes;
     private byte[]? _offered;
+    private BatchSource _source;
 
     /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
     public MessageStore(
-        ReplicaOptions options, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed,
-        IDiskExecutor reader, IClock clock, ILogger logger)
+        ReplicaContext replica, TopicPort port, TopicState state, TopicDisk disk, TrimmedFiles trimmed)
     {
-        (_trimmed, _reader) = (trimmed, reader);
+        (ReplicaOptions options, IClock clock, ILogger logger) = (replica.Options, replica.Clock, replica.Logger);
+        (_trimmed, _reader) = (trimmed, replica.Ports.Reader ?? replica.Log.Reader);
         (_freeSpace, _freeBytes) = (new FreeSpaceProbe(port.Storage), port.Storage.FreeBytes);
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
-        Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax));
+        Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax, hasPlaces: true));
+        _reclaimer = new SegmentReclaimer(replica, port, Writer.Places, disk) { Damaged = NoteDamaged };
+        _large = new LargeBatches(replica, port, state, _reclaimer);
         _pieces = new PieceWriter(Writer);
-        _writeBack = new MessageWriteBack(Writer, disk, port.WriteBackBytes);
-        _flush = new MessageFlush(options.ClusterId, port.Storage, Writer, disk);
+        _writeBack = new MessageWriteBack(Writer.Files, disk, port.WriteBackBytes);
+        _flush = new MessageFlush(options.ClusterId, port.Storage, Writer.Files, disk);
         Dictionary<ExtentKey, int> flushed = HeldFile.Load(port.Storage, options.ClusterId);
         _held = [];
         foreach (ExtentKey key in ExtentKey.In(port.Storage).Where(key => !state.IsTrimmed(key)))
@@ -71,12 +76,15 @@ internal sealed class MessageStore : IMessageSink
             else if (flushed.TryGetValue(key, out int bytes))
                 _held[key] = bytes;
         }
+        // Reading all lists would delay the start, so the scrub compares the lengths of their extents.
+        HashSet<ExtentKey> withPlaces = [.. Writer.Places.Use.Unread];
         foreach ((ExtentKey key, int bytes) in flushed.Where(listed => !state.IsTrimmed(listed.Key)))
         {
             // A missing file is no cause for a warning yet: a trim after the snapshot may have deleted it.
             if (!_held.ContainsKey(key))
                 _flush.Forget(key);
-            else if (ExtentReader.LengthOf(port.Storage, key) < bytes && !TopicMutants.FilesTrustedAtStart)
+            else if (!withPlaces.Contains(key) && ExtentReader.LengthOf(port.Storage, key) < bytes
+                && !TopicMutants.FilesTrustedAtStart)
                 NoteDamaged(key);
         }
         MayLack = state.LastId != 0;
@@ -124,7 +132,7 @@ internal sealed class MessageStore : IMessageSink
     public bool IsShortOfSpace => !HasFree(_port.ReserveBytes);
 
     /// <summary>Whether files are about to be deleted.</summary>
-    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0;
+    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || _reclaimer.IsFreeing;
 
     /// <summary>Whether it has no files, and nothing to do.</summary>
     public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
@@ -191,7 +199,8 @@ internal sealed class MessageStore : IMessageSink
     {
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
         byte[]? offered = _offered;
-        _offered = null;
+        BatchSource source = _large.IsLarge(messages.Length) ? _source : default;
+        (_offered, _source) = (null, default);
         Appended?.Invoke(key, end - position);
         if (end <= held)
             return;
@@ -201,12 +210,15 @@ internal sealed class MessageStore : IMessageSink
             MayLack = true;
         if (!Cache.HasUnwritten)
             _unwrittenSinceMicros = _clock.MonotonicMicros;
-        Cache.Add(key, position, header, messages, offered);
+        Cache.Add(key, position, header, messages, offered, source);
         _trimmed.NoteAppend(end - position);
     }
 
     /// <inheritdoc/>
     public void Offer(byte[] array) => _offered = array;
+
+    /// <inheritdoc/>
+    public void NoteSource(BatchSource source) => _source = source;
 
     /// <inheritdoc/>
     public void Remove(Extent extent, LogIndex index)
@@ -226,7 +238,8 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Hands the disk what is due.</summary>
     /// <param name="durable">The last index that is durable in this node's log, and stored as committed.</param>
-    public void Work(LogIndex durable)
+    /// <param name="applied">The last index that was applied.</param>
+    public void Work(LogIndex durable, LogIndex applied)
     {
         // A result that waited for the next question could be hours old by then.
         if (_freeSpace.IsUnderWay)
@@ -243,6 +256,11 @@ internal sealed class MessageStore : IMessageSink
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
             Write();
+        if (_reclaimer.IsDue(now))
+        {
+            LogIndex stored = Cache.FirstUnwritten is { IsKnown: true } waiting ? waiting.Index : applied;
+            _reclaimer.Begin(now, stored, IsShortOfSpace, mayCopy: !_trimmed.IsPacing);
+        }
     }
 
     private void MeasureFreeSpace()
@@ -255,6 +273,8 @@ internal sealed class MessageStore : IMessageSink
     {
         if (_isDiskFull)
             return (_afterWrite.Count > 0 || Cache.HasUnwritten) && now >= _retryAtMicros;
+        if (_afterWrite.Count == 0 && _large.AwaitsLog(Cache.FirstUnwritten))
+            return false;
         int files = Cache.UnwrittenExtents;
         long bytesMax = Math.Clamp(2L * files * _port.BlockBytes, _port.CacheBytes / 16, _port.CacheBytes / 4);
         long delayMicros = _port.WriteMicros * Math.Clamp(files / FilesPerDelay, 1, DelaysMax);
@@ -266,7 +286,7 @@ internal sealed class MessageStore : IMessageSink
     {
         (List<ExtentKey> garbage, List<Action> written) = (_garbage, _afterWrite);
         (_garbage, _afterWrite, _isWriting) = ([], [], true);
-        BatchCache.Piece[] pieces = Cache.TakeUnwritten();
+        BatchCache.Piece[] pieces = TakePieces(garbage, mayWait: written.Count == 0);
         _unwrittenSinceMicros = _clock.MonotonicMicros;
         List<ExtentKey> cut = [];
         _disk.Run(() => WriteFiles(garbage, pieces, cut), hasRoom =>
@@ -281,6 +301,8 @@ internal sealed class MessageStore : IMessageSink
                 _freeSpace.Invalidate();
             }
             cut.ForEach(NoteDamaged);
+            if (Array.Exists(pieces, piece => piece.InLog is not null))
+                _reclaimer.NoteUse();
             if (hasRoom)
             {
                 Cache.NoteWritten(pieces);
@@ -295,6 +317,15 @@ internal sealed class MessageStore : IMessageSink
         });
     }
 
+    // The pieces of files that are deleted now must not wait, or they would create those files again.
+    private BatchCache.Piece[] TakePieces(List<ExtentKey> garbage, bool mayWait)
+    {
+        BatchCache.Piece[] all = Cache.TakeUnwritten();
+        int ready = all.TakeWhile(piece => !(mayWait && _large.AwaitsLog(piece.Block.Source))).Count();
+        HashSet<ExtentKey> gone = [.. garbage];
+        return [.. all.Where((piece, at) => at < ready || gone.Contains(piece.Block.Key)).Select(_large.Locate)];
+    }
+
     // Files are deleted first, since that may be what makes room.
     private void WriteFiles(List<ExtentKey> garbage, BatchCache.Piece[] pieces, List<ExtentKey> cut)
     {
@@ -303,7 +334,7 @@ internal sealed class MessageStore : IMessageSink
         foreach (IGrouping<ExtentKey, BatchCache.Piece> file in pieces.GroupBy(piece => piece.Block.Key))
         {
             if (!gone.Contains(file.Key))
-                _pieces.Write(file.Key, file, cut);
+                _pieces.Write(file.Key, [.. file], cut);
         }
         _writeBack.Limit();
     }

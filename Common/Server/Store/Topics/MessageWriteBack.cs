@@ -6,7 +6,7 @@ namespace Chorus.Common.Store;
 /// Hands the message files to the disk in small steps. Otherwise the system or a snapshot would write hundreds of
 /// megabytes at once, and the flushes of the log would wait behind them. Durability does not depend on it.
 /// </summary>
-internal sealed class MessageWriteBack(ExtentWriter writer, TopicDisk disk, int stepBytes)
+internal sealed class MessageWriteBack(UnsyncedFiles files, TopicDisk disk, int stepBytes)
 {
     private const long PauseMicros = 10_000;
 
@@ -25,15 +25,15 @@ internal sealed class MessageWriteBack(ExtentWriter writer, TopicDisk disk, int 
     private long _nextAtMicros;
 
     private long AllowedBytes =>
-        (long)stepBytes * Math.Min(1 + (writer.Dirty.Count / FilesPerStep), AllowedStepsMax)
-        * (writer.WritesBackBySync ? SyncAllowanceFactor : 1);
+        (long)stepBytes * Math.Min(1 + (files.Dirty.Count / FilesPerStep), AllowedStepsMax)
+        * (files.WritesBackBySync ? SyncAllowanceFactor : 1);
 
     /// <summary>Bounds the backlog. Called on the thread of the files, after a write.</summary>
     public void Limit()
     {
-        while (writer.Dirty.Bytes > AllowedBytes + ((long)BacklogStepsMax * stepBytes))
-            writer.WriteBackOldest();
-        _isDue = writer.Dirty.Bytes > AllowedBytes;
+        while (files.Dirty.Bytes > AllowedBytes + ((long)BacklogStepsMax * stepBytes))
+            files.WriteBackOldest();
+        _isDue = files.Dirty.Bytes > AllowedBytes;
     }
 
     /// <summary>Once a round of the loop.</summary>
@@ -48,9 +48,9 @@ internal sealed class MessageWriteBack(ExtentWriter writer, TopicDisk disk, int 
 
     private void Step()
     {
-        long leftBytes = writer.Dirty.Bytes - stepBytes;
-        while (writer.Dirty.Bytes > Math.Max(leftBytes, AllowedBytes))
-            writer.WriteBackOldest();
-        _isDue = writer.Dirty.Bytes > AllowedBytes;
+        long leftBytes = files.Dirty.Bytes - stepBytes;
+        while (files.Dirty.Bytes > Math.Max(leftBytes, AllowedBytes))
+            files.WriteBackOldest();
+        _isDue = files.Dirty.Bytes > AllowedBytes;
     }
 }

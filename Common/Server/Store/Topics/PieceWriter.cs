@@ -18,13 +18,14 @@ internal sealed class PieceWriter(ExtentWriter writer)
     /// <param name="key">The extent.</param>
     /// <param name="pieces">There may be holes between them.</param>
     /// <param name="cut">Gets the extent if its file ended before a piece.</param>
-    public void Write(ExtentKey key, IEnumerable<BatchCache.Piece> pieces, List<ExtentKey> cut)
+    public void Write(ExtentKey key, BatchCache.Piece[] pieces, List<ExtentKey> cut)
     {
         // A full disk may have ended the last call.
         _joined.ResetWrittenCount();
-        foreach (BatchCache.Piece piece in pieces)
+        for (int at = 0; at < pieces.Length; at++)
         {
-            bool isLarge = piece.Bytes.Length > JoinedBytesMax / 4;
+            BatchCache.Piece piece = pieces[at];
+            bool isLarge = piece.InLog is not null || piece.Bytes.Length > JoinedBytesMax / 4;
             if (isLarge || piece.Position != _position + _joined.WrittenCount
                 || _joined.WrittenCount + piece.Bytes.Length > JoinedBytesMax)
             {
@@ -33,10 +34,23 @@ internal sealed class PieceWriter(ExtentWriter writer)
             }
             if (!isLarge)
                 _joined.Write(piece.Bytes);
+            else if (piece.InLog is not null && LeaveInLog(key, pieces.Skip(at), cut) is > 0 and int count)
+                at += count - 1;
             else if (!writer.Write(key, piece.Position, piece.Bytes))
                 cut.Add(key);
         }
         WriteJoined(key, cut);
+    }
+
+    // Returns how many of the pieces, from the first on, stay in the log.
+    private int LeaveInLog(ExtentKey key, IEnumerable<BatchCache.Piece> pieces, List<ExtentKey> cut)
+    {
+        IEnumerable<LoggedBatch> batches = pieces.TakeWhile(piece => piece.InLog is not null).Select(
+            piece => new LoggedBatch(piece.Position, piece.Bytes[..BatchFrame.HeaderBytes].ToArray(), piece.InLog!));
+        int count = writer.Places.Add(key, batches, out bool isContinued);
+        if (!isContinued)
+            cut.Add(key);
+        return count;
     }
 
     private void WriteJoined(ExtentKey key, List<ExtentKey> cut)

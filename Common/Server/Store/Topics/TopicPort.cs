@@ -56,6 +56,18 @@ internal sealed record TopicPort
     /// </summary>
     public long WriteMicros { get; init; } = 50_000;
 
+    /// <summary>Batches of this length or more stay in the log's segments instead of being written again.</summary>
+    public int LargeBatchBytes { get; init; } = 64 << 10;
+
+    /// <summary>
+    /// The age at which such batches are copied after all, because their segment also holds data that was deleted. It
+    /// is above the usual retention of a week.
+    /// </summary>
+    public long LinkedMicrosMax { get; init; } = 8 * TimeSpan.MicrosecondsPerDay;
+
+    /// <summary>How many lists of such batches are read at once after a start.</summary>
+    public int ListsPerStep { get; init; } = 64;
+
     /// <summary>How much of the files is handed to the disk at once; see <see cref="MessageWriteBack"/>.</summary>
     public int WriteBackBytes { get; init; } = 256 << 10;
 

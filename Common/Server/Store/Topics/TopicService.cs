@@ -72,8 +72,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         if (state.LastId != 0 && replica.Ports.Snapshots?.Store.Newest is { } snapshot
             && snapshot.Header.Maker != options.Incarnation)
             _trimmed.NoteLacking(snapshot.Index);
-        IDiskExecutor reader = replica.Ports.Reader ?? _log.Reader;
-        state.Sink = _store = new MessageStore(options, port, state, _disk, _trimmed, reader, clock, logger);
+        state.Sink = _store = new MessageStore(replica, port, state, _disk, _trimmed);
         TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
         if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
         {
@@ -334,7 +333,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
             _backlog.Work();
-            _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex));
+            _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex), applied);
             HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
             return worked;
         }

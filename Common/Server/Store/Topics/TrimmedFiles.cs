@@ -45,6 +45,9 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     /// <summary>How many there are.</summary>
     public int Count => _files.Count;
 
+    /// <summary>Whether files that could be deleted only wait for their turn.</summary>
+    public bool IsPacing { get; private set; }
+
     /// <summary>Of the files that Loggers wait for, all that were trimmed from this index on are here.</summary>
     public LogIndex CompleteFrom { get; private set; } = Complete;
 
@@ -125,12 +128,14 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     public ExtentKey? TakeDeletable(LogIndex durable, long nowMicros, long freeBytes, bool isShortOfSpace)
     {
         (Extent extent, LogIndex index, long untilMicros) = _files.Peek();
+        IsPacing = false;
         if (index > durable && !TopicMutants.FilesGoBeforeTrimIsDurable)
             return null;
         bool hasRoom = Count <= CountMax && freeBytes - _bytes > ReservesFree * port.ReserveBytes;
         if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))
             return null;
-        if (hasRoom && !isShortOfSpace && !TryPace(extent, nowMicros))
+        IsPacing = hasRoom && !isShortOfSpace && !TryPace(extent, nowMicros);
+        if (IsPacing)
             return null;
         _files.Dequeue();
         _bytes -= extent.Bytes;

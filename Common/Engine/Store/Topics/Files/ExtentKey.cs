@@ -11,10 +11,14 @@ namespace Chorus.Common.KeyValue;
 internal readonly record struct ExtentKey(ulong Files, int Partition, ulong First)
 {
     private const string Suffix = ".messages";
+    private const string ListSuffix = ".places";
 
     /// <summary>The name of the file. Names sort by topic, partition and offset.</summary>
     public string FileName =>
         string.Create(CultureInfo.InvariantCulture, $"{Files:x16}-{Partition:x2}-{First:x16}{Suffix}");
+
+    /// <summary>The name of its list of the batches that stay in the log; see <see cref="BatchPlace"/>.</summary>
+    public string ListName => string.Concat(FileName.AsSpan()[..^Suffix.Length], ListSuffix);
 
     /// <summary>The key of a description.</summary>
     public static ExtentKey Of(ExtentInfo info) => new(info.Files, (int)info.Partition, info.First);
@@ -22,11 +26,22 @@ internal readonly record struct ExtentKey(ulong Files, int Partition, ulong Firs
     /// <summary>The extents that have files in a folder, in the order of their names.</summary>
     public static IEnumerable<ExtentKey> In(IStorage folder)
     {
+        ExtentKey? last = null;
         foreach (string name in folder.List())
         {
-            if (TryParse(name, out ExtentKey key))
-                yield return key;
+            if (!(TryParse(name, out ExtentKey key) || TryParseList(name, out key)) || key == last)
+                continue;
+            last = key;
+            yield return key;
         }
+    }
+
+    /// <summary>Reads <see cref="ListName"/>; false for any other name.</summary>
+    public static bool TryParseList(string name, out ExtentKey key)
+    {
+        key = default;
+        return name.EndsWith(ListSuffix, StringComparison.Ordinal)
+            && TryParse(name[..^ListSuffix.Length] + Suffix, out key);
     }
 
     /// <summary>Reads <see cref="FileName"/>; false for any other name.</summary>

@@ -33,20 +33,11 @@ internal sealed class ExtentReader(IStorage storage)
         return piece;
     }
 
-    /// <summary>The length of an extent's file; 0 if it is missing.</summary>
+    /// <summary>How much of an extent is stored without a gap; 0 if it is missing.</summary>
     public static long LengthOf(IStorage storage, ExtentKey key)
     {
-        try
-        {
-            if (!storage.Exists(key.FileName))
-                return 0;
-            using IStorageFile file = storage.Open(key.FileName, writable: false);
-            return file.Length;
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            return 0;
-        }
+        using var bytes = new ExtentBytes(storage, key);
+        return bytes.MeasureLength();
     }
 
     /// <summary>How much of an extent its file holds, up to a length.</summary>
@@ -77,7 +68,7 @@ internal sealed class ExtentReader(IStorage storage)
             ReadOnlySpan<byte> rest = buffer.AsSpan(0, Read(storage, key, position, buffer.AsSpan(0, wanted)));
             bool isLast = rest.Length < wanted || position + wanted == bytes;
             var batch = new BatchFrame(rest);
-            while (batch.IsValid(key, offset) && page.TryAdd(batch))
+            while (IsServable(batch, key, offset) && page.TryAdd(batch))
             {
                 (position, offset) = (position + batch.Length, batch.End);
                 batch = new BatchFrame(rest = rest[batch.Length..]);
@@ -92,6 +83,9 @@ internal sealed class ExtentReader(IStorage storage)
         NotePosition(key, offset, position);
         return isSound;
     }
+
+    private static bool IsServable(BatchFrame batch, ExtentKey key, ulong offset) =>
+        TopicMutants.DamagedBatchesServed ? batch.IsWhole && batch.First == offset : batch.IsValid(key, offset);
 
     private (ulong Offset, int Position) LastPositionUpTo(ExtentKey key, ulong offset) =>
         _positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known)
@@ -131,17 +125,7 @@ internal sealed class ExtentReader(IStorage storage)
     /// <returns>The length that was read; 0 if the file is missing or unreadable.</returns>
     public static int Read(IStorage storage, ExtentKey key, long position, Span<byte> into, bool isCold = false)
     {
-        try
-        {
-            string name = key.FileName;
-            if (!storage.Exists(name))
-                return 0;
-            using IStorageFile file = isCold ? storage.OpenCold(name) : storage.Open(name, writable: false);
-            return file.Read(position, into);
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            return 0;
-        }
+        using var bytes = new ExtentBytes(storage, key, isCold);
+        return bytes.Read(position, into);
     }
 }

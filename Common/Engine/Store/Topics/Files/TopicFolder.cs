@@ -25,13 +25,11 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     public IReadOnlyList<string> List() => Existing?.List() ?? [];
 
     /// <inheritdoc/>
-    public IStorageFile Create(string name)
-    {
-        // A folder that was removed under a running replica is repaired like any other lost file.
-        if (!IsThere())
-            _folder = null;
-        return Created.Create(name);
-    }
+    public IStorageFile Create(string name) => Recreate().Create(name);
+
+    /// <inheritdoc/>
+    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name) =>
+        LibC.Link(Path.Combine(source.Location, sourceName), Path.Combine(Recreate().Location, name));
 
     /// <inheritdoc/>
     public IStorageFile Open(string name, bool writable) => Created.Open(name, writable);
@@ -53,6 +51,14 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     {
         if (IsThere())
             Created.SyncDirectory();
+    }
+
+    // A folder that was removed under a running replica is repaired like any other lost file.
+    private PosixStorage Recreate()
+    {
+        if (!IsThere())
+            _folder = null;
+        return Created;
     }
 
     private bool IsThere()

@@ -20,6 +20,20 @@ internal interface IMessageSink
     {
     }
 
+    /// <summary>Says where the log has the messages of the next <see cref="Append"/>.</summary>
+    void NoteSource(BatchSource source)
+    {
+    }
+
     /// <summary>The command at an index has removed an extent.</summary>
     void Remove(Extent extent, LogIndex index);
+}
+
+/// <summary>Where a record has the messages of a batch, byte for byte. It is no part of the replicated state.</summary>
+/// <param name="Index">The record.</param>
+/// <param name="Distance">How far before its end they begin, since a command ends its record; 0: unknown.</param>
+internal readonly record struct BatchSource(LogIndex Index, int Distance)
+{
+    /// <summary>Whether it names a place.</summary>
+    public bool IsKnown => Distance > 0;
 }

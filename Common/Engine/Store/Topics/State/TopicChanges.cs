@@ -28,14 +28,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         {
             case var kind when kind.IsPublish():
                 result.Partition = TopicConditions.PartitionOf(step, topic, index);
-                Publish(topic.Partitions[result.Partition], step, result);
+                Publish(topic.Partitions[result.Partition], step, messages, result);
                 break;
             case var kind when kind.IsStage():
                 result.Staged = new TransactionSteps(state, index, timeMicros)
-                    .Stage(topic.Partitions[step.Partition], step, messages.Of(step), batches);
+                    .Stage(topic.Partitions[step.Partition], step, messages, batches);
                 return result;
             case var kind when kind.IsAppend():
-                Append(topic.Partitions[result.Partition = step.Partition], step, messages.Of(step), result);
+                Append(topic.Partitions[result.Partition = step.Partition], step, messages, result);
                 break;
             case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
                 Configure(topic, TopicState.Merge(topic.Settings, step.Settings));
@@ -142,9 +142,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         KafkaOffsets.NoteSettings(state, topic);
     }
 
-    private void Publish(Partition partition, TopicStep step, TopicResult result)
+    private void Publish(Partition partition, TopicStep step, StepMessages all, TopicResult result)
     {
-        ReadOnlySpan<byte> messages = step.Messages.Span;
+        ReadOnlySpan<byte> messages = all.Of(step);
         BatchSummary batch = batches.Dequeue();
         if (step.Producer.Length > 0 && state.Producers.Find(partition, step.Producer) is { } known)
         {
@@ -162,14 +162,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 messages = Skip(messages, (int)result.Skipped, out batch);
         }
         result.Offset = partition.End;
-        state.Append(partition, messages, batch, timeMicros);
+        state.Append(partition, messages, batch, timeMicros, new(index, all.DistanceOf(messages)));
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
     }
 
-    private void Append(Partition partition, TopicStep step, ReadOnlySpan<byte> messages, TopicResult result)
+    private void Append(Partition partition, TopicStep step, StepMessages all, TopicResult result)
     {
-        ReadOnlySpan<byte> rest = messages;
+        ReadOnlySpan<byte> rest = all.Of(step);
         foreach (KafkaBatch batch in step.Batches)
         {
             bool resumes = step.Kind == Kind.Resume && result.Batches.Count == 0;
@@ -179,7 +179,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             {
                 BatchSummary part = batches.Dequeue();
                 if (outcome.Verdict == KafkaBatchResult.Types.Verdict.Appended)
-                    state.Append(partition, rest[..part.Length], part, timeMicros);
+                    state.Append(partition, rest[..part.Length], part, timeMicros, new(index, all.DistanceOf(rest)));
                 rest = rest[part.Length..];
                 left -= part.Count;
             }

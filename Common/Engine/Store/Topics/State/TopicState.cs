@@ -353,7 +353,7 @@ internal sealed class TopicState
     /// <summary>Appends a valid batch, plain or compressed.</summary>
     public void Append(
         Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros,
-        bool beginsExtent = false)
+        BatchSource source = default, bool beginsExtent = false)
     {
         if (beginsExtent || partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
         {
@@ -362,6 +362,7 @@ internal sealed class TopicState
         }
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
         uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, batch.Count, timeMicros, messages);
+        Sink?.NoteSource(source);
         Sink?.Append(extent.Key, extent.Bytes, header, messages);
         if (KeepsOldestExtents)
             extent.NoteTimes(batch, timeMicros);

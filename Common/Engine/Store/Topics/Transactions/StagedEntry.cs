@@ -41,6 +41,9 @@ internal sealed class StagedEntry : TopicEntry
     /// <summary>Of the command that has staged it.</summary>
     public ulong Index { get; }
 
+    /// <summary>Unknown if it comes from a snapshot.</summary>
+    public BatchSource Source { get; init; }
+
     /// <summary>Null for messages.</summary>
     public GroupOffsets? Offsets { get; }
 

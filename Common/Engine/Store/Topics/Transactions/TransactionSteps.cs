@@ -42,7 +42,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     /// <param name="messages">Its messages.</param>
     /// <param name="parts">The same, as <see cref="TopicRules"/> has divided them.</param>
     public TransactionReply Stage(
-        Partition partition, TopicStep step, ReadOnlySpan<byte> messages, IEnumerable<BatchSummary> parts)
+        Partition partition, TopicStep step, StepMessages messages, IEnumerable<BatchSummary> parts)
     {
         TransactionalId? id = Table.Find(step.Stage.TransactionalId);
         KafkaBatch batch = step.Batches[0];
@@ -76,9 +76,9 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     }
 
     private Verdict TryStage(
-        TransactionalId id, Partition partition, TopicStep step, ReadOnlySpan<byte> messages,
-        IEnumerable<BatchSummary> parts)
+        TransactionalId id, Partition partition, TopicStep step, StepMessages all, IEnumerable<BatchSummary> parts)
     {
+        ReadOnlySpan<byte> messages = all.Of(step);
         KafkaBatch batch = step.Batches[0];
         var key = PartitionKey.Of(partition);
         long bytes = messages.Length + TransactionRules.EntryBytes;
@@ -112,7 +112,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         };
         foreach (BatchSummary part in parts)
         {
-            Table.Stage(id, new StagedEntry(info, messages[..part.Length], part));
+            var source = new BatchSource(index, all.DistanceOf(messages));
+            Table.Stage(id, new StagedEntry(info, messages[..part.Length], part) { Source = source });
             messages = messages[part.Length..];
             info.BatchCount = 0;
         }
@@ -279,6 +280,6 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     {
         if (entry.OwnArray is { } array)
             state.Sink?.Offer(array);
-        state.Append(partition, entry.Messages, entry.Summary, timeMicros);
+        state.Append(partition, entry.Messages, entry.Summary, timeMicros, entry.Source);
     }
 }

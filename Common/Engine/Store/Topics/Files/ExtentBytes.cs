@@ -1,0 +1,127 @@
+using Chorus.Common.Log;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>
+/// Puts the bytes of an extent together from its message file and from the segments that its list names. Nothing is
+/// verified here, and a file that cannot be read counts as missing.
+/// </summary>
+/// <remarks>
+/// It needs no lock, and so also works in another process. A batch is in the message file before its place or its
+/// segment goes, and that file is read last.
+/// </remarks>
+internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold = false) : IDisposable
+{
+    // Consecutive batches are mostly in the same segment.
+    private (SegmentLink Link, IStorageFile File)? _segment;
+
+    /// <summary>How much of the extent is there without a gap, judged by the lengths of the files.</summary>
+    public long MeasureLength()
+    {
+        List<BatchPlace> places = BatchPlace.ReadList(storage, key) ?? [];
+        Dictionary<SegmentLink, long> lengths = places.Select(place => place.Link).Distinct()
+            .ToDictionary(link => link, link => LengthOf(storage, link.FileName));
+        return BatchPlace.Reach(
+            LengthOf(storage, key.FileName), places.Where(place => place.SegmentEnd <= lengths[place.Link]));
+    }
+
+    /// <summary>The length of a file; 0 if it is missing.</summary>
+    public static long LengthOf(IStorage storage, string name)
+    {
+        try
+        {
+            if (!storage.Exists(name))
+                return 0;
+            using IStorageFile file = storage.Open(name, writable: false);
+            return file.Length;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return 0;
+        }
+    }
+
+    /// <summary>Reads a part of the extent. Gaps before a place are read as zeros.</summary>
+    /// <returns>The length that was read.</returns>
+    public int Read(long position, Span<byte> into)
+    {
+        int done = 0;
+        bool goesOn = false;
+        foreach (BatchPlace place in BatchPlace.ReadList(storage, key, isCold) ?? [])
+        {
+            goesOn |= place.Position >= position + into.Length;
+            if (!place.Overlaps(position + done, into.Length - done))
+                continue;
+            int from = (int)Math.Max(place.Position - position, done);
+            int until = (int)Math.Min(place.End - position, into.Length);
+            if (!TryRead(place, (int)(position + from - place.Position), into[from..until]))
+                continue;
+            Span<byte> before = into[done..from];
+            before[ReadFile(position + done, before)..].Clear();
+            done = until;
+        }
+        done += ReadFile(position + done, into[done..]);
+        if (!goesOn)
+            return done;
+        into[done..].Clear();
+        return into.Length;
+    }
+
+    /// <summary>Reads a part of the message file alone.</summary>
+    /// <returns>The length that was read.</returns>
+    public int ReadFile(long position, Span<byte> into)
+    {
+        try
+        {
+            string name = key.FileName;
+            if (into.IsEmpty || !storage.Exists(name))
+                return 0;
+            using IStorageFile file = isCold ? storage.OpenCold(name) : storage.Open(name, writable: false);
+            return file.Read(position, into);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return 0;
+        }
+    }
+
+    /// <summary>Reads a part of a batch from its place; false if the segment lacks that.</summary>
+    public bool TryRead(BatchPlace place, int skippedBytes, Span<byte> into)
+    {
+        ReadOnlySpan<byte> header = place.Header.AsSpan(Math.Min(skippedBytes, BatchFrame.HeaderBytes));
+        header = header[..Math.Min(header.Length, into.Length)];
+        header.CopyTo(into);
+        Span<byte> messages = into[header.Length..];
+        long position = place.SegmentPosition + (long)Math.Max(0, skippedBytes - BatchFrame.HeaderBytes);
+        try
+        {
+            return Open(place.Link).Read(position, messages) == messages.Length;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Closes the last segment.</summary>
+    public void Dispose()
+    {
+        _segment?.File.Dispose();
+        _segment = null;
+    }
+
+    private IStorageFile Open(SegmentLink link)
+    {
+        if (_segment?.Link == link)
+            return _segment.Value.File;
+        Dispose();
+        _segment = (link, storage.Open(link.FileName, writable: false));
+        // The system may keep stale pages of a file that is read through its cache while it is written past it.
+        if (isCold || SegmentWriter.WritesPastCache(_segment.Value.File.Length))
+        {
+            Dispose();
+            _segment = (link, storage.OpenCold(link.FileName));
+        }
+        return _segment.Value.File;
+    }
+}

@@ -1,0 +1,43 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Replica;
+
+namespace Chorus.Common.Store;
+
+/// <summary>Decides which batches stay in the log's segments instead of being written a second time.</summary>
+/// <remarks>
+/// A replica may apply a record before its own log has flushed it. The batch then waits in the cache, and so do those
+/// behind it, since each extent is written in order.
+/// </remarks>
+internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, TopicState state, SegmentReclaimer reclaimer)
+{
+    // After so many of the usual delays, a stalled log no longer holds up the message files.
+    private const int DelaysMax = 20;
+
+    private readonly RecordLog _log = replica.Log;
+    private (ulong Index, long SinceMicros)? _stall;
+
+    // A sole voter needs the second copy to repair damage.
+    private bool IsAllowed => replica.Node.Configuration.Voters.Count > 1 && !reclaimer.IsBehind;
+
+    /// <summary>Whether a batch of some length is a candidate. Called while it is applied.</summary>
+    /// <remarks>Programs that cannot read the lists refuse a directory with command version 7.</remarks>
+    public bool IsLarge(int bytes) => bytes >= port.LargeBatchBytes && state.HasVersion7 && replica.Options.IsDurable;
+
+    /// <summary>Whether a batch should wait for the flush of its record.</summary>
+    public bool AwaitsLog(BatchSource source)
+    {
+        if (!source.IsKnown || source.Index <= _log.DurableIndex || !IsAllowed)
+            return false;
+        long now = replica.Clock.MonotonicMicros;
+        if (_stall?.Index != _log.DurableIndex.Value)
+            _stall = (_log.DurableIndex.Value, now);
+        return now - _stall.Value.SinceMicros < DelaysMax * port.WriteMicros;
+    }
+
+    /// <summary>Adds to a piece where the log has it, if it may stay there.</summary>
+    public BatchCache.Piece Locate(BatchCache.Piece piece) =>
+        piece.Block.Source is { IsKnown: true } source && IsAllowed && _log.FindEnd(source.Index) is { } end
+            ? piece with { InLog = end with { Position = end.Position - source.Distance } }
+            : piece;
+}
