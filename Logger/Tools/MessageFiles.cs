@@ -44,12 +44,14 @@ internal sealed class MessageFiles(LogFolder folder)
         // Before the files, which a running process only extends or removes.
         ExtentPrefix[] listed = isLogger ? Archived() : OfSnapshot();
         ExtentKey[] keys = [.. ExtentKey.In(_storage)];
+        bool isReplica = folder.Identity is { IsObserver: false };
+        Dictionary<ExtentKey, int> flushed = isReplica ? listed.ToDictionary(one => one.Key, one => one.Bytes) : [];
         Dictionary<ExtentKey, ExtentPrefix> valid = [];
         foreach ((int at, ExtentKey key) in keys.Index())
         {
             stop.ThrowIfCancellationRequested();
             bool isLast = at + 1 == keys.Length || keys[at + 1] with { First = key.First } != key;
-            if (Verify(key, isLast) is not { } prefix)
+            if (Verify(key, isLast, isReplica ? flushed.GetValueOrDefault(key) : int.MaxValue) is not { } prefix)
                 continue;
             (Files, Bytes, Messages) = (Files + 1, Bytes + prefix.Bytes, Messages + prefix.End - key.First);
             Gaps += !isLast && prefix.End < keys[at + 1].First ? 1 : 0;
@@ -121,7 +123,7 @@ internal sealed class MessageFiles(LogFolder folder)
     private string PathOf(ExtentKey key) => Path.Combine(_storage.Location, key.FileName);
 
     // Null if a running process has removed the file. The last of a partition may end with an incomplete write.
-    private ExtentPrefix? Verify(ExtentKey key, bool isLast)
+    private ExtentPrefix? Verify(ExtentKey key, bool isLast, int flushedBytes)
     {
         long listedBytes = BatchPlace.ReadList(_storage, key) is [.., { } last] ? last.End : 0;
         long length = Math.Max(listedBytes, ExtentReader.LengthOf(_storage, key));
@@ -132,7 +134,9 @@ internal sealed class MessageFiles(LogFolder folder)
         ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(bytes);
         ReadOnlySpan<byte> rest = bytes.AsSpan(prefix.Bytes);
         bool isTorn = !new BatchFrame(rest).IsWhole || !rest.ContainsAnyExcept((byte)0);
-        return rest.IsEmpty || (isLast && isRead && isTorn)
+        // A power failure can take the places that came after a replica's snapshot. Its next start writes them again.
+        bool lacksPlace = prefix.Bytes >= flushedBytes && rest.StartsWith(new byte[BatchFrame.HeaderBytes]);
+        return rest.IsEmpty || (isRead && (lacksPlace || (isLast && isTorn)))
             ? prefix
             : throw new LogCorruptionException(
                 $"{PathOf(key)}, offset {prefix.Bytes}: the batch of message {prefix.End} is damaged. {Remedy}.",

@@ -66,7 +66,7 @@ internal sealed class ReplayedMessages(
         {
             throw new ChorusException(
                 ExitCodes.Corruption, MissingMessages.Code, lack,
-                "Copy those files from a replica, a logger or another backup, or run Client backup again. If they are "
+                "Copy those files from a logger or another backup, or run Client backup again. If they are "
                     + "lost, or their topic was erased, add -allow-missing");
         }
     }

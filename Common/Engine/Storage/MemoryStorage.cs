@@ -25,7 +25,7 @@ public sealed class MemoryStorage(long capacityBytes = long.MaxValue) : IStorage
         get
         {
             lock (_gate)
-                return CapacityBytes - _files.Values.Sum(file => file.Length);
+                return CapacityBytes - _files.Values.Distinct().Sum(file => file.Length);
         }
     }
 
@@ -82,6 +82,19 @@ public sealed class MemoryStorage(long capacityBytes = long.MaxValue) : IStorage
     /// <inheritdoc/>
     public void SyncDirectory()
     {
+    }
+
+    /// <inheritdoc/>
+    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name)
+    {
+        lock (_gate)
+        {
+            if (source != this || !_files.TryGetValue(sourceName, out MemoryContents? contents))
+                return LinkOutcome.Failed;
+            if (_files.TryAdd(name, contents))
+                return LinkOutcome.Created;
+            return _files[name] == contents ? LinkOutcome.Existed : LinkOutcome.NameTaken;
+        }
     }
 
     private MemoryContents Find(string name) => _files.TryGetValue(name, out MemoryContents? contents)

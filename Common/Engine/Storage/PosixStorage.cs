@@ -125,8 +125,18 @@ public sealed class PosixStorage : IStorage
     {
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, PathOf(name));
         // File.Exists takes every failure for a file that is not there; a new vote would stand in for the one that was.
-        // A missing file has all attributes, and costs no exception.
-        return !new FileInfo(PathOf(name)).Attributes.HasFlag(FileAttributes.Directory);
+        // FileInfo gives a missing file all attributes, without the cost of an exception. On Windows it does the same
+        // for a drive that is not ready.
+        if (!OperatingSystem.IsWindows())
+            return !new FileInfo(PathOf(name)).Attributes.HasFlag(FileAttributes.Directory);
+        try
+        {
+            return !File.GetAttributes(PathOf(name)).HasFlag(FileAttributes.Directory);
+        }
+        catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
+        {
+            return false;
+        }
     }
 
     /// <inheritdoc/>

@@ -142,7 +142,7 @@ internal readonly ref struct StepMessages(ReadOnlySpan<byte> inPlace, ReadOnlySp
     private readonly ReadOnlySpan<byte> _command = command;
 
     /// <summary>How far before the end of the command a batch begins; 0 unless it lies in the command.</summary>
-    public int DistanceOf(ReadOnlySpan<byte> batch) =>
+    public int BytesToEnd(ReadOnlySpan<byte> batch) =>
         _command.Overlaps(batch, out int offset) ? _command.Length - offset : 0;
 
     /// <summary>The messages of one of the steps.</summary>

@@ -88,6 +88,8 @@ public static class MetricCatalogue
         new("chorus_uptime_seconds", MetricKind.Gauge, "", "Time since the node started."),
         new("chorus_topics", MetricKind.Gauge, "", "Number of topics."),
         new("chorus_topics_bytes", MetricKind.Gauge, "", "Bytes of the messages that all topics retain."),
+        new("chorus_topics_linked_bytes", MetricKind.Gauge, "", "Bytes of large batches that were written only once."),
+        new("chorus_topics_linked_waste_bytes", MetricKind.Gauge, "", "Other bytes in the segments of those batches."),
         new("chorus_topics_missing_bytes", MetricKind.Gauge, "", "Retained bytes that the node lacks and is fetching."),
         new("chorus_topics_fetched_files_total", MetricKind.Counter, "", "Message files completed from other nodes."),
         new("chorus_topics_disk_at_reserve", MetricKind.Gauge, "", "1 while the disk has no room for publishes."),

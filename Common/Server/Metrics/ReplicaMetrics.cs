@@ -83,6 +83,8 @@ public static class ReplicaMetrics
         set.Add("chorus_topics_bytes", topics.Bytes);
         set.Add("chorus_topics_missing_bytes", topics.MissingBytes);
         AddTransactions(set, topics.Transactions ?? new TransactionSummary());
+        set.Add("chorus_topics_linked_bytes", topics.LinkedBytes);
+        set.Add("chorus_topics_linked_waste_bytes", topics.LinkedWasteBytes);
         set.Add("chorus_topics_fetched_files_total", topics.FetchedFiles);
         set.Add("chorus_topics_disk_at_reserve", topics.AtReserve);
         set.Add("chorus_timers", topics.Timers);

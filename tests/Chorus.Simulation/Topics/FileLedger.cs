@@ -85,8 +85,8 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
         BatchPlace[] places = [.. StoredExtents.In(folder).SelectMany(name => StoredExtents.PlacesOf(folder, name))];
         long linkedBytes = links.Sum(name => folder.Find(name, isDurable: false)!.Length);
         long usedBytes = places.Sum(place => place.Length);
-        double allowedBytes = ((1 + SegmentReclaimer.WastedShare) * usedBytes)
-            + ((SegmentReclaimer.SpareSegments + 1) * context.Plan.Log.SegmentSizeBytes);
+        double allowedBytes = ((1 + ReclaimStep.WastedShare) * usedBytes)
+            + ((ReclaimStep.WastedSegments + 1) * context.Plan.Log.SegmentSizeBytes);
         return linkedBytes > allowedBytes && !hasTrimmedFiles
             ? $"{node.Name} keeps {linkedBytes} bytes of segments for {usedBytes} bytes of batches"
             : null;

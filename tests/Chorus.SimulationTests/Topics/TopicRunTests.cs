@@ -14,11 +14,18 @@ namespace Chorus.SimulationTests.Topics;
 public sealed class TopicRunTests(ITestOutputHelper output)
 {
     private const int HuntedSeeds = 1_500;
+    private const int FirstWithLinks = 600_001;
 
-    // Few seeds find these, so the one that did last time is tried first.
+    // Few seeds find these, so the hunt begins with the one that did last time.
     private static readonly Dictionary<string, int> LastFoundBy = new()
     {
         ["LargeExtentsTrimmed"] = 383,
+        ["DamagedBatchesServed"] = 600_008,
+        ["PlacesGoBeforeCopies"] = 600_001,
+        ["SegmentsInUseDeleted"] = 600_003,
+        ["SnapshotBeforePlaces"] = 600_001,
+        ["SparseSegmentsStay"] = 600_001,
+        ["UnreadListsIgnored"] = 600_001,
     };
 
     private static readonly RunKind[] Kinds =
@@ -32,6 +39,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Topics_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Topics, 10)[Situation.BatchAcknowledged]);
+
+    [Fact]
+    public void Batches_that_stay_in_the_log_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.Topics, 4, FirstWithLinks)[Situation.BatchesCopiedOut]);
 
     [Fact]
     public void Compacted_topics_under_faults_keep_every_promise() =>
@@ -110,7 +121,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Situations seen = Sweep(kind, seeds);
         // Few of the first seeds with topics compress, so they seldom repair such a file.
         if (kind == RunKind.Topics)
+        {
             seen.Add(Run(kind, 100_004).Situations);
+            seen.Add(Sweep(kind, 20, FirstWithLinks));
+        }
 
         Assert.All(Situations.Of(kind), situation => Assert.NotEqual(0, seen[situation]));
     }
@@ -124,9 +138,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         MutantSwitch.Set(mutant, true);
         try
         {
-            IEnumerable<int> numbers = Enumerable.Range(1, HuntedSeeds);
-            if (LastFoundBy.TryGetValue(mutant, out int known))
-                numbers = numbers.Prepend(known);
+            IEnumerable<int> numbers = Enumerable.Range(LastFoundBy.GetValueOrDefault(mutant, 1), HuntedSeeds);
             SimulationResult? found =
                 numbers.Select(number => Run(kind, number)).FirstOrDefault(result => !result.IsClean);
 
@@ -139,10 +151,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         }
     }
 
-    private static Situations Sweep(RunKind kind, int seeds)
+    private static Situations Sweep(RunKind kind, int seeds, int first = 1)
     {
         var seen = new Situations();
-        foreach (SimulationResult result in Enumerable.Range(1, seeds).Select(number => Run(kind, number)))
+        foreach (SimulationResult result in Enumerable.Range(first, seeds).Select(number => Run(kind, number)))
         {
             Assert.True(
                 result.IsClean,

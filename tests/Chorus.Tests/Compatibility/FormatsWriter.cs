@@ -69,6 +69,7 @@ internal static class FormatsWriter
         }
         if (set >= 7)
         {
+            groups += WriteGroup(folder, PlaceFormats.Directory, PlaceFormats.Commands());
             groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
             groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
             groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
@@ -95,7 +96,7 @@ internal static class FormatsWriter
         WriteDirectory(history, Path.Combine(folder, name), Founder, isObserver: false, count - 2, from: 1, count);
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
-            or JobErrorFormats.Directory or TimerFormats.Directory)
+            or JobErrorFormats.Directory or TimerFormats.Directory or PlaceFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

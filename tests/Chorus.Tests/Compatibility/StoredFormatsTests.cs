@@ -81,6 +81,7 @@ public sealed class StoredFormatsTests : IDisposable
     [Theory]
     [InlineData(3, TopicFormats.Directory)]
     [InlineData(4, TopicFormats.RetentionDirectory)]
+    [InlineData(7, PlaceFormats.Directory)]
     public async Task A_replica_serves_the_stored_messages_and_offsets(int set, string directory)
     {
         string data = StoredFormats.Copy(set, directory, _folder.Path);

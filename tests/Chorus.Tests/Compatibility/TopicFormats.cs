@@ -57,7 +57,7 @@ internal static class TopicFormats
     public static void WriteFiles(IStorage storage, Guid cluster, Action<IMessageSink> replay)
     {
         var folder = new TopicFolder(storage);
-        var files = new Files(new ExtentWriter(folder));
+        var files = new Files(new ExtentWriter(folder), storage);
         replay(files);
         files.Writer.Sync();
         HeldFile.Save(folder, HeldFile.Encode(cluster, files.Held));
@@ -85,13 +85,16 @@ internal static class TopicFormats
         (step.Partition, step.Messages) = (0, new TopicMessages { Messages = { messages } }.ToByteString());
     }
 
-    private sealed record Files(ExtentWriter Writer) : IMessageSink
+    private sealed record Files(ExtentWriter Writer, IStorage Log) : IMessageSink
     {
         public Dictionary<ExtentKey, int> Held { get; } = [];
 
         public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
         {
-            Writer.Write(key, position, [.. header, .. messages]);
+            if (position == 0 && Path.GetFileName(Log.Location) == PlaceFormats.Directory)
+                PlaceFormats.Add(Writer, Log, key, header, messages);
+            else
+                Writer.Write(key, position, [.. header, .. messages]);
             Held[key] = position + header.Length + messages.Length;
         }
 

@@ -8,6 +8,7 @@ public sealed class LoggerTierTests : ITopicServers
 {
     private long _nowMs;
     private long _listedAtMs;
+    private TopicPage _page = new() { State = TopicPage.Types.State.Trimmed, First = 1 };
 
     long ITopicServers.NowMs => _nowMs;
 
@@ -29,6 +30,16 @@ public sealed class LoggerTierTests : ITopicServers
         Assert.Equal([false, false, true], retries);
     }
 
+    [Theory]
+    [InlineData(0, true)]
+    [InlineData(7, false)]
+    public async Task An_unknown_topic_is_a_gap_unless_the_Logger_has_it_under_a_newer_id(ulong newerId, bool isGap)
+    {
+        _page = new TopicPage { State = TopicPage.Types.State.NoTopic, TopicId = newerId };
+
+        Assert.Equal(isGap, await SucceedsAsync(new LoggerTier(this), neededMs: 0));
+    }
+
     Task ITopicServers.DelayAsync(long ms, CancellationToken cancellation)
     {
         _nowMs += ms;
@@ -39,7 +50,7 @@ public sealed class LoggerTierTests : ITopicServers
     {
         TopicPage page = _nowMs < _listedAtMs
             ? new() { State = TopicPage.Types.State.Unavailable, Lagging = true }
-            : new() { State = TopicPage.Types.State.Trimmed, First = 1 };
+            : _page;
         return new(ReadResult.Of(fetch, new FetchedPage(page.ToByteArray())));
     }
 

@@ -37,6 +37,9 @@ internal sealed class MessageWorld : IDisposable
                     Fetch = new Sources(this),
                     MakeState = _ => new KvStateMachine(),
                     Compaction = Compaction,
+                    LargeBatchBytes = LargeBatchBytes,
+                    LinkedMicrosMax = LinkedMicrosMax,
+                    GraceMicros = GraceMicros,
                     SharesDisk = true,
                     ReserveBytes = ReserveBytes,
                     CacheBytes = 64 << 10,
@@ -54,6 +57,15 @@ internal sealed class MessageWorld : IDisposable
 
     /// <summary>For the nodes that start from now on.</summary>
     public CompactionOptions Compaction { get; set; } = new();
+
+    /// <inheritdoc cref="Compaction"/>
+    public int LargeBatchBytes { get; set; } = int.MaxValue;
+
+    /// <inheritdoc cref="Compaction"/>
+    public long LinkedMicrosMax { get; set; } = TimeSpan.MicrosecondsPerDay;
+
+    /// <inheritdoc cref="Compaction"/>
+    public long GraceMicros { get; set; } = 30_000_000;
 
     public MessageDisk this[Node node] => _disks[node];
 
@@ -142,6 +154,11 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     /// <summary>Syncs of message files so far.</summary>
     public int Syncs { get; private set; }
 
+    public bool CanLink { get; set; } = true;
+
+    /// <summary>Files of which every read fails.</summary>
+    public HashSet<string> Unreadable { get; } = [];
+
     public bool CanStartWriteBack { get; set; } = true;
 
     /// <summary>The bytes of each file that were neither synced nor written back.</summary>
@@ -208,6 +225,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     public IStorageFile OpenCold(string name) =>
         LostOnDisk.Contains(name) ? new MemoryStorage().Create(name) : Open(name, writable: false);
 
+    LinkOutcome IStorage.Link(IStorage source, string sourceName, string name) =>
+        CanLink ? ((IStorage)storage).Link(source, sourceName, name) : LinkOutcome.Failed;
+
     public bool Exists(string name) => storage.Exists(name);
 
     public void Rename(string from, string to) => storage.Rename(from, to);
@@ -235,7 +255,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
         }
 
         public int Read(long offset, Span<byte> into) =>
-            BadIn(offset, into.Length).Length > 0 ? throw new IOException("bad sector") : file.Read(offset, into);
+            BadIn(offset, into.Length).Length > 0 || disk.Unreadable.Contains(Name)
+                ? throw new IOException("bad sector")
+                : file.Read(offset, into);
 
         public void SetLength(long length) => file.SetLength(length);
 

@@ -18,7 +18,7 @@ public sealed class MessageWriteBackTests : IDisposable
     public MessageWriteBackTests()
     {
         _writer = new ExtentWriter(_files, openMax: 1_000);
-        _writeBack = new MessageWriteBack(_writer, _disk, StepBytes);
+        _writeBack = new MessageWriteBack(_writer.Files, _disk, StepBytes);
     }
 
     private long DirtyBytes => _files.DirtyBytes.Values.Sum();
@@ -83,9 +83,9 @@ public sealed class MessageWriteBackTests : IDisposable
         using var writer = new ExtentWriter(new PosixStorage(folder.Path));
         writer.Write(KeyOf(0), 0, "first"u8);
 
-        writer.WriteBackOldest();
+        writer.Files.WriteBackOldest();
 
-        Assert.Equal(0, writer.Dirty.Bytes);
+        Assert.Equal(0, writer.Files.Dirty.Bytes);
         Assert.True(writer.Write(KeyOf(0), 5, " second"u8));
         writer.Sync();
         Assert.Equal("first second", File.ReadAllText(Path.Combine(folder.Path, KeyOf(0).FileName)));

@@ -91,7 +91,7 @@ internal sealed class ExtentFetch(
     private void Verify()
     {
         store.Writer.Adopt(ExtentKey.Of(_extent));
-        store.Writer.Places.PreferFile(ExtentKey.Of(_extent));
+        store.Writer.Places.PreferFile(ExtentPrefix.Of(_extent));
         _copy.Verify();
     }
 

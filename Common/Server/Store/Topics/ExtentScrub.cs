@@ -56,12 +56,16 @@ internal sealed class ExtentScrub(TopicPort port, TopicState state, MessageStore
         if (files.Count == 0)
             return;
         _isMeasuring = true;
-        disk.Run(() => files.RemoveAll(file => ExtentReader.LengthOf(port.Storage, file.Key) >= file.Bytes), _ =>
+        disk.Run(() => files.RemoveAll(file => HasLength(file.Key, file.Bytes)), _ =>
         {
             _isMeasuring = false;
             files.ForEach(file => store.NoteDamaged(file.Key));
         });
     }
+
+    // A message file with holes can have the full length without its list.
+    private bool HasLength(ExtentKey key, int bytes) =>
+        ExtentReader.LengthOf(port.Storage, key) >= bytes && !store.Writer.Places.IsListLost(key);
 
     private void BeginPass()
     {

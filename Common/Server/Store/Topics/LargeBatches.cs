@@ -9,7 +9,7 @@ namespace Chorus.Common.Store;
 /// A replica may apply a record before its own log has flushed it. The batch then waits in the cache, and so do those
 /// behind it, since each extent is written in order.
 /// </remarks>
-internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, TopicState state, SegmentReclaimer reclaimer)
+internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, TopicState state, MessageStore store)
 {
     // After so many of the usual delays, a stalled log no longer holds up the message files.
     private const int DelaysMax = 20;
@@ -18,7 +18,8 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     private (ulong Index, long SinceMicros)? _stall;
 
     // A sole voter needs the second copy to repair damage.
-    private bool IsAllowed => replica.Node.Configuration.Voters.Count > 1 && !reclaimer.IsBehind;
+    private bool IsAllowed =>
+        replica.Node.Configuration.Voters.Count > 1 && store.Reclaimer.AllowsMore(store.FreeBytes);
 
     /// <summary>Whether a batch of some length is a candidate. Called while it is applied.</summary>
     /// <remarks>Programs that cannot read the lists refuse a directory with command version 7.</remarks>
@@ -27,7 +28,7 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     /// <summary>Whether a batch should wait for the flush of its record.</summary>
     public bool AwaitsLog(BatchSource source)
     {
-        if (!source.IsKnown || source.Index <= _log.DurableIndex || !IsAllowed)
+        if (!source.IsKnown || source.Index <= _log.DurableIndex || !IsAllowed || store.Writer.Places.HasLinkFailed)
             return false;
         long now = replica.Clock.MonotonicMicros;
         if (_stall?.Index != _log.DurableIndex.Value)
@@ -38,6 +39,6 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     /// <summary>Adds to a piece where the log has it, if it may stay there.</summary>
     public BatchCache.Piece Locate(BatchCache.Piece piece) =>
         piece.Block.Source is { IsKnown: true } source && IsAllowed && _log.FindEnd(source.Index) is { } end
-            ? piece with { InLog = end with { Position = end.Position - source.Distance } }
+            ? piece with { InLog = end with { Position = end.Position - source.BytesToEnd } }
             : piece;
 }

@@ -28,7 +28,6 @@ internal sealed class MessageStore : IMessageSink
     private readonly MessageWriteBack _writeBack;
     private readonly PieceWriter _pieces;
     private readonly LargeBatches _large;
-    private readonly SegmentReclaimer _reclaimer;
     private readonly FreeSpaceProbe _freeSpace;
     private readonly IDiskExecutor _reader;
     private readonly IClock _clock;
@@ -61,9 +60,9 @@ internal sealed class MessageStore : IMessageSink
         (_freeSpace, _freeBytes) = (new FreeSpaceProbe(port.Storage), port.Storage.FreeBytes);
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
-        Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax, hasPlaces: true));
-        _reclaimer = new SegmentReclaimer(replica, port, Writer.Places, disk) { Damaged = NoteDamaged };
-        _large = new LargeBatches(replica, port, state, _reclaimer);
+        Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax, options.Incarnation));
+        Reclaimer = new SegmentReclaimer(replica, port, Writer.Places, trimmed, disk) { Damaged = NoteDamaged };
+        _large = new LargeBatches(replica, port, state, this);
         _pieces = new PieceWriter(Writer);
         _writeBack = new MessageWriteBack(Writer.Files, disk, port.WriteBackBytes);
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer.Files, disk);
@@ -76,7 +75,7 @@ internal sealed class MessageStore : IMessageSink
             else if (flushed.TryGetValue(key, out int bytes))
                 _held[key] = bytes;
         }
-        // Reading all lists would delay the start, so the scrub compares the lengths of their extents.
+        // Reading all places would delay the start, so the scrub compares the lengths of their extents.
         HashSet<ExtentKey> withPlaces = [.. Writer.Places.Use.Unread];
         foreach ((ExtentKey key, int bytes) in flushed.Where(listed => !state.IsTrimmed(listed.Key)))
         {
@@ -95,6 +94,9 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Only for work that <see cref="TopicDisk"/> runs.</summary>
     public ExtentWriter Writer { get; }
+
+    /// <summary>Knows and bounds the space of linked segments.</summary>
+    public SegmentReclaimer Reclaimer { get; }
 
     /// <summary>Extents that no source could complete. Their valid batches are served all the same.</summary>
     public HashSet<ExtentKey> Incomplete { get; } = [];
@@ -132,7 +134,7 @@ internal sealed class MessageStore : IMessageSink
     public bool IsShortOfSpace => !HasFree(_port.ReserveBytes);
 
     /// <summary>Whether files are about to be deleted.</summary>
-    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || _reclaimer.IsFreeing;
+    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || Reclaimer.IsFreeing;
 
     /// <summary>Whether it has no files, and nothing to do.</summary>
     public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
@@ -256,10 +258,10 @@ internal sealed class MessageStore : IMessageSink
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
             Write();
-        if (_reclaimer.IsDue(now))
+        if (Reclaimer.IsDue(now))
         {
-            LogIndex stored = Cache.FirstUnwritten is { IsKnown: true } waiting ? waiting.Index : applied;
-            _reclaimer.Begin(now, stored, IsShortOfSpace, mayCopy: !_trimmed.IsPacing);
+            LogIndex current = Cache.FirstUnwritten is { IsKnown: true } waiting ? waiting.Index : applied;
+            Reclaimer.Begin(current, FreeBytes, IsShortOfSpace);
         }
     }
 
@@ -302,7 +304,7 @@ internal sealed class MessageStore : IMessageSink
             }
             cut.ForEach(NoteDamaged);
             if (Array.Exists(pieces, piece => piece.InLog is not null))
-                _reclaimer.NoteUse();
+                Reclaimer.NoteUse();
             if (hasRoom)
             {
                 Cache.NoteWritten(pieces);

@@ -26,6 +26,11 @@ internal static partial class TopicLog
         "cannot write messages, because the disk is full; the log keeps them. Make room, and it resumes")]
     public static partial void MessagesWithoutRoom(this ILogger logger, NodeId node);
 
+    [LoggerMessage(4483, LogLevel.Warning,
+        "cannot give back up to {WastedMiB} MiB of removed data, because the disk has no room to copy the messages "
+            + "between them. Make {NeededMiB} MiB of room, and it resumes")]
+    public static partial void ReclaimNeedsRoom(this ILogger logger, NodeId node, long wastedMiB, long neededMiB);
+
     [LoggerMessage(4404, LogLevel.Information, "fetches {Bytes} bytes of messages before it installs the snapshot")]
     public static partial void FetchesMessages(this ILogger logger, NodeId node, long bytes);
 

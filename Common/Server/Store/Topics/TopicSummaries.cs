@@ -23,6 +23,8 @@ internal static class TopicSummaries
             AtReserve = store.IsShortOfSpace,
             RoomBytes = (ulong)Math.Max(
                 0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
+            LinkedBytes = (ulong)store.Reclaimer.UsedBytes,
+            LinkedWasteBytes = (ulong)store.Reclaimer.WastedBytes,
             FetchedFiles = (ulong)fetchedFiles,
             Topics = (uint)state.Topics.Count,
             Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),

@@ -120,6 +120,9 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         }
     }
 
+    /// <summary>By how much the free space may fall before files go that a Logger waits for.</summary>
+    public long SpareOf(long freeBytes) => freeBytes - _bytes - (ReservesFree * port.ReserveBytes);
+
     /// <summary>Takes out the oldest file, if it may be deleted.</summary>
     /// <param name="durable">The last index that a restart applies again.</param>
     /// <param name="nowMicros">Monotonic time.</param>
@@ -131,7 +134,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         IsPacing = false;
         if (index > durable && !TopicMutants.FilesGoBeforeTrimIsDurable)
             return null;
-        bool hasRoom = Count <= CountMax && freeBytes - _bytes > ReservesFree * port.ReserveBytes;
+        bool hasRoom = Count <= CountMax && SpareOf(freeBytes) > 0;
         if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))
             return null;
         IsPacing = hasRoom && !isShortOfSpace && !TryPace(extent, nowMicros);

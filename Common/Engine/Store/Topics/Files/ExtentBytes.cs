@@ -21,8 +21,8 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
         List<BatchPlace> places = BatchPlace.ReadList(storage, key) ?? [];
         Dictionary<SegmentLink, long> lengths = places.Select(place => place.Link).Distinct()
             .ToDictionary(link => link, link => LengthOf(storage, link.FileName));
-        return BatchPlace.Reach(
-            LengthOf(storage, key.FileName), places.Where(place => place.SegmentEnd <= lengths[place.Link]));
+        BatchPlace? lost = places.Find(place => place.SegmentEnd > lengths[place.Link] && !IsInFile(place));
+        return Math.Min(BatchPlace.Reach(LengthOf(storage, key.FileName), places), lost?.Position ?? long.MaxValue);
     }
 
     /// <summary>The length of a file; 0 if it is missing.</summary>
@@ -108,6 +108,13 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
     {
         _segment?.File.Dispose();
         _segment = null;
+    }
+
+    // A power failure can bring back a place whose batch was copied, and whose segment is gone.
+    private bool IsInFile(BatchPlace place)
+    {
+        Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
+        return ReadFile(place.Position, header) == header.Length && header.SequenceEqual(place.Header);
     }
 
     private IStorageFile Open(SegmentLink link)

@@ -8,11 +8,12 @@ internal sealed class ExtentWriter : IDisposable
     /// <summary>Opens no file yet.</summary>
     /// <param name="storage">The folder.</param>
     /// <param name="openMax">See <see cref="UnsyncedFiles"/>.</param>
-    /// <param name="hasPlaces">Whether it is the folder of a replica, which may leave batches in its log.</param>
-    public ExtentWriter(IStorage storage, int openMax = 0, bool hasPlaces = false)
+    /// <param name="incarnation">That of a replica; null for any other folder, which has no places.</param>
+    public ExtentWriter(IStorage storage, int openMax = 0, ulong? incarnation = null)
     {
         Files = new UnsyncedFiles(storage, openMax);
-        Places = new PlaceWriter(Files, new SegmentUse(hasPlaces ? storage.List() : []));
+        var use = new SegmentUse(incarnation is null ? [] : storage.List());
+        Places = new PlaceWriter(Files, use, (uint)(incarnation ?? 0));
     }
 
     /// <summary>The folder.</summary>

@@ -15,8 +15,18 @@ internal sealed record LoggedBatch(int Position, byte[] Header, LogPosition Sour
 /// A list may reach the disk at any time. So a place is added only when its record and its link are durable, and it
 /// is dropped only when the message file durably has its batch.
 /// </remarks>
-internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use)
+/// <param name="files">The open files of the folder.</param>
+/// <param name="use">Gets each change of a list.</param>
+/// <param name="firstNumber">
+/// Of links. It differs between replicas, or a copy of another's folder would write through a link into this log.
+/// </param>
+internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use, uint firstNumber)
 {
+    private volatile bool _hasLinkFailed;
+
+    /// <summary>Whether the last attempt to link a segment has failed. Any thread may ask.</summary>
+    public bool HasLinkFailed => _hasLinkFailed;
+
     /// <summary>Which segments the lists name.</summary>
     public SegmentUse Use => use;
 
@@ -24,6 +34,9 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use)
 
     /// <summary>The places of an extent, ordered by position.</summary>
     public List<BatchPlace> Of(ExtentKey key) => (use.HasList(key) ? BatchPlace.ReadList(Storage, key) : null) ?? [];
+
+    /// <summary>Whether another process has removed the list of an extent.</summary>
+    public bool IsListLost(ExtentKey key) => use.HasPlaces(key) && ExtentBytes.LengthOf(Storage, key.ListName) == 0;
 
     /// <summary>Lists batches instead of writing them.</summary>
     /// <param name="key">The extent.</param>
@@ -95,20 +108,35 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use)
 
     /// <summary>
     /// Drops the places whose batches the message file has, too, as after a copy from a backup. A damaged segment would
-    /// otherwise hide them.
+    /// otherwise hide them. A list that cannot be read is deleted if the file has the whole extent.
     /// </summary>
-    public void PreferFile(ExtentKey key)
+    public void PreferFile(ExtentPrefix whole)
     {
+        ExtentKey key = whole.Key;
         if (!use.HasList(key) || !Storage.Exists(key.FileName))
             return;
-        using var bytes = new ExtentBytes(Storage, key);
-        Move(key, Of(key), (place, into) => bytes.ReadFile(place.Position, into) == into.Length);
+        using var bytes = new ExtentBytes(Storage, key, isCold: true);
+        if (BatchPlace.ReadList(Storage, key) is { } places)
+        {
+            Move(key, places, (place, into) => bytes.ReadFile(place.Position, into) == into.Length);
+            return;
+        }
+        byte[] content = new byte[whole.Bytes];
+        if (ExtentPrefix.Empty(key).Extend(content.AsSpan(0, bytes.ReadFile(0, content))) != whole)
+            return;
+        files.Sync(key.FileName);
+        files.SyncNames();
+        Delete(key);
     }
 
     /// <summary>See <see cref="ExtentWriter.Adopt"/>.</summary>
     public void Adopt(ExtentKey key)
     {
         files.Close(key.ListName);
+        if (Storage.Exists(key.ListName))
+            files.Open(key.ListName);
+        else
+            use.Forget(key);
         if (BatchPlace.ReadSlots(Storage, key) is not { Length: > 0 } slots)
             return;
         use.Count(key, BatchPlace.Parse(slots));
@@ -179,11 +207,12 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use)
     // Asks the file system each time, because the link may have been removed, or replaced by a copy.
     private SegmentLink? TryLink(LogPosition source)
     {
-        var link = new SegmentLink(source.SegmentFirst, 0);
+        var link = new SegmentLink(source.SegmentFirst, firstNumber);
         LinkOutcome outcome;
         while ((outcome = Storage.Link(source.Storage, source.SegmentName, link.FileName)) == LinkOutcome.NameTaken)
             link = link with { Number = link.Number + 1 };
-        if (outcome == LinkOutcome.Failed)
+        _hasLinkFailed = outcome == LinkOutcome.Failed;
+        if (_hasLinkFailed)
             return null;
         LinkedSegment segment = use.Of(link);
         if (outcome == LinkOutcome.Created || !segment.IsSynced)

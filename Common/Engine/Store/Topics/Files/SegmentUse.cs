@@ -28,12 +28,14 @@ internal sealed class SegmentUse
     public bool IsEmpty => _segments.Count + _unread.Count == 0;
 
     /// <summary>The segments whose users are all known.</summary>
-    public IEnumerable<LinkedSegment> Counted =>
-        _segments.Values.Where(segment => !segment.IsInherited || _unread.Count == 0
-            || TopicMutants.UnreadListsIgnored);
+    public IEnumerable<LinkedSegment> Counted => _segments.Values.Where(
+        segment => !segment.IsInherited || _unread.Count == 0 || TopicMutants.UnreadListsIgnored);
 
     /// <summary>Whether an extent has a list.</summary>
     public bool HasList(ExtentKey key) => _byExtent.ContainsKey(key) || _unread.Contains(key);
+
+    /// <summary>Whether places of an extent were counted.</summary>
+    public bool HasPlaces(ExtentKey key) => _byExtent.GetValueOrDefault(key) is [_, ..];
 
     /// <summary>The entry of a link, which is made if there is none.</summary>
     public LinkedSegment Of(SegmentLink link) =>

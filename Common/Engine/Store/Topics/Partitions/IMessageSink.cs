@@ -31,9 +31,9 @@ internal interface IMessageSink
 
 /// <summary>Where a record has the messages of a batch, byte for byte. It is no part of the replicated state.</summary>
 /// <param name="Index">The record.</param>
-/// <param name="Distance">How far before its end they begin, since a command ends its record; 0: unknown.</param>
-internal readonly record struct BatchSource(LogIndex Index, int Distance)
+/// <param name="BytesToEnd">How far before its end they begin, since a command ends its record; 0: unknown.</param>
+internal readonly record struct BatchSource(LogIndex Index, int BytesToEnd)
 {
     /// <summary>Whether it names a place.</summary>
-    public bool IsKnown => Distance > 0;
+    public bool IsKnown => BytesToEnd > 0;
 }

@@ -162,7 +162,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 messages = Skip(messages, (int)result.Skipped, out batch);
         }
         result.Offset = partition.End;
-        state.Append(partition, messages, batch, timeMicros, new(index, all.DistanceOf(messages)));
+        state.Append(partition, messages, batch, timeMicros, new(index, all.BytesToEnd(messages)));
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
     }
@@ -179,7 +179,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             {
                 BatchSummary part = batches.Dequeue();
                 if (outcome.Verdict == KafkaBatchResult.Types.Verdict.Appended)
-                    state.Append(partition, rest[..part.Length], part, timeMicros, new(index, all.DistanceOf(rest)));
+                    state.Append(partition, rest[..part.Length], part, timeMicros, new(index, all.BytesToEnd(rest)));
                 rest = rest[part.Length..];
                 left -= part.Count;
             }

@@ -362,7 +362,8 @@ internal sealed class TopicState
         }
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
         uint checksum = BatchFrame.WriteHeader(header, extent.Key, partition.End, batch.Count, timeMicros, messages);
-        Sink?.NoteSource(source);
+        // Compaction needs the space of a partition back at once, and soon rewrites its batches anyway.
+        Sink?.NoteSource(partition.Topic.IsCompacted ? default : source);
         Sink?.Append(extent.Key, extent.Bytes, header, messages);
         if (KeepsOldestExtents)
             extent.NoteTimes(batch, timeMicros);

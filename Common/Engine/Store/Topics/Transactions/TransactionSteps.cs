@@ -112,7 +112,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         };
         foreach (BatchSummary part in parts)
         {
-            var source = new BatchSource(index, all.DistanceOf(messages));
+            var source = new BatchSource(index, all.BytesToEnd(messages));
             Table.Stage(id, new StagedEntry(info, messages[..part.Length], part) { Source = source });
             messages = messages[part.Length..];
             info.BatchCount = 0;
