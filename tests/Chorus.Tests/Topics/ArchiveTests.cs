@@ -64,7 +64,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
-    public void A_reader_with_the_id_from_before_a_growth_is_told_the_new_one()
+    public void A_reader_with_the_id_from_before_a_growth_is_told_that_there_is_a_new_one()
     {
         Archive logger = Open("a");
         Publish(3);
@@ -74,7 +74,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         TopicPage page = Fetch(logger, new() { TopicId = before });
 
-        Assert.Equal((PageState.NoTopic, _state.Find("orders")!.Id), (page.State, page.TopicId));
+        Assert.Equal((PageState.NoTopic, true), (page.State, page.Renumbered));
     }
 
     [Fact]

@@ -8,6 +8,7 @@ public sealed class LoggerTierTests : ITopicServers
 {
     private long _nowMs;
     private long _listedAtMs;
+    private bool _hasSoughtLeader;
     private TopicPage _page = new() { State = TopicPage.Types.State.Trimmed, First = 1 };
 
     long ITopicServers.NowMs => _nowMs;
@@ -31,13 +32,17 @@ public sealed class LoggerTierTests : ITopicServers
     }
 
     [Theory]
-    [InlineData(0, true)]
-    [InlineData(7, false)]
-    public async Task An_unknown_topic_is_a_gap_unless_the_Logger_has_it_under_a_newer_id(ulong newerId, bool isGap)
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task An_unknown_topic_is_a_gap_unless_the_Logger_has_it_under_a_newer_id(bool isRenumbered)
     {
-        _page = new TopicPage { State = TopicPage.Types.State.NoTopic, TopicId = newerId };
+        _page = new TopicPage { State = TopicPage.Types.State.NoTopic, Renumbered = isRenumbered };
+        var partition = new TieredPartition(this) { Loggers = new LoggerTier(this), Others = this };
 
-        Assert.Equal(isGap, await SucceedsAsync(new LoggerTier(this), neededMs: 0));
+        ReadResult read = await partition.ReadAsync(new TopicFetch(), default);
+
+        Assert.Equal(isRenumbered ? ReadOutcome.Wait : ReadOutcome.Gap, read.Outcome);
+        Assert.Equal(isRenumbered, _hasSoughtLeader);
     }
 
     Task ITopicServers.DelayAsync(long ms, CancellationToken cancellation)
@@ -61,7 +66,11 @@ public sealed class LoggerTierTests : ITopicServers
 
     ValueTask<string[]?> ITopicServers.LoggersAsync(CancellationToken cancellation) => new(["log0"]);
 
-    ValueTask ITopicServers.FindLeaderAsync(CancellationToken cancellation) => default;
+    ValueTask ITopicServers.FindLeaderAsync(CancellationToken cancellation)
+    {
+        _hasSoughtLeader = true;
+        return default;
+    }
 
     private async Task<bool> SucceedsAsync(LoggerTier loggers, long neededMs)
     {

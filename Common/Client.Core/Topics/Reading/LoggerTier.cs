@@ -70,8 +70,7 @@ internal sealed class LoggerTier(ITopicServers servers)
     private static ulong? LacksUntil(ReadResult answer, ulong firstAtReplicas) => answer switch
     {
         { Outcome: ReadOutcome.Gap } => answer.Next,
-        // With an id, it has the topic under that newer one, which the replica does not know yet.
-        { Outcome: ReadOutcome.TopicGone, Page.Head.TopicId: 0 } => firstAtReplicas,
+        { Outcome: ReadOutcome.TopicGone, Page.Head.Renumbered: false } => firstAtReplicas,
         // A Logger that has copied nothing yet does not know where it will begin.
         { Outcome: ReadOutcome.AtEnd, Offset: TopicLimits.RangeOffset, Page.Head: { TopicId: not 0 } range }
             when range.First < range.End || range.End >= firstAtReplicas => range.First,
@@ -91,7 +90,7 @@ internal sealed class LoggerTier(ITopicServers servers)
             $"an object in the bucket of the Logger at {logger} is damaged; Client doctor names it",
         WaitCause.Download => $"the Logger at {logger} cannot read from its bucket yet; see its log",
         WaitCause.Damaged => $"the copy of the Logger at {logger} is damaged; see its log",
-        _ when answer.Outcome == ReadOutcome.TopicGone => "the topic has just changed, and the replica is behind",
+        _ when answer.Page.Head.Renumbered => "the topic has just changed, and the replica is behind",
         _ => $"the Logger at {logger} is catching up",
     };
 
@@ -115,9 +114,11 @@ internal sealed class LoggerTier(ITopicServers servers)
                 return answer with { Logger = logger, End = Math.Max(answer.End, trimmed.End) };
             isTopicUnknown |= answer.Outcome == ReadOutcome.TopicGone;
             WaitCause cause = answer.Outcome == ReadOutcome.Wait ? answer.Cause : WaitCause.Behind;
+            if (answer.Page.Head.Renumbered)
+                cause = WaitCause.Renumbered;
             if (LacksUntil(answer, trimmed.Next) is { } until)
                 result = result with { Next = Math.Min(result.Next, until) };
-            else if (result.Cause != WaitCause.Download)
+            else if (result.Cause is not (WaitCause.Download or WaitCause.Renumbered))
                 result = result.WaitFor(cause, ObstacleOf(logger, answer));
             // No other Logger can begin earlier.
             if (result.Next == 0)

@@ -41,6 +41,9 @@ internal enum WaitCause
 
     /// <summary>A Logger has yet to get the messages from its bucket.</summary>
     Download,
+
+    /// <summary>A Logger has the topic under a newer id than the replica.</summary>
+    Renumbered,
 }
 
 /// <summary>The result of a read. Only this type interprets the state of a <see cref="TopicPage"/>.</summary>

@@ -172,6 +172,9 @@ internal sealed class TieredPartition(IPageSource nearest)
             return trimmed;
         var exact = new TopicFetch(fetch) { TopicId = trimmed.Page.Head.TopicId };
         ReadResult read = await Loggers.ReadAsync(exact, trimmed, cancellation).ConfigureAwait(false);
+        // The nearest server may be a former leader that is cut off.
+        if (read.Cause == WaitCause.Renumbered && Others is not null)
+            await Others.FindLeaderAsync(cancellation).ConfigureAwait(false);
         if (read.Logger is { } logger && fetch.TopicId != 0)
             _logger = (logger, trimmed);
         return read;

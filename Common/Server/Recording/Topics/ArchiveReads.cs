@@ -100,7 +100,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             bool mayCome = topic is null && (!IsLoaded || fetch.TopicId > archive.LastId);
             return _page.Finish(mayCome
                 ? new TopicPage { Lagging = true }
-                : new TopicPage { State = PageState.NoTopic, TopicId = NewerIdOf(name, fetch.TopicId) });
+                : new TopicPage { State = PageState.NoTopic, Renumbered = IsEarlierId(name, fetch.TopicId) });
         }
         var rest = new TopicPage
         {
@@ -134,9 +134,9 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     private TopicInfo? FindTopic(string name, ulong id) => archive.Find(name, id)
         ?? ForgottenTopics().Where(topic => topic.Name == name && (id == 0 || topic.Id == id)).MaxBy(topic => topic.Id);
 
-    // A topic's files keep its first id. 0 unless the id is an earlier one of a topic that is here.
-    private ulong NewerIdOf(string name, ulong id) => archive.Topics.Concat(ForgottenTopics())
-        .FirstOrDefault(topic => topic.Name == name && topic.Files <= id && id < topic.Id)?.Id ?? 0;
+    // A topic's files keep its first id.
+    private bool IsEarlierId(string name, ulong id) => archive.Topics.Concat(ForgottenTopics())
+        .Any(topic => topic.Name == name && topic.Files <= id && id < topic.Id);
 
     private ArchivedPartition? FindPartition(TopicInfo topic, uint number)
     {
