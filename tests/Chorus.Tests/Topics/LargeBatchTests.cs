@@ -87,15 +87,31 @@ public sealed class LargeBatchTests : IDisposable
     [Fact]
     public void Waste_that_is_allowed_gives_way_before_publishes_are_refused()
     {
-        Start(segmentBytes: 64 << 10);
-        Publish(40, "a", "a", "a", "a", "a", "a", "b");
-        Delete("b");
+        // Only the headers are waste here, some two percent.
+        Start(segmentBytes: 256 << 10);
+        for (int i = 0; i < 200; i++)
+            _world.Do(MessageWorld.Publish("a", 7_000));
+        Publish(20, "a");
         Assert.Empty(Disk.Files);
 
-        LeaveFree(3 * MessageWorld.ReserveBytes);
+        LeaveFree(4 * _node.Log.SegmentBytes);
 
         _world.RunUntil(() => Summary.LinkedBytes < Summary.Bytes / 2);
         Assert.True(IsWhole);
+    }
+
+    [Fact]
+    public void Waste_goes_before_the_files_that_a_Logger_waits_for()
+    {
+        Start(loggers: ["log0"]);
+        Publish(200, "a");
+        string awaited = Assert.Single(Named(".places"));
+        LeaveFree((4 * MessageWorld.ReserveBytes) + (long)(Summary.Bytes - (Summary.LinkedWasteBytes / 2)));
+
+        Delete("a");
+
+        Assert.True(ExtentKey.TryParseList(awaited, out ExtentKey key));
+        Assert.Equal(200ul, ExtentReader.Verify(Disk, key, 1 << 20).End);
     }
 
     [Fact]
@@ -135,9 +151,10 @@ public sealed class LargeBatchTests : IDisposable
     }
 
     [Theory]
-    [InlineData(".segment")]
-    [InlineData(".places")]
-    public void A_lost_file_is_noticed_without_a_read_although_the_message_file_has_the_full_length(string suffix)
+    [InlineData(".segment", "removed")]
+    [InlineData(".places", "removed")]
+    [InlineData(".places", "emptied")]
+    public void A_lost_file_is_noticed_once_although_the_message_file_has_the_full_length(string suffix, string how)
     {
         Start();
         Publish(100, "a");
@@ -145,10 +162,12 @@ public sealed class LargeBatchTests : IDisposable
         // The scrub has then read everything, and rests for an hour.
         _world.Cluster.Run(6_000);
 
-        Disk.Delete(Named(suffix)[0]);
+        Disk.Damage(Named(suffix)[0], how);
 
         Assert.False(IsWhole);
         _world.RunUntil(() => IsWhole);
+        _world.Cluster.Run(1_500);
+        Assert.Single(_node.Heard.Warnings, line => line.Contains("damaged"));
     }
 
     [Fact]
@@ -187,9 +206,10 @@ public sealed class LargeBatchTests : IDisposable
 
     private void Start(
         int voters = 3, byte version = 7, long linkedMicrosMax = TimeSpan.MicrosecondsPerDay,
-        int segmentBytes = 16 << 10)
+        int segmentBytes = 16 << 10, string[]? loggers = null)
     {
-        _world = new MessageWorld(voters, new SnapshotOptions { EveryBytes = 8 << 10, KeepBytes = 0, KeepMicros = 0 })
+        var snapshots = new SnapshotOptions { EveryBytes = 8 << 10, KeepBytes = 0, KeepMicros = 0 };
+        _world = new MessageWorld(voters, snapshots, loggers: loggers)
         {
             LargeBatchBytes = LargeBytes,
             LinkedMicrosMax = linkedMicrosMax,

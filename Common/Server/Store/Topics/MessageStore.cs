@@ -254,7 +254,9 @@ internal sealed class MessageStore : IMessageSink
             return;
         long now = _clock.MonotonicMicros;
         _writeBack.Work(now);
-        while (_trimmed.Count > 0 && _trimmed.TakeDeletable(durable, now, FreeBytes, IsShortOfSpace) is { } key)
+        // A file that a Logger waits for must not go for space that linked segments only waste.
+        while (_trimmed.Count > 0
+            && _trimmed.TakeDeletable(durable, now, Reclaimer.ReachableOf(FreeBytes), IsShortOfSpace) is { } key)
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
             Write();

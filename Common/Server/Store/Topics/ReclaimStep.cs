@@ -21,9 +21,8 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
     /// <summary>Retention empties the oldest segments by itself, so copying from those would be in vain.</summary>
     public const int WastedSegments = 2;
 
-    // A segment is copied only for a gain of this fraction of its length, and of the second while publishes wait.
-    private const double GainMin = 1.0 / 16;
-    private const double UrgentGainMin = 1.0 / 512;
+    // A segment is copied only for a gain of this fraction of its length. The headers of records take less.
+    private const double GainMin = 1.0 / 512;
 
     // With more segments to give back, the pauses become shorter, so that it keeps up with any load.
     private const int BacklogSegments = 16;
@@ -67,6 +66,12 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
     /// <summary>See <see cref="SegmentReclaimer.WastedBytes"/>.</summary>
     public long WastedBytes { get; private set; }
 
+    /// <summary>The free space if all of that were given back, as far as copies are worthwhile.</summary>
+    public long ReachableFreeBytes { get; private set; }
+
+    /// <summary>Whether these numbers are incomplete, as after a start.</summary>
+    public bool IsCounting { get; private set; }
+
     /// <summary>Whether the waste is twice what a disk with enough space allows.</summary>
     public bool IsOverwhelmed { get; private set; }
 
@@ -94,11 +99,15 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
         double allowedBytes = (WastedShare * ended.Sum(segment => segment.UsedBytes)) + (WastedSegments * segmentBytes);
         IsOverwhelmed = pinnedBytes > 2 * allowedBytes;
         allowedBytes = IsShortOfSpace ? 0 : Math.Clamp(SpareBytes, 0, allowedBytes);
-        double gainMin = IsShortOfSpace ? UrgentGainMin : GainMin;
+        LinkedSegment[] wasteful = [.. ended.Where(segment => segment.WastedBytes > GainMin * segment.Length)];
+        ReachableFreeBytes = port.Storage.FreeBytes + wasteful.Sum(segment => segment.WastedBytes);
+        IsCounting |= ended.Any(segment => segment.Length is null);
+        if (IsCounting)
+            PauseMicros = 0;
 
         long movedBytes = DeleteUnused();
         if (movedBytes == 0 && MayCopy && pinnedBytes > allowedBytes)
-            movedBytes = CopyFromEmptiest([.. ended.Where(segment => segment.WastedBytes > gainMin * segment.Length)]);
+            movedBytes = CopyFromEmptiest(wasteful);
         HasFreed = movedBytes > 0;
         if (movedBytes == 0 && MayCopy)
             movedBytes = OldCopySlowdown * CopyFromEmptiest([.. ended.Where(IsOld)]);
@@ -121,7 +130,7 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
             if (places.Recount(key) is null)
                 Damaged.Add(key);
             else
-                PauseMicros = 0;
+                IsCounting = true;
         }
     }
 

@@ -41,6 +41,14 @@ internal sealed class SegmentReclaimer(
     /// </summary>
     public bool AllowsMore(long freeBytes) => _last is not { IsOverwhelmed: true } && SpareOf(freeBytes) > 0;
 
+    /// <summary>The free space that it can bring about; unlimited while a start has not counted the waste.</summary>
+    public long ReachableOf(long freeBytes) => _last switch
+    {
+        _ when !_isWanted => freeBytes,
+        { IsCounting: false } => Math.Max(freeBytes, _last.ReachableFreeBytes),
+        _ => long.MaxValue,
+    };
+
     /// <summary>A batch may have been left in its segment.</summary>
     public void NoteUse() => _isWanted = true;
 

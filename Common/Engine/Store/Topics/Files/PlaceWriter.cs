@@ -133,15 +133,17 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use, uint firs
     public void Adopt(ExtentKey key)
     {
         files.Close(key.ListName);
-        if (Storage.Exists(key.ListName))
-            files.Open(key.ListName);
-        else
+        if (!Storage.Exists(key.ListName))
+        {
             use.Forget(key);
-        if (BatchPlace.ReadSlots(Storage, key) is not { Length: > 0 } slots)
+            return;
+        }
+        IStorageFile file = files.Open(key.ListName);
+        if (BatchPlace.ReadSlots(Storage, key) is not { } slots)
             return;
         use.Count(key, BatchPlace.Parse(slots));
         // After a failed sync the page cache may show slots that the disk lacks, and no later sync would write them.
-        files.Open(key.ListName).Write(0, slots);
+        file.Write(0, slots);
     }
 
     /// <summary>Counts the places of a list again, and deletes it if all were dropped.</summary>
