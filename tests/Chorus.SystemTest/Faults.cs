@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Chorus.Common.Client;
 
 namespace Chorus.SystemTest;
@@ -104,7 +103,7 @@ internal sealed class Faults(Run run, World world)
         Node copied = await cluster.FollowerAsync(_random);
         string copy = Path.Combine(copied.Disk, "copy");
         await copied.Server.KillAsync();
-        await ToolAsync("cp", "-R", copied.Data, copy);
+        await world.Programs.ToolAsync("cp", "-R", copied.Data, copy);
         copied.Start();
         await cluster.HealthyAsync();
         Node leader = cluster.Nodes.Where(node => node != copied).ElementAt(_random.Next(2));
@@ -139,7 +138,7 @@ internal sealed class Faults(Run run, World world)
         string file = Path.Combine(node.Data, "slots");
         node.Server.AllowExit();
         // Leaves the superblocks. File.OpenHandle would ask for a lock that the server holds.
-        await ToolAsync("dd", "if=/dev/null", $"of={file}", "bs=8192", "seek=1");
+        await world.Programs.ToolAsync("dd", "if=/dev/null", $"of={file}", "bs=8192", "seek=1");
         await run.UntilAsync($"{node.Name} notices that its slot file was cut", () => !node.Server.IsRunning);
         Run.Expect(node.Server.Output.Contains(file), $"{node.Name} does not name the file:\n{node.Server.Tail()}");
         File.Delete(file);
@@ -172,7 +171,7 @@ internal sealed class Faults(Run run, World world)
     private async Task FullDiskAsync()
     {
         Node node = world.Kv.Nodes[0];
-        if (!File.Exists(Path.Combine(node.Disk, "small")))
+        if (!node.HasSmallDisk)
         {
             run.Say("  skipped: this user may not mount a small file system");
             return;
@@ -209,13 +208,5 @@ internal sealed class Faults(Run run, World world)
         {
             // Full.
         }
-    }
-
-    private async Task ToolAsync(string tool, params string[] arguments)
-    {
-        Process process = world.Programs.Start(tool, arguments);
-        string errors = await process.StandardError.ReadToEndAsync();
-        await process.WaitForExitAsync();
-        Run.Expect(process.ExitCode == 0, $"{tool} failed: {errors}");
     }
 }

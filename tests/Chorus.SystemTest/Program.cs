@@ -24,7 +24,9 @@ var run = new Run(
     onlyFaults: args[4].Split(',', StringSplitOptions.RemoveEmptyEntries), python: args[5])
 {
     IsSharded = args[6] is "sharded" or "kafka-sharded",
-    HasKafka = args[6] is "kafka" or "kafka-sharded" or "streamiz" or "transactions" or "streamiz-transactions",
+    HasKafka = args[6] is "kafka" or "kafka-sharded" or "streamiz" or "transactions" or "streamiz-transactions"
+        or "large-batches",
+    HasLargeBatches = args[6] == "large-batches",
     HasStreamiz = args[6] is "streamiz" or "streamiz-transactions",
     HasTransactions = args[6] is "transactions" or "streamiz-transactions",
     HasTopics = args[6] == "topics",

@@ -56,6 +56,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether Streamiz uses transactions, or else <see cref="TransactionScenario"/> runs.</summary>
     public bool HasTransactions { get; init; }
 
+    /// <summary>Whether <see cref="LargeBatchScenario"/> runs.</summary>
+    public bool HasLargeBatches { get; init; }
+
     /// <summary>Whether <see cref="TimerScenario"/> runs.</summary>
     public bool HasTimers { get; init; }
 
@@ -69,7 +72,8 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     public bool IsUnattended { get; init; }
 
     /// <summary>Whether the ports do without TLS and tokens.</summary>
-    public bool HasPlainPorts => HasBucket || HasStreamiz || HasTransactions || (HasKafka && seed % 2 == 0);
+    public bool HasPlainPorts =>
+        HasBucket || HasStreamiz || HasTransactions || HasLargeBatches || (HasKafka && seed % 2 == 0);
 
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }

@@ -32,6 +32,7 @@ internal sealed class Scenario(Run run, World world)
                 run.Soak is { } soak ? new SoakScenario(run, world.Programs, soak).PlayAsync
                 : run.HasStreamiz ? new StreamizScenario(run, world).PlayAsync
                 : run.HasTransactions ? new TransactionScenario(run, world).PlayAsync
+                : run.HasLargeBatches ? () => LargeBatchScenario.PlayAsync(run, world.Programs, world.Kv)
                 : run.HasKafka ? new KafkaScenario(run, world).PlayAsync
                 : run.IsUnattended ? () => UnattendedScenario.PlayAsync(run, world)
                 : run.HasBucket ? new BucketScenario(run, world).PlayAsync

@@ -46,6 +46,8 @@ internal sealed class Node
     /// <summary>The folder around the data directory; scripts/system-test may mount a small disk there.</summary>
     public string Disk { get; }
 
+    public bool HasSmallDisk => File.Exists(Path.Combine(Disk, "small"));
+
     public string Data => Path.Combine(Disk, "data");
 
     public string Port { get; }
@@ -70,8 +72,9 @@ internal sealed class Node
 
     public void Start(params string[] more) => Server.Start([.. _flags, .. more]);
 
-    public void StartKeepingLog() =>
-        Server.Start(_flags.Select((flag, i) => i > 0 && _flags[i - 1] == "-keep" ? "2G" : flag));
+    public void StartKeepingLog() => StartWithLarge("-keep");
+
+    public void StartWithoutSnapshots() => StartWithLarge("-snapshot");
 
     /// <summary>Starts a process that the cluster is expected to refuse.</summary>
     public void StartDoomed() => Server.Start(_flags, mayExit: true);
@@ -81,4 +84,7 @@ internal sealed class Node
         await Server.KillAsync();
         Directory.Delete(Data, recursive: true);
     }
+
+    private void StartWithLarge(string size) =>
+        Server.Start(_flags.Select((flag, i) => i > 0 && _flags[i - 1] == size ? "2G" : flag));
 }

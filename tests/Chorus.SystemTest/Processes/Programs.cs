@@ -122,6 +122,17 @@ internal sealed class Programs(Run run) : IDisposable
         return output;
     }
 
+    /// <summary>Runs a program of the system, which must succeed, and returns its output.</summary>
+    public async Task<string> ToolAsync(string tool, params string[] arguments)
+    {
+        Process process = Start(tool, arguments);
+        Task<string> text = process.StandardOutput.ReadToEndAsync();
+        string errors = await process.StandardError.ReadToEndAsync();
+        await process.WaitForExitAsync();
+        Run.Expect(process.ExitCode == 0, $"{tool} failed: {errors}");
+        return await text;
+    }
+
     public void Dispose()
     {
         lock (_started)

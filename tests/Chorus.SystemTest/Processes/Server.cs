@@ -27,15 +27,10 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
     public Task<string> Text { get; private set; } = Task.FromResult("");
 
     /// <summary>What the last process has written to standard error.</summary>
-    public string Output
-    {
-        get
-        {
-            using var file = new FileStream(OutputFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
-            file.Position = _outputStart;
-            return new StreamReader(file).ReadToEnd();
-        }
-    }
+    public string Output => ReadOutput(_outputStart);
+
+    /// <summary>The same for all its processes.</summary>
+    public string WholeOutput => ReadOutput(0);
 
     private string OutputFile => Path.Combine(run.Folder, $"{name}.out");
 
@@ -82,6 +77,13 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
     public static void Thaw(int process) => _ = Kill(process, Signals.Continue);
 
     public string Tail() => string.Join('\n', Output.Split('\n').TakeLast(12));
+
+    private string ReadOutput(long position)
+    {
+        using var file = new FileStream(OutputFile, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
+        file.Position = position;
+        return new StreamReader(file).ReadToEnd();
+    }
 
     private void Signal(int signal) => _ = Kill(_process!.Id, signal);
 

@@ -9,6 +9,9 @@ internal sealed class Soak(string[] settings)
 
     public bool ChangesMembers => Name == "membership";
 
+    /// <summary>Whether a stream of large messages runs beside the load on keys.</summary>
+    public bool HasStream => Name == "kill" && this["program"] == "Kvstore";
+
     /// <summary>Servers run as a user starts them, unless new members are to need a snapshot.</summary>
     public string[] ServerFlags => ChangesMembers ? ["-snapshot", "1M", "-keep", "1M", "-keepfor", "2"] : [];
 

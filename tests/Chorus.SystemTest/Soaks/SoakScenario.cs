@@ -28,6 +28,8 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
         await run.AllAsync(_clusters.Select(cluster => cluster.StartAsync()));
         Array.ForEach(loggers, logger => logger.Start());
         await run.AllAsync(loggers.Select(logger => logger.CaughtUpAsync()));
+        await using var store = new KeyValueStore(First.Options with { Timeout = Run.Deadline });
+        NumberedStream? stream = soak.HasStream ? await CreateStreamAsync(store) : null;
         ClientLoad[] loads = [.. _clusters.Select(cluster => ClientLoad.Writes(run, programs, cluster, soak))];
         if (soak.ChangesMembers)
             loads = [.. loads, History("index"), History("lease")];
@@ -37,6 +39,8 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
             // Client load uses all slots of a DiskStorage.
             if (soak["program"] == "Kvstore")
                 callers.AddForEachProtocol(_model, First);
+            if (stream is not null)
+                callers.Repeat("the stream", pauseMs: 20, () => stream.PublishAsync());
             if (soak.Name == "doors")
                 await new DoorCounting(run, First, _counters).StartAsync(callers);
             await faults.PlayAsync();
@@ -56,6 +60,8 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
         run.Say("verifying");
         await run.AllAsync(_clusters.Select(cluster => cluster.EqualAsync()));
         await run.AllAsync([.. loads.Select(load => load.VerifyAsync()), VerifyModelAsync()]);
+        if (stream is not null)
+            await VerifyStreamAsync(stream);
         await run.AllAsync(loggers.Select(logger => logger.CaughtUpAsync(Run.Wrong)));
         await run.AllAsync(loggers.Select(logger => logger.VerifyAsync()));
         await run.AllAsync(_clusters.Select(cluster => VerifyLogsAsync(cluster, loggers)));
@@ -64,6 +70,27 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
 
     private ClientLoad History(string reads, string? name = null) =>
         ClientLoad.History(run, programs, First, soak, reads, $"history-{name ?? reads}");
+
+    private async Task<NumberedStream> CreateStreamAsync(KeyValueStore store)
+    {
+        await First.ClientAsync("command-version", "7", "-yes");
+        var stream = new NumberedStream(run, store, "stream");
+        await stream.CreateAsync();
+        return stream;
+    }
+
+    private async Task VerifyStreamAsync(NumberedStream stream)
+    {
+        await stream.VerifyAsync(First);
+        foreach (Node node in First.Nodes)
+        {
+            // A repair from the others would hide that a kill has lost messages.
+            Run.Expect(!node.Server.WholeOutput.Contains(LinkFaults.DamageReport), $"{node.Name} needed a repair");
+            int linked = LinkedBatch.At(node, stream).Length;
+            Run.Expect(linked > 0 || !OperatingSystem.IsLinux(), $"{node.Name} left no batch in its log", Run.Failed);
+            run.Say($"{node.Name} serves all {stream.Count} messages, {linked} of them from segments of its log");
+        }
+    }
 
     private async Task VerifyModelAsync()
     {

@@ -177,7 +177,7 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
 
     private Node? NodeWithSmallDisk()
     {
-        if (File.Exists(Path.Combine(cluster.Nodes[0].Disk, "small")))
+        if (cluster.Nodes[0].HasSmallDisk)
             return cluster.Nodes[0];
         run.Say("  skipped: this user may not mount a small file system");
         return null;
@@ -221,7 +221,8 @@ internal sealed class MessageFileFaults(Run run, Programs programs, Cluster clus
         await kv.SetAsync("ballast", new byte[500_000], run.Stop);
     }
 
-    // The first file of some partition of the orders, as far as all replicas have written it.
+    // The first file of some partition of the orders, as far as all replicas have written it. Their batches are
+    // too small to stay in the log, so the file has them all.
     private async Task<(string Name, byte[] Content)> OldFileAsync()
     {
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
