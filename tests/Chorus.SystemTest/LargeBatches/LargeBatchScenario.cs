@@ -19,6 +19,9 @@ internal sealed class LargeBatchScenario(
             run.Say("skipped: only on Linux do batches stay in the log");
             return;
         }
+        // On a tight disk, a replica writes every batch twice.
+        if (cluster.Nodes[0].HasSmallDisk)
+            await LinkedSpace.SetFreeSpaceAsync(programs, cluster.Nodes[0], bytes: 4L << 30);
         await cluster.StartAsync();
         await cluster.ClientAsync("command-version", "7", "-yes");
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
@@ -219,6 +222,6 @@ internal sealed class LargeBatchScenario(
     {
         foreach (NumberedStream stream in streams.All)
             await store.Topic(stream.Topic).DeleteAsync();
-        await new LinkedSpace(run, cluster, store).PlayAsync();
+        await new LinkedSpace(run, programs, cluster, store).PlayAsync();
     }
 }

@@ -7,7 +7,7 @@ namespace Chorus.SystemTest;
 /// Two topics share every segment, and the larger one is deleted. The leader, whose small disk they have filled, must
 /// take publishes again. The followers have plenty of room, and must still keep the bound of docs/limits.md.
 /// </summary>
-internal sealed class LinkedSpace(Run run, Cluster cluster, KeyValueStore store)
+internal sealed class LinkedSpace(Run run, Programs programs, Cluster cluster, KeyValueStore store)
 {
     private const long SegmentBytes = 64 << 20;
 
@@ -15,23 +15,34 @@ internal sealed class LinkedSpace(Run run, Cluster cluster, KeyValueStore store)
     private readonly NumberedStream _deleted = new(run, store, "deleted", largeBytes: 900_000);
     private readonly Node _leader = cluster.Nodes[0];
 
+    /// <summary>Resizes the small disk of a node.</summary>
+    public static Task SetFreeSpaceAsync(Programs programs, Node node, long bytes)
+    {
+        var disk = new DriveInfo(node.Disk);
+        long size = disk.TotalSize - disk.TotalFreeSpace + bytes;
+        // The old options may name a user id that is not valid in this namespace.
+        return programs.ToolAsync("mount", "--options-mode=ignore", "-o", $"remount,size={size}", node.Disk);
+    }
+
     public async Task PlayAsync()
     {
         await run.AllAsync(_kept.CreateAsync(), _deleted.CreateAsync());
+        await run.UntilClearAsync("the deletion alone would leave more than the bound", async () =>
+        {
+            for (int i = 0; i < 32; i++)
+                await run.AllAsync(_kept.PublishAsync(), _deleted.PublishAsync());
+            return cluster.Nodes.All(ExceedsBound) ? null : Usage();
+        });
         if (_leader.HasSmallDisk)
         {
+            await SetFreeSpaceAsync(programs, _leader, bytes: 320 << 20);
             await FillDiskAsync();
             await WriteKeysAsync();
             // The keys cause a cut of the log, which may have made some room.
             await FillDiskAsync();
         }
         else
-        {
             run.Say("  the disk is not filled: this user may not mount a small file system");
-            while (!WouldExceedBound())
-                await run.AllAsync(_kept.PublishAsync(16), _deleted.PublishAsync(16));
-        }
-        Run.Expect(WouldExceedBound(), $"the bound would hold without a copy: {Usage()}", Run.Failed);
         run.Say($"  before the deletion: {Usage()}");
 
         await store.Topic(_deleted.Topic).DeleteAsync(run.Stop);
@@ -56,8 +67,6 @@ internal sealed class LinkedSpace(Run run, Cluster cluster, KeyValueStore store)
     }
 
     private bool ExceedsBound(Node node) => LinkedBytes(node) > BoundBytes(node);
-
-    private bool WouldExceedBound() => cluster.Nodes[1..].All(ExceedsBound);
 
     private string Usage() => string.Join(", ", cluster.Nodes.Select(
         node => $"{node.Name} links {LinkedBytes(node) >> 20} MiB (bound {BoundBytes(node) >> 20})"));

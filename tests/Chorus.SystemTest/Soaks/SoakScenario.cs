@@ -40,7 +40,7 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
             if (soak["program"] == "Kvstore")
                 callers.AddForEachProtocol(_model, First);
             if (stream is not null)
-                callers.Repeat("the stream", pauseMs: 20, () => stream.PublishAsync());
+                callers.Repeat("the stream", pauseMs: 50, () => stream.PublishAsync());
             if (soak.Name == "doors")
                 await new DoorCounting(run, First, _counters).StartAsync(callers);
             await faults.PlayAsync();
