@@ -25,6 +25,13 @@ def build():
         subprocess.run([os.path.join(ROOT, "scripts", "build")], check=True, stdout=subprocess.DEVNULL, timeout=1800)
 
 
+def is_native():
+    """Whether the measured programs are native. Portable ones compile their hot code in their first seconds."""
+    with suppress(FileNotFoundError), open(os.path.join(BIN, "Kvstore"), "rb") as program:
+        return program.read(4) == b"\x7fELF"
+    return False
+
+
 def build_project(name, builds=True):
     """Builds a .NET project of bench/, and returns the command that runs it."""
     folder = os.path.join(ROOT, "bench", name)

@@ -1,5 +1,4 @@
 """Results that survive an interruption: one line of JSON for each measurement, and none is made twice."""
-import contextlib
 import json
 import os
 import platform
@@ -8,7 +7,7 @@ import subprocess
 import sys
 import time
 
-from replicas import BIN, ROOT, at_most
+from replicas import ROOT, at_most, is_native
 
 
 MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Kafka", "Bucket",
@@ -111,9 +110,6 @@ def surroundings():
         model = next((line.split(":", 1)[1].strip() for line in f if line.startswith("model name")), platform.machine())
     with open("/proc/meminfo") as f:
         memory = int(f.readline().split()[1]) / (1 << 20)
-    native = False
-    with contextlib.suppress(FileNotFoundError), open(os.path.join(BIN, "Kvstore"), "rb") as f:
-        native = f.read(4) == b"\x7fELF"
-    return {"commit": commit(), "native": native, "dirty": bool(output("git", "status", "--porcelain", "--", *MEASURED)),
+    return {"commit": commit(), "native": is_native(), "dirty": bool(output("git", "status", "--porcelain", "--", *MEASURED)),
             "time": time.strftime("%Y-%m-%d %H:%M %Z"), "kernel": platform.release(), "cpu": model,
             "cores": os.cpu_count(), "memory_gib": round(memory), "dotnet": output("dotnet", "--version")}
