@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from functools import partial
 
 import peers
+from replicas import is_native
 
 SHARED_CONNECTIONS = 16
 
@@ -25,8 +26,8 @@ class Load:
         return callers if self.connection_each else min(callers, SHARED_CONNECTIONS)
 
     def warm_s(self) -> float:
-        """Before each window. The .NET client compiles its hot methods meanwhile."""
-        return 2 if self.own_client else 0.3
+        """Before each window. A portable .NET client compiles its hot methods meanwhile."""
+        return 2 if self.own_client and not is_native() else 0.3
 
 
 @dataclass(frozen=True)
@@ -67,10 +68,11 @@ SETUPS = {
         peers.Hraft, [Load("hraft"), Load("hraft-each", connection_each=True)]),
     "dotnext": Setup(
         "DotNext", "TCP transport; its write-ahead log, subclassed so that followers flush before they confirm",
-        "dotnext", peers.DotNext, [Load("dotnext")], warm_s=6, start_s=3),
+        "dotnext", peers.DotNext, [Load("dotnext")], warm_s=20, start_s=3),
+    # On two cores, the JVMs have finished compiling after about 20 s of load.
     "zookeeper": Setup(
-        "ZooKeeper", "`setData`; only the JVM's quick compiler, since the optimizing one needs a longer run",
-        "zookeeper", peers.ZooKeeper, [Load("zookeeper")], warm_s=8, start_s=7),
+        "ZooKeeper", "`setData`; the JVM's optimizing compiler and parallel collector, 1 GiB of heap in huge pages",
+        "zookeeper", peers.ZooKeeper, [Load("zookeeper")], warm_s=25, start_s=7),
     "nats-sync": Setup(
         "NATS, sync", "a JetStream stream with `sync_interval: always`", "nats",
         partial(peers.Nats, sync=True), [Load("nats-sync")]),
@@ -95,6 +97,7 @@ class Ratio:
 DURABLE_PEERS = ["etcd", "hraft", "dotnext", "zookeeper", "nats-sync"]
 RATIOS = [
     Ratio("own client, to the best durable peer", "chorus", DURABLE_PEERS, {1: 2, 64: 5, 256: 6}),
+    Ratio("own client, to a peer that does not flush", "chorus", ["nats"], {}),
     Ratio("own client, a connection per caller", "chorus-each", ["hraft-each"], {256: 3}),
     Ratio("own client, both encrypted", "chorus-keys", ["etcd-tls"], {}),
     Ratio("the same generator, to the best durable peer", "chorus-loadgen", DURABLE_PEERS, {}),

@@ -122,11 +122,11 @@ def method(page: Page, store: Store, results: Results) -> None:
               "to the leader unless a row says otherwise. All peers are loaded by `bench/loadgen`, which costs less "
               "than a client library. Chorus is loaded by its own .NET client, with sessions, which favours the peers. "
               "The rows marked loadgen use the peers' generator, without sessions, and so compare the servers alone.")
-    page.table(["system", "version", "settings", "flushed before the response"], [
-        [setup.title, results.versions[name], setup.settings, "by a majority" if setup.durable else "no"]
+    page.table(["system", "version", "settings", "warm-up, s:", "flushed before the response"], [
+        [setup.title, results.versions[name], setup.settings, setup.warm_s, "by a majority" if setup.durable else "no"]
         for name, setup in SETUPS.items() if name in results.versions])
-    page.text("Such short windows say nothing about snapshots or compaction. ZooKeeper's figures are a lower bound, "
-              "and so are those of hashicorp/raft, which can use faster log stores than BoltDB.")
+    page.text("Such short windows say nothing about snapshots or compaction. hashicorp/raft has its usual log "
+              "store, BoltDB. Faster ones exist, so its figures are a lower bound.")
     if store.rows(part=FLOOR):
         page.text("The floor, `bench/floor.c`, sends only the messages and makes only the flushes of a replicated "
                   "write. It has no consensus, checksums, sessions or state.")

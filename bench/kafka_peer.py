@@ -38,7 +38,7 @@ JVM_SETTINGS = {
     "KAFKA_HEAP_OPTS": "-Xms2G -Xmx2G",
     # On few cores, the short pauses of Kafka's default collector cost more processor time than they save delay.
     # A compiler thread that ends would take its time out of compiling_seconds.
-    "KAFKA_JVM_PERFORMANCE_OPTS": "-XX:+UseParallelGC -XX:-UseDynamicNumberOfCompilerThreads",
+    "KAFKA_JVM_PERFORMANCE_OPTS": "-XX:+UseParallelGC -XX:+UseTransparentHugePages -XX:-UseDynamicNumberOfCompilerThreads",
     # Without this variable, the scripts open a port for JMX on all addresses.
     "KAFKA_JMX_OPTS": "-Dno.jmx",
 }
@@ -46,6 +46,7 @@ JVM_SETTINGS = {
 METADATA, CREATE_TOPICS, DELETE_TOPICS = (3, 4), (19, 2), (20, 1)
 # Kafka is warm when a round is this little faster than the best before it, and compiling takes this little of its CPU.
 WARM_GAIN, WARM_COMPILING = 0.05, 0.1
+WARM_ROUNDS = 2  # in a row, because one may be slow by chance
 WARM_SECONDS_MAX = 900
 IDLE_CORES, IDLE_SECONDS = 0.2, 0.5
 
@@ -151,6 +152,7 @@ class Kafka(peers.System):
         """Repeats a round of the same work until its rate is steady."""
         deadline = time.monotonic() + WARM_SECONDS_MAX
         best = math.inf
+        steady_rounds = 0
         while time.monotonic() < deadline:
             began, cpu, compiling = time.monotonic(), self.cpu(), self.compiling_seconds()
             run_round()
@@ -158,7 +160,9 @@ class Kafka(peers.System):
             share = (self.compiling_seconds() - compiling) / (self.cpu() - cpu)
             print(f"Kafka warms up: a round took {seconds:.1f} s, with {share:.0%} of its CPU for compiling",
                   file=sys.stderr, flush=True)
-            if seconds > best * (1 - WARM_GAIN) and share < WARM_COMPILING:
+            is_steady = seconds > best * (1 - WARM_GAIN) and share < WARM_COMPILING
+            steady_rounds = steady_rounds + 1 if is_steady else 0
+            if steady_rounds == WARM_ROUNDS:
                 return
             best = min(best, seconds)
         raise RuntimeError(f"Kafka's rate is not steady after {WARM_SECONDS_MAX} s; measure on an idle machine")

@@ -302,8 +302,7 @@ class ZooKeeper(Peer):
     protocol = "zookeeper"
     JARS = ("zookeeper", "zookeeper-jute", "slf4j-api", "slf4j-nop", "metrics-core", "snappy-java", "commons-io",
             "netty-*[a-z]")
-    # Only the quick compiler: the optimizing one would compete for the cores throughout a short run.
-    JVM_FLAGS = ("-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-XX:TieredStopAtLevel=1")
+    JVM_FLAGS = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+UseTransparentHugePages", "-XX:-UsePerfData")
 
     def launch(self) -> None:
         super().launch()

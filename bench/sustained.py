@@ -18,6 +18,8 @@ FLOOR = "floor"
 FLOOR_PORT = PORT + 440
 REST_SECONDS = 3
 MESSAGE_BYTES = 1024
+# Kafka warms up on streams of at most this size, because it compiles nothing while it waits for the disk.
+WARM_BYTES_MAX = 512 << 20
 
 
 class Floor(harness.Cluster):
@@ -88,12 +90,23 @@ def run_stream(cluster: harness.Cluster, broker: str, topic: str, load: str, tot
     }
 
 
+def run_kafka(variant: str, load: str, total_bytes: int) -> Result:
+    _, _, partitions, _ = streams.LOADS[load]
+    kafka = kafka_peer.cluster()
+    with kafka.topics(variant, partitions) as (topic,):
+        cpu, compiling = kafka.cpu(), kafka.compiling_seconds()
+        found = run_stream(kafka, kafka.address, topic, load, total_bytes)
+        # Only the raw results show this. It tells whether the warm-up was long enough.
+        return found | {"share of the CPU for compiling": (kafka.compiling_seconds() - compiling) / (kafka.cpu() - cpu)}
+
+
 def compare_streams(options: Options) -> None:
     if obstacle := streams.compile_client():
         print(f"skipped the long stream: {obstacle}", file=sys.stderr)
         return
     versions = runner.versions(options.old)
     total_bytes = 2 * options.mib << 20
+    loads = options.loads or ["1024"]
     has_floor = streams.compile_client("streamfloor") is None
     if not has_floor:
         print("skipped the floor: bench/streamfloor.c needs gcc on x64", file=sys.stderr)
@@ -107,9 +120,7 @@ def compare_streams(options: Options) -> None:
             with Floor("streamfloor") as floor:
                 return run_stream(floor, floor.start(), "events", load, total_bytes)
         if name not in versions:
-            kafka = kafka_peer.cluster()
-            with kafka.topics(name, partitions) as (topic,):
-                return run_stream(kafka, kafka.address, topic, load, total_bytes)
+            return run_kafka(name, load, total_bytes)
         with Replicas("sustained", programs=versions[name]) as cluster:
             cluster.start(doors=["-kafka"])
             cluster.run("topic", "create", "events", "-size", "none", "-partitions", partitions,
@@ -118,9 +129,13 @@ def compare_streams(options: Options) -> None:
             return found | {"the leader's largest resident size, MiB": harness.peak_rss_mb(cluster.leader)}
 
     def measure_loads(name: str) -> Result:
-        return {f"{load}: {figure}": value for load in options.loads or ["1024"] for figure, value in measure(name, load).items()}
+        return {f"{load}: {figure}": value for load in loads for figure, value in measure(name, load).items()}
 
-    names = [*versions, *([FLOOR] if has_floor else []), *kafka_peer.warm_variants(measure_loads)]
+    def warm_up(variant: str) -> None:
+        for load in loads:
+            run_kafka(variant, load, min(total_bytes, WARM_BYTES_MAX))
+
+    names = [*versions, *([FLOOR] if has_floor else []), *kafka_peer.warm_variants(warm_up)]
     runner.print_versions(runner.repeat(options, names, measure_loads))
 
 

@@ -3,11 +3,10 @@
 //
 //     DotNextKv NUMBER CLIENT-PORT FIRST-RAFT-PORT DIRECTORY
 //
-// It is compiled ahead of time and without run-time profiles, like Chorus: a short run must not measure the compiler.
+// It is precompiled only to start quickly. The runtime optimizes it by its profile during the warm-up.
 #:package DotNext.Net.Cluster@6.12.2
 #:property PublishAot=false
 #:property PublishReadyToRun=true
-#:property TieredPGO=false
 #:property InvariantGlobalization=true
 #:property NoWarn=DOTNEXT001
 
