@@ -15,6 +15,7 @@ HANDLERS = 1, 16, 256
 SMALL_MIB = 100
 IDLE_WORKERS = 1000
 PLAIN, KEYED, JETSTREAM = "Chorus", "Chorus, each job writes a key", "JetStream, sync_interval: always"
+OLD = {name: f"{name}, old version" for name in (PLAIN, KEYED)}
 
 
 class Generator:
@@ -53,22 +54,29 @@ def compare(options: Options, command: list[str], jetstream: Callable[[], Abstra
                 generator = Generator(command, target, options)
                 generator.fill(SMALL_MIB)
                 return generator.measure()
-        with Replicas("topics") as cluster:
+        with Replicas("topics", programs=versions["old version" if name in OLD.values() else "this version"]) as cluster:
             generator = chorus(command, cluster.start(), options)
             generator.fill(SMALL_MIB)
-            if name == PLAIN:
+            if name in (PLAIN, OLD[PLAIN]):
                 return generator.measure()
             keyed = chorus(command, cluster, options, "keys")
             return {f"{handlers}": keyed.work(handlers, SMALL_MIB)["rate"] for handlers in HANDLERS}
 
-    found = runner.repeat(options, [PLAIN, KEYED, *([JETSTREAM] if options.nats else [])], measure)
+    def rates(variant: str, title: str) -> runner.Results:
+        return found[variant].renamed({f"{handlers}": f"{title}: jobs a second, {handlers} at a time" for handlers in HANDLERS})
+
+    versions = runner.versions(options.old)
+    names = [PLAIN, KEYED, *(OLD.values() if options.old else []), *([JETSTREAM] if options.nats else [])]
+    found = runner.repeat(options, names, measure)
     bases = [found[JETSTREAM]] if options.nats else []
     titles = [f"{handlers}:" for handlers in HANDLERS]
     runner.print_table(["jobs a second, by handlers", *titles, *(f"ratio to JetStream, {title}" for _ in bases for title in titles)], (
         [name, *(own.spread(f"{handlers}") for handlers in HANDLERS),
          *(own.ratio(base, f"{handlers}") for base in bases for handlers in HANDLERS)] for name, own in found.items()))
     runner.print_table(["publish to handler, µs", "p50:", "p99:"], (
-        [name, own.spread("p50"), own.spread("p99")] for name, own in found.items() if name != KEYED))
+        [name, own.spread("p50"), own.spread("p99")] for name, own in found.items() if "p50" in own[0]))
+    if options.old:
+        runner.print_versions(*({"this version": rates(name, name), "old version": rates(old, name)} for name, old in OLD.items()))
 
 
 def backlogs(options: Options, command: list[str]) -> None:
@@ -107,5 +115,6 @@ def idle(options: Options, command: list[str]) -> None:
 
 def measure_all(options: Options, command: list[str], jetstream: Callable[[], AbstractContextManager[list[str]]]) -> None:
     compare(options, command, jetstream)
-    backlogs(options, command)
+    if options.mib != SMALL_MIB:
+        backlogs(options, command)
     idle(options, command)

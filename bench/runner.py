@@ -112,6 +112,10 @@ class Results(list[Result]):
     def spread(self, field: str, digits: int = 0, scale: float = 1) -> str:
         return spread((result[field] for result in self), digits, scale)
 
+    def renamed(self, titles: Mapping[str, str]) -> "Results":
+        """Only some fields, each under its title."""
+        return Results({title: result[field] for field, title in titles.items()} for result in self)
+
     def ratio(self, base: "Results", field: str, digits: int = 2) -> str:
         """To another variant, within each repeat."""
         return spread((own[field] / other[field] for own, other in zip(self, base) if other[field]), digits)
