@@ -44,6 +44,9 @@ internal sealed class KvstoreCommand
         0, TopicLimits.PartitionsMax);
     private readonly FlagOption<int> _kafkaGroupDelay = Flag.Milliseconds(
         "kafka-group-delay", "how long the first members of a Kafka consumer group wait for more", 3_000, 0, 600_000);
+    private readonly FlagOption<int> _kafkaGroupSession = Flag.Milliseconds(
+        "kafka-group-session", "how long a silent Kafka consumer with group.protocol=consumer keeps its partitions",
+        KafkaOptions.DefaultGroupSessionMs, KafkaGroupRules.SessionMsMin, KafkaGroupRules.SessionMsMax);
     private readonly FlagOption<bool> _history = Flag.Switch(
         "history", "serve trimmed messages at -kafka and -http from the Loggers, and wait for one that is down");
     private readonly FlagOption<bool> _initNewest = Flag.Switch(
@@ -61,7 +64,7 @@ internal sealed class KvstoreCommand
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
-            command._kafkaGroupDelay, command._history, command._initNewest, command._cs733);
+            command._kafkaGroupDelay, command._kafkaGroupSession, command._history, command._initNewest, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -122,6 +125,9 @@ internal sealed class KvstoreCommand
         return !advertised.Value.IsWildcard
             ? new KafkaOptions(
                 endpoint, advertised.Value, parsed.GetValue(_kafkaPartitions), parsed.GetValue(_kafkaGroupDelay))
+            {
+                GroupSessionMs = parsed.GetValue(_kafkaGroupSession),
+            }
             : throw ChorusException.Usage(
                 $"-kafka: {advertised} means every interface, so clients cannot be told where to connect",
                 "Add -kafka-advertise with the host and port by which they reach this server");

@@ -49,6 +49,9 @@ internal static class CommandVersions
     /// <summary>Kafka's transactions.</summary>
     public const byte Transactions = 7;
 
+    /// <summary>Kafka's consumer protocol (KIP-848), and the subscriptions of classic members.</summary>
+    public const byte ConsumerProtocol = 7;
+
     /// <summary>The size limit of a compacted topic removes messages only after a pass.</summary>
     public const byte LimitsAwaitPasses = 7;
 
@@ -72,6 +75,7 @@ internal static class CommandVersions
     {
         Operation.TopicWrite => OfSteps(command.TopicBody),
         Operation.Edit when command.IsTransaction => OfSteps(command.TopicBody),
+        Operation.KafkaGroupWrite => OfGroupStep(command.TopicBody),
         Operation.EnableVersion => (byte)command.View.Delta,
         _ => Of(command.Operation) ?? 0,
     };
@@ -130,6 +134,17 @@ internal static class CommandVersions
     {
         var command = new StoreCommand(bytes);
         return command.Operation is >= FirstKeyless and <= LastKeyless || command.Part != StorePart.None;
+    }
+
+    private static byte OfGroupStep(ReadOnlySpan<byte> step)
+    {
+        for (var fields = new WireReader(step); fields.Read();)
+        {
+            if (fields is { Field: KafkaGroupStep.SubscriptionFieldNumber }
+                or { Field: KafkaGroupStep.KindFieldNumber, Number: >= (ulong)KafkaGroupStep.Types.Kind.Beat })
+                return ConsumerProtocol;
+        }
+        return Kafka;
     }
 
     // Allocates nothing, because every publish comes here.

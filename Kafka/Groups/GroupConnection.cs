@@ -1,4 +1,6 @@
 using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+using Google.Protobuf;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
 using Kind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
 
@@ -22,6 +24,7 @@ internal sealed class GroupConnection(
     private readonly KafkaCommits _commits = new(store);
     private readonly SubscribedTopics _topics = new(store);
     private readonly Dictionary<string, KafkaSession> _sessions = [];
+    private readonly Dictionary<string, MemberHeartbeats> _heartbeats = [];
     private readonly Lock _lock = new();
     private readonly Queue<WaitingCommit> _waiting = [];
     private bool _isCommitting;
@@ -32,6 +35,9 @@ internal sealed class GroupConnection(
     /// is stored, and the connection must be closed.
     /// </summary>
     public bool IsBroken { get; private set; }
+
+    /// <summary>What the connections of the port know of topics together.</summary>
+    public TopicDirectory Directory { private get; init; } = new(store);
 
     /// <summary>Whether the client has the rights to commit in a topic.</summary>
     public Func<string, bool> MayUse { private get; init; } = _ => true;
@@ -46,7 +52,11 @@ internal sealed class GroupConnection(
         if (error != Error.None)
             return new KafkaGroupReply { Error = error };
         _sessions.Remove(group);
-        KafkaGroupReply reply = await _membership.JoinAsync(group, step, closed).ConfigureAwait(false);
+        KafkaGroupStep sent = store.StoresSubscriptions ? step : ProtocolNote.Convert(step);
+        KafkaGroupReply reply = await _membership.JoinAsync(group, sent, closed).ConfigureAwait(false);
+        step.Replaces = sent.Replaces;
+        if (reply.Error == Error.UnsupportedVersion)
+            reply = await _membership.JoinAsync(group, step, closed).ConfigureAwait(false);
         if (reply.Error is Error.None or Error.MemberIdRequired)
         {
             var caller = new KafkaCaller
@@ -56,7 +66,7 @@ internal sealed class GroupConnection(
                 Generation = reply.Groups.FirstOrDefault()?.Generation ?? -1,
             };
             KafkaSession session = SessionOf(group, caller);
-            session.Topics = JoinedTopics.Of(step.Member);
+            session.Topics = new JoinedTopics(step.Subscription?.Topics ?? []);
             session.HasWritten = true;
             session.JoinFence = reply.Groups.FirstOrDefault()?.Fence;
         }
@@ -69,6 +79,8 @@ internal sealed class GroupConnection(
         KafkaGroupReply reply = await _membership.SyncAsync(group, caller, assignments, closed).ConfigureAwait(false);
         if (reply.Error != Error.None)
             return reply;
+        if (reply.Granted is { } granted)
+            reply.Assignment = ByteString.CopyFrom(ConsumerSubscription.EncodeAssignment(granted));
         Error error = await _topics.CheckAssignedAsync(SessionOf(group, caller), closed).ConfigureAwait(false);
         return error == Error.None ? reply : new KafkaGroupReply { Error = error };
     }
@@ -78,17 +90,42 @@ internal sealed class GroupConnection(
     {
         KafkaSession session = SessionOf(group, caller);
         bool mayTakeFence = await TryPassEarlierFencesAsync(session).ConfigureAwait(false);
-        (Error error, ulong version) = await _membership.HeartbeatAsync(group, caller, closed).ConfigureAwait(false);
-        if (error != Error.None)
-            return error;
+        (KafkaGroupReply reply, ulong version) =
+            await _membership.HeartbeatAsync(group, caller, closed).ConfigureAwait(false);
+        if (reply.Error != Error.None)
+            return reply.Error;
         if (mayTakeFence)
             session.NoteCheck(version);
         if (session.MustJoinAgain)
             return Error.RebalanceInProgress;
         // The topics may be in a cluster that is down, and the member must not lose its session for that.
         if (_watching.IsCompleted)
-            _watching = _topics.WatchAsync(session, stop);
+            _watching = _topics.WatchAsync(session, reply.HasTable, stop);
         return Error.None;
+    }
+
+    /// <summary>See <see cref="MemberHeartbeats.AnswerAsync"/>.</summary>
+    public async Task<ConsumerGroupHeartbeatResponse> BeatAsync(
+        string group, ConsumerGroupHeartbeatRequest request, Func<KafkaMember> newMember)
+    {
+        MemberHeartbeats heartbeats = HeartbeatsOf(group, request.MemberId);
+        KafkaSession? session = null;
+        if (request.MemberEpoch > 0)
+        {
+            session = SessionOf(group, new KafkaCaller { Id = request.MemberId, Generation = request.MemberEpoch });
+            session.HasEpoch = true;
+            await TryPassEarlierFencesAsync(session).ConfigureAwait(false);
+        }
+        ConsumerGroupHeartbeatResponse response =
+            await heartbeats.AnswerAsync(request, newMember).ConfigureAwait(false);
+        if (response.MemberEpoch <= 0)
+            return response;
+        if (response.MemberEpoch != request.MemberEpoch)
+            session = BeginEpoch(group, response, session);
+        session!.Topics = heartbeats.Topics;
+        if (session.HasWritten)
+            session.NoteCheck(heartbeats.Version);
+        return response;
     }
 
     /// <summary>Removes members. A client may close its connection without waiting for the response.</summary>
@@ -113,11 +150,36 @@ internal sealed class GroupConnection(
 
     private KafkaSession SessionOf(string group, KafkaCaller caller)
     {
-        if (_sessions.TryGetValue(group, out KafkaSession? session) && session.Caller.Equals(caller))
+        if (_sessions.TryGetValue(group, out KafkaSession? session) && session.IsOf(caller))
             return session;
+        if (session?.Previous?.IsOf(caller) == true)
+            return session.Previous;
         if (_sessions.Count >= SessionsMax)
             _sessions.Clear();
         return _sessions[group] = new KafkaSession(group, caller, HasClientClosed);
+    }
+
+    private MemberHeartbeats HeartbeatsOf(string group, string memberId)
+    {
+        if (_heartbeats.TryGetValue(group, out MemberHeartbeats? known) && known.MemberId == memberId)
+            return known;
+        if (_heartbeats.Count >= SessionsMax)
+            _heartbeats.Clear();
+        var resolver = new SubscriptionResolver(store, Directory, group, MayUse, stop);
+        return _heartbeats[group] = new MemberHeartbeats(store, resolver, group, memberId, HasClientClosed, stop);
+    }
+
+    // A new epoch may bring partitions, so it needs a fence above those of their former owners.
+    private KafkaSession BeginEpoch(string group, ConsumerGroupHeartbeatResponse response, KafkaSession? before)
+    {
+        _sessions.Remove(group);
+        KafkaSession session =
+            SessionOf(group, new KafkaCaller { Id = response.MemberId, Generation = response.MemberEpoch });
+        session.HasEpoch = true;
+        session.HasWritten = before?.HasWritten ?? true;
+        session.Previous = before;
+        before?.Previous = null;
+        return session;
     }
 
     // Reading stops at a commit that waits behind a heartbeat, so the end of the stream may be read much later.

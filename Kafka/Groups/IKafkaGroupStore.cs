@@ -9,6 +9,9 @@ internal interface IKafkaGroupStore
     /// <summary>The wall clock, in microseconds since 1970.</summary>
     long NowMicros { get; }
 
+    /// <summary>Whether command version 7 is known to be on for every group.</summary>
+    bool StoresSubscriptions => false;
+
     /// <summary>Sends a command to the cluster that serves its key. Failures are results.</summary>
     ValueTask<ClientResult> WriteAsync(byte[] command, CancellationToken cancellation);
 
@@ -17,6 +20,14 @@ internal interface IKafkaGroupStore
 
     /// <summary>Waits.</summary>
     Task DelayAsync(long ms, CancellationToken cancellation);
+
+    /// <summary>Lists the topics of all clusters that answer.</summary>
+    async ValueTask<IReadOnlyList<TopicInfo>> ListTopicsAsync(CancellationToken cancellation)
+    {
+        byte[] query = TopicCommand.Query("", new TopicQuery { Prefix = true });
+        ClientResult result = await ReadAsync(query, ReadMode.Index, cancellation).ConfigureAwait(false);
+        return result.IsOk ? TopicList.Parser.ParseFrom(result.Payload.Span).Topics : [];
+    }
 
     /// <summary>The first message that a consumer can read, also from a Logger; null if that is unknown.</summary>
     ValueTask<long?> FindFirstAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
@@ -89,9 +100,13 @@ internal static class KafkaGroupRequests
     }
 
     /// <summary>Logs that a group was refused because Chorus' own members have its consumer.</summary>
-    public static void WarnOfOwnMembers(this IKafkaGroupStore store, string group, string topic) => store.Warn(
+    public static void WarnOfOwnMembers(this IKafkaGroupStore store, string group, string topic) =>
+        store.Warn(OwnMembersText(group, topic));
+
+    /// <summary>The cause and the fix of that.</summary>
+    public static string OwnMembersText(string group, string topic) =>
         $"consumer {group} of topic {topic} is a work queue or has members that use Chorus' own client, so Kafka's "
-        + "cannot use it; stop those first, or choose another group.id");
+        + "cannot use it; stop those first, or choose another group.id";
 
     /// <summary>Reads a response. Every request may be repeated, so an unknown outcome is a retriable error.</summary>
     public static KafkaGroupReply ReplyOf(in ClientResult result) => result.IsAnswer

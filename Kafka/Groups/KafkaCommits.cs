@@ -63,7 +63,13 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     public async Task CommitAsync(
         KafkaSession session, IReadOnlyList<KafkaPartition> partitions, CancellationToken cancellation)
     {
-        byte[] check = KafkaGroupCommand.Heartbeat(session.Group, KafkaHeartbeat.Types.Kind.Commit, session.Caller);
+        var question = new KafkaHeartbeat { Kind = KafkaHeartbeat.Types.Kind.Commit, Caller = session.Caller };
+        if (session.HasEpoch)
+        {
+            question.Partitions.Add(partitions.Where(one => one.Error == Error.None)
+                .GroupBy(one => one.Topic, one => one.Offset, KafkaGroupViews.PartitionsOf));
+        }
+        byte[] check = KafkaGroupCommand.Heartbeat(session.Group, question);
         (KafkaGroupReply reply, ulong version) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
         {

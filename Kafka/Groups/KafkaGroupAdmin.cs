@@ -9,13 +9,11 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Kafka.Groups;
 
 /// <summary>
-/// Answers DescribeGroups, ListGroups and DeleteGroups. A group exists while it has had members in the last day,
-/// or some topic has a consumer of its name.
+/// Answers DescribeGroups, ConsumerGroupDescribe, ListGroups and DeleteGroups. A group exists while it has had members
+/// in the last day, or some topic has a consumer of its name.
 /// </summary>
 internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore brokers, TopicRequests topics)
 {
-    private const string GroupType = "classic";
-
     // Kafka ends a session on time, and the leader up to this much later. Scripts wait for a session and then delete.
     private const long ExpiryDelayMs = 500;
 
@@ -40,8 +38,27 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
                 continue;
             }
             AclOperations rights = request.IncludeAuthorizedOperations ? RightsOf(call, name) : AclOperations.NotAsked;
-            DescribeGroupsResponse.Group group = Describe(id, reply.Groups.FirstOrDefault() ?? new(), rights);
+            DescribeGroupsResponse.Group group =
+                GroupDescriptions.AsClassic(id, reply.Groups.FirstOrDefault() ?? new(), rights);
             groups.Add(exists ? group : group with { GroupState = "Dead" });
+        }
+        return new([.. groups]);
+    }
+
+    public async Task<ConsumerGroupDescribeResponse> DescribeTablesAsync(
+        ConsumerGroupDescribeRequest request, KafkaCall call)
+    {
+        List<ConsumerGroupDescribeResponse.Group> groups = [];
+        foreach (string id in request.GroupIds.Distinct())
+        {
+            string name = KafkaGroupNames.NameOf(id);
+            KafkaGroupReply reply = await FindAsync(call, Rights.Read, name).ConfigureAwait(false);
+            AclOperations rights = request.IncludeAuthorizedOperations ? RightsOf(call, name) : AclOperations.NotAsked;
+            // At "not found", clients ask again with DescribeGroups.
+            Error error = reply.Error == Error.None ? Error.GroupIdNotFound : reply.Error;
+            groups.Add(reply.Groups is [{ Table: not null } group]
+                ? GroupDescriptions.WithTable(id, group, rights)
+                : ConsumerGroupDescribeResponse.Group.Refusal(ErrorOf(call, error), id));
         }
         return new([.. groups]);
     }
@@ -50,17 +67,18 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
     {
         KafkaCluster cluster = await brokers.DescribeAsync(call.Closed).ConfigureAwait(false);
         // Tools add up the lists of all brokers, so only the one that is named as coordinator has any.
-        if (cluster.Own.Id != cluster.Leader.Id || !Passes(request.TypesFilter, GroupType))
+        if (cluster.Own.Id != cluster.Leader.Id)
             return new(KafkaError.None, []);
         if (await GroupsAsync(call).ConfigureAwait(false) is not { } groups)
             return new(ErrorOf(call, Error.CoordinatorNotAvailable), []);
-        HashSet<KafkaPhase> phases =
-            [.. Enum.GetValues<KafkaPhase>().Where(phase => Passes(request.StatesFilter, StateOf(phase)))];
+        var states = request.StatesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
+        var types = request.TypesFilter.ToHashSet(StringComparer.OrdinalIgnoreCase);
         IEnumerable<ListGroupsResponse.Group> listed =
             from found in groups
-            let id = KafkaGroupNames.IdOf(found.Name)
-            where phases.Contains(found.Phase) && call.Has(Rights.Read, found.Name) && call.Has(Rights.Read, id)
-            select new ListGroupsResponse.Group(id, found.ProtocolType, StateOf(found.Phase), GroupType);
+            let entry = GroupDescriptions.ForList(found)
+            where Passes(states, entry.GroupState) && Passes(types, entry.GroupType)
+            where call.Has(Rights.Read, found.Name) && call.Has(Rights.Read, entry.GroupId)
+            select entry;
         return new(KafkaError.None, [.. listed]);
     }
 
@@ -91,35 +109,11 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
         return new([.. results]);
     }
 
-    private static bool Passes(string[] filter, string value) =>
-        filter.Length == 0 || filter.Contains(value, StringComparer.OrdinalIgnoreCase);
-
-    private static string StateOf(KafkaPhase phase) => phase switch
-    {
-        KafkaPhase.Joining => "PreparingRebalance",
-        KafkaPhase.Syncing => "CompletingRebalance",
-        KafkaPhase.Stable => "Stable",
-        _ => "Empty",
-    };
+    private static bool Passes(HashSet<string> filter, string value) => filter.Count == 0 || filter.Contains(value);
 
     private static AclOperations RightsOf(KafkaCall call, string group) => call.Has(Rights.Write, group)
         ? AclOperations.Describe | AclOperations.Read | AclOperations.Delete
         : AclOperations.Describe;
-
-    private static DescribeGroupsResponse.Group Describe(string id, KafkaGroupInfo group, AclOperations rights)
-    {
-        bool isStable = group.Phase == KafkaPhase.Stable;
-        IEnumerable<DescribeGroupsResponse.Member> members = group.Members.Select(
-            member => new DescribeGroupsResponse.Member(
-                member.Id,
-                KafkaMemberRequests.InstanceOf(member),
-                member.ClientId,
-                member.ClientHost,
-                isStable ? KafkaMemberRequests.MetadataOf(group, member) : default,
-                isStable ? member.Assignment.Memory : default));
-        string protocol = isStable ? group.Protocol : "";
-        return new(KafkaError.None, id, StateOf(group.Phase), group.ProtocolType, protocol, [.. members], rights);
-    }
 
     private async Task<KafkaGroupReply> FindAsync(KafkaCall call, Rights needed, string name) =>
         Check(call, needed, name) is not Error.None and var refusal

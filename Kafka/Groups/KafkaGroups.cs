@@ -14,38 +14,49 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     private readonly KafkaPort _port;
     private readonly RoutedClient _client;
     private readonly ShardLookups _lookups;
+    private readonly Func<Status?> _ownStatus;
 
-    private KafkaGroups(KafkaPort port, RoutedClient client, ShardLookups lookups) =>
-        (_port, _client, _lookups) = (port, client, lookups);
+    private KafkaGroups(KafkaPort port, RoutedClient client, ShardLookups lookups, Func<Status?> ownStatus) =>
+        (_port, _client, _lookups, _ownStatus) = (port, client, lookups, ownStatus);
+
+    /// <summary>Each shard has its own version, so in a sharded store a group has to ask for subscriptions.</summary>
+    public bool StoresSubscriptions =>
+        _ownStatus() is { IsSharded: false, EnabledCommandVersion: >= CommandVersions.ConsumerProtocol };
 
     /// <inheritdoc/>
     public long NowMicros => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
 
     /// <summary>Adds the requests to a port, and removes dead groups until it is closed.</summary>
-    public static KafkaGroups AddTo(KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs)
+    public static KafkaGroups AddTo(
+        KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs, int sessionMs,
+        Func<Status?> ownStatus)
     {
-        var store = new KafkaGroups(port, client, lookups);
+        var store = new KafkaGroups(port, client, lookups, ownStatus);
+        var directory = new TopicDirectory(store);
         var topics = new TopicRequests(client);
         GroupConnection ConnectionOf(KafkaCall call) => call.Connection.State(() =>
             new GroupConnection(store, (uint)firstDelayMs, call.Closed, port.Stop)
             {
+                Directory = directory,
                 MayUse = topic => call.Has(Rights.Write, topic),
                 // Elsewhere the answer is wrong if the connection's reader takes a request meanwhile.
                 IsSocketClosed = () => OperatingSystem.IsLinux() && call.Connection.Abandonment.HasClientClosed(),
             });
-        var members = new KafkaMemberRequests(ConnectionOf);
+        var members = new KafkaMemberRequests(ConnectionOf, (uint)sessionMs);
         var offsets = new KafkaOffsetRequests(store, topics, ConnectionOf);
         var admin = new KafkaGroupAdmin(store, port.Store, topics);
         port.Add(KafkaApi.JoinGroup, JoinGroupRequest.Read, members.JoinAsync);
         port.Add(KafkaApi.SyncGroup, SyncGroupRequest.Read, members.SyncAsync);
         port.Add(KafkaApi.Heartbeat, HeartbeatRequest.Read, members.HeartbeatAsync);
         port.Add(KafkaApi.LeaveGroup, LeaveGroupRequest.Read, members.LeaveAsync);
+        port.Add(KafkaApi.ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest.Read, members.BeatAsync);
         port.AddPipelined<OffsetCommitRequest, OffsetCommitResponse>(
             KafkaApi.OffsetCommit, OffsetCommitRequest.Read,
             (request, call) => new(offsets.CommitAsync(request, call)));
         port.Add(KafkaApi.OffsetFetch, OffsetFetchRequest.Read, offsets.FetchAsync);
         port.Add(KafkaApi.OffsetDelete, OffsetDeleteRequest.Read, offsets.DeleteAsync);
         port.Add(KafkaApi.DescribeGroups, DescribeGroupsRequest.Read, admin.DescribeAsync);
+        port.Add(KafkaApi.ConsumerGroupDescribe, ConsumerGroupDescribeRequest.Read, admin.DescribeTablesAsync);
         port.Add(KafkaApi.ListGroups, ListGroupsRequest.Read, admin.ListAsync);
         port.Add(KafkaApi.DeleteGroups, DeleteGroupsRequest.Read, admin.DeleteAsync);
         _ = SweepAsync(port, new IdleGroups(store), topics);
@@ -111,6 +122,19 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     /// <inheritdoc/>
     public Task DelayAsync(long ms, CancellationToken cancellation) =>
         Task.Delay(TimeSpan.FromMilliseconds(ms), cancellation);
+
+    /// <inheritdoc/>
+    public async ValueTask<IReadOnlyList<TopicInfo>> ListTopicsAsync(CancellationToken cancellation)
+    {
+        try
+        {
+            return (await _port.Store.ListAsync(cancellation).ConfigureAwait(false)).Topics;
+        }
+        catch (Exception error) when (KafkaCall.IsStoreFailure(error))
+        {
+            return [];
+        }
+    }
 
     /// <inheritdoc/>
     public async ValueTask<long?> FindFirstAsync(TopicInfo topic, int partition, CancellationToken cancellation)

@@ -8,8 +8,10 @@ using Kind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
 
 namespace Chorus.Kafka.Groups;
 
-/// <summary>Answers JoinGroup, SyncGroup, Heartbeat and LeaveGroup.</summary>
-internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> connectionOf)
+/// <summary>Answers JoinGroup, SyncGroup, Heartbeat, LeaveGroup and ConsumerGroupHeartbeat.</summary>
+/// <param name="connectionOf">Finds the state of a request's connection.</param>
+/// <param name="sessionMs">The session of a member of the consumer protocol.</param>
+internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> connectionOf, uint sessionMs)
 {
     // A member's id begins with the client's name, as in Kafka.
     private const int IdPrefixMax = 100;
@@ -89,6 +91,34 @@ internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> conne
         return new(ErrorOf(call, reply.Error), [.. results]);
     }
 
+    public async Task<ConsumerGroupHeartbeatResponse> BeatAsync(ConsumerGroupHeartbeatRequest request, KafkaCall call)
+    {
+        string group = KafkaGroupNames.NameOf(request.GroupId);
+        call.ReleaseBody();
+        Error access = Check(call, Rights.Write, group);
+        if (access != Error.None)
+            return new(ErrorOf(call, access), ErrorMessage: null);
+        foreach (string topic in request.SubscribedTopicNames ?? [])
+        {
+            if (request.MemberEpoch >= 0 && call.Refuse(Rights.Write, topic) is { } denial)
+                return new(KafkaError.TopicAuthorizationFailed, denial);
+        }
+        // In version 0, the server chooses the id.
+        if (request is { MemberEpoch: 0, MemberId: "" })
+            request = request with { MemberId = Guid.NewGuid().ToString() };
+        KafkaMember NewMember() => new() { ClientId = call.ClientId, ClientHost = HostOf(call), SessionMs = sessionMs };
+        ConsumerGroupHeartbeatResponse response =
+            await connectionOf(call).BeatAsync(group, request, NewMember).ConfigureAwait(false);
+        // librdkafka shows none of these causes, and retries some of the errors in silence.
+        if (response.ErrorMessage is { } cause)
+            call.Connection.LogRefusal($"Kafka {call.Api.Name}", $"group {group}: {cause}");
+        return response with { ErrorCode = ErrorOf(call, (Error)response.ErrorCode) };
+    }
+
+    private static string HostOf(KafkaCall call) => call.Connection.Peer?.Address is { } host
+        ? $"/{(host.IsIPv4MappedToIPv6 ? host.MapToIPv4() : host)}"
+        : "";
+
     private static KafkaGroupStep StepOf(JoinGroupRequest request, KafkaCall call)
     {
         int rebalanceMs = request.RebalanceTimeoutMs < 0 ? request.SessionTimeoutMs : request.RebalanceTimeoutMs;
@@ -97,9 +127,7 @@ internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> conne
             Id = request.MemberId,
             Instance = request.GroupInstanceId ?? "",
             ClientId = call.ClientId,
-            ClientHost = call.Connection.Peer?.Address is { } host
-                ? $"/{(host.IsIPv4MappedToIPv6 ? host.MapToIPv4() : host)}"
-                : "",
+            ClientHost = HostOf(call),
             SessionMs = (uint)request.SessionTimeoutMs,
             RebalanceMs = (uint)rebalanceMs,
         };
@@ -127,7 +155,7 @@ internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> conne
 
     private static JoinGroupResponse ResponseOf(JoinGroupRequest request, KafkaGroupStep step, KafkaGroupInfo group)
     {
-        IEnumerable<JoinGroupResponse.Member> members = group.Members.Select(
+        IEnumerable<JoinGroupResponse.Member> members = group.Members.Where(member => member.IsClassic()).Select(
             member => new JoinGroupResponse.Member(member.Id, InstanceOf(member), MetadataOf(group, member)));
         var response = new JoinGroupResponse(
             KafkaError.None, group.Generation, group.ProtocolType, group.Protocol, group.Leader, SkipAssignment: false,

@@ -60,13 +60,9 @@ internal sealed class KafkaMembership(IKafkaGroupStore store, uint firstDelayMs)
 
     /// <summary>Keeps a member's session, and says whether its generation goes on.</summary>
     /// <returns>The answer, and the version of the state that gave it.</returns>
-    public async Task<(Error Error, ulong Version)> HeartbeatAsync(
-        string group, KafkaCaller caller, CancellationToken cancellation)
-    {
-        byte[] query = KafkaGroupCommand.Heartbeat(group, Heartbeat.Plain, caller);
-        (KafkaGroupReply reply, ulong version) = await store.AskAsync(query, cancellation).ConfigureAwait(false);
-        return (reply.Error, version);
-    }
+    public ValueTask<(KafkaGroupReply Reply, ulong Version)> HeartbeatAsync(
+        string group, KafkaCaller caller, CancellationToken cancellation) =>
+        store.AskAsync(KafkaGroupCommand.Heartbeat(group, Heartbeat.Plain, caller), cancellation);
 
     /// <summary>Removes members, which are named by id or instance.</summary>
     public ValueTask<KafkaGroupReply> LeaveAsync(

@@ -128,21 +128,6 @@ internal sealed class KafkaOffsetRequests(
         ];
     }
 
-    // The topics that members subscribe to; null if they are not Kafka's consumers.
-    private static HashSet<string>? SubscriptionsOf(KafkaGroupInfo group)
-    {
-        if (group.ProtocolType != ConsumerSubscription.ProtocolType)
-            return null;
-        HashSet<string> subscribed = [];
-        foreach (KafkaProtocol protocol in group.Members.SelectMany(member => member.Protocols))
-        {
-            if (ConsumerSubscription.TopicsOf(protocol.Metadata.Memory) is not { } names)
-                return null;
-            subscribed.UnionWith(names);
-        }
-        return subscribed;
-    }
-
     private async Task<(KafkaPartition[], Error)> FindAsync(KafkaCall call, OffsetFetchRequest.Group asked)
     {
         string group = KafkaGroupNames.NameOf(asked.GroupId);
@@ -177,7 +162,7 @@ internal sealed class KafkaOffsetRequests(
             return reply.Error;
         if (reply.Groups is [{ Members.Count: > 0 } running])
         {
-            if (SubscriptionsOf(running) is not { } subscribed)
+            if (SubscribedTopics.NamesOf(running) is not { } subscribed)
                 return Error.NonEmptyGroup;
             KafkaCommits.Fail(partitions.Where(one => subscribed.Contains(one.Topic)), Error.GroupSubscribedToTopic);
         }

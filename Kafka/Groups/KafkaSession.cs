@@ -2,7 +2,7 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Kafka.Groups;
 
-/// <summary>What one connection knows of one caller of a group, in one generation.</summary>
+/// <summary>What one connection knows of one caller of a group, in one generation or epoch.</summary>
 /// <param name="group">A valid name.</param>
 /// <param name="caller">A member, or a client that commits without being one.</param>
 /// <param name="hasClosed">Asks whether the client has closed the connection.</param>
@@ -28,11 +28,22 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Func<bool>?
     /// <summary>The fence of the caller's generation, if it has joined that on this connection.</summary>
     public ulong? JoinFence { get; set; }
 
-    /// <summary>Whether a topic has appeared that the member's join has not found.</summary>
+    /// <summary>Whether a topic or a partition has appeared that the member's join has not found.</summary>
     public bool MustJoinAgain { get; set; }
+
+    /// <summary>Whether the caller is known to use the consumer protocol.</summary>
+    public bool HasEpoch { get; set; }
+
+    /// <summary>The session of the epoch before, in which the member may still have sent commits.</summary>
+    public KafkaSession? Previous { get; set; }
 
     /// <summary>Null until it has been read.</summary>
     public JoinedTopics? Topics { get; set; }
+
+    /// <summary>Whether a request belongs to it. Not every request of the consumer protocol has the instance.</summary>
+    public bool IsOf(KafkaCaller other) =>
+        other.Id == caller.Id && other.Generation == caller.Generation
+        && (HasEpoch || other.Instance == caller.Instance);
 
     /// <summary>
     /// Returns the fence of a commit. A member keeps that of its first check on this connection, so the commits of its

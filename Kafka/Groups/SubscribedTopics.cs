@@ -10,7 +10,28 @@ namespace Chorus.Kafka.Groups;
 /// </summary>
 internal sealed class SubscribedTopics(IKafkaGroupStore store)
 {
-    /// <summary>Checks the topics of a member that is about to join, and notes them in it.</summary>
+    /// <summary>The topics that members subscribe to; null if they are not Kafka's consumers.</summary>
+    public static HashSet<string>? NamesOf(KafkaGroupInfo group)
+    {
+        if (group.ProtocolType != ConsumerSubscription.ProtocolType)
+            return null;
+        HashSet<string> subscribed = GroupProtocolMutants.SubscribedOffsetsDeleted
+            ? []
+            : [.. group.Subscriptions.SelectMany(subscription => subscription.Topics).Select(topic => topic.Name)];
+        foreach (KafkaProtocol protocol in group.Members.SelectMany(member => member.Protocols))
+        {
+            if (ConsumerSubscription.TopicsOf(protocol.Metadata.Memory) is not { } names)
+                return null;
+            subscribed.UnionWith(names);
+        }
+        return subscribed;
+    }
+
+    /// <summary>Whether Chorus' own client uses the consumer in which a group would store its offsets.</summary>
+    public static bool IsTaken(TopicInfo? topic, string group) =>
+        KafkaCommits.ConsumerOf(topic, group) is { Members.Count: > 0 } or { Shared: not null };
+
+    /// <summary>Checks the topics of a classic member that is about to join, and notes them in the step.</summary>
     /// <param name="group">Its group.</param>
     /// <param name="step">An ADD or a JOIN.</param>
     /// <param name="before">The member so far; null for a new one.</param>
@@ -27,19 +48,18 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         JoinedTopics joined = before?.Topics ?? JoinedTopics.None;
         IEnumerable<string> names = JoinedTopics.SubscriptionOf(step.Member).Where(mayUse).Union(joined.Names);
         // A topic whose cluster is down keeps its mark, and must not keep the member from reading the others.
-        (Dictionary<string, TopicInfo> topics, _) =
+        (Dictionary<string, TopicInfo> topics, bool isComplete) =
             await store.FindTopicsAsync(names, group, ReadMode.Index, cancellation).ConfigureAwait(false);
         if (topics.Values.Any(joined.IsReplacedBy))
             return await RestartAsync(before!, cancellation).ConfigureAwait(false);
         foreach (string name in JoinedTopics.SubscriptionOf(step.Member))
         {
-            if (KafkaCommits.ConsumerOf(topics.GetValueOrDefault(name), group)
-                is not ({ Members.Count: > 0 } or { Shared: not null }))
+            if (!IsTaken(topics.GetValueOrDefault(name), group))
                 continue;
             store.WarnOfOwnMembers(group, name);
             return Error.InconsistentGroupProtocol;
         }
-        joined.AddTo(step.Member, topics, mayUse);
+        joined.AddTo(step, topics, isComplete, mayUse);
         return Error.None;
     }
 
@@ -49,9 +69,12 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         if (session.Topics is not null || !session.IsMember)
             return true;
         (KafkaGroupReply reply, _) = await FindGroupAsync(session, cancellation).ConfigureAwait(false);
-        if (reply.Error == Error.None)
-            session.Topics = JoinedTopics.Of(MemberOf(reply, session));
-        return reply.Error == Error.None;
+        if (reply.Error != Error.None)
+            return false;
+        KafkaMember? member = MemberOf(reply, session);
+        session.Topics = member is null ? JoinedTopics.None : JoinedTopics.Of(reply.Groups[0], member);
+        session.HasEpoch |= member?.IsClassic() == false;
+        return true;
     }
 
     /// <summary>Checks a member before it gets its assignment, which may name topics newer than its join.</summary>
@@ -64,16 +87,22 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     }
 
     /// <summary>Acts on what this replica knows of a member's topics: that one was replaced, or has appeared.</summary>
-    public async Task WatchAsync(KafkaSession session, CancellationToken cancellation)
+    /// <param name="session">Of a classic member.</param>
+    /// <param name="hasTable">Whether the server assigns. It learns of new partitions only from a join.</param>
+    /// <param name="cancellation">The server stops.</param>
+    public async Task WatchAsync(KafkaSession session, bool hasTable, CancellationToken cancellation)
     {
         if (!await TryLoadAsync(session, cancellation).ConfigureAwait(false) || session.Topics is not { } joined)
             return;
         (Dictionary<string, TopicInfo> topics, _) =
             await store.FindTopicsAsync(joined.Names, group: "", ReadMode.Stale, cancellation).ConfigureAwait(false);
+        IEnumerable<string> appeared = hasTable
+            ? topics.Values.Where(joined.LacksPartitionsOf).Select(topic => topic.Name)
+            : joined.Missing.Where(topics.ContainsKey);
         if (topics.Values.Any(joined.IsReplacedBy))
             await RestartAsync(session, cancellation).ConfigureAwait(false);
         // A cluster without a leader answers stale reads, but the next join would again not find its topics.
-        else if (await AnyExistsAsync(joined.Missing.Where(topics.ContainsKey), cancellation).ConfigureAwait(false))
+        else if (await AnyExistsAsync(appeared, cancellation).ConfigureAwait(false))
             session.MustJoinAgain = true;
     }
 
@@ -92,7 +121,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             return reply.Error;
         if (MemberOf(reply, session) is not { } member)
             return Error.UnknownMemberId;
-        var joined = JoinedTopics.Of(member);
+        var joined = JoinedTopics.Of(reply.Groups[0], member);
         (Dictionary<string, TopicInfo> topics, bool isComplete) = await store
             .FindTopicsAsync(joined.Found, session.Group, ReadMode.Index, cancellation).ConfigureAwait(false);
         TopicInfo[] replaced = [.. topics.Values.Where(joined.IsReplacedBy)];
@@ -106,7 +135,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             return Error.CoordinatorNotAvailable;
         // If none was, the member has joined again since this session began.
         if (replaced.Length == 0)
-            return Error.IllegalGeneration;
+            return member.IsClassic() ? Error.IllegalGeneration : Error.StaleMemberEpoch;
         var leave = new KafkaGroupStep { Kind = KafkaGroupStep.Types.Kind.Leave };
         leave.Members.Add(new KafkaMember { Id = member.Id });
         reply = await store.ChangeAsync(KafkaGroupCommand.Write(session.Group, leave), cancellation)
@@ -131,7 +160,9 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         KafkaGroupInfo group, TopicInfo topic, ulong fence, CancellationToken cancellation)
     {
         // A static member may come so late that others have read the new topic, and their offsets must stay.
-        bool isRead = group.Members.Any(member => !member.Assignment.IsEmpty && JoinedTopics.Of(member).Has(topic));
+        bool HasAssignment(KafkaMember member) => !member.Assignment.IsEmpty || member.Granted is not null;
+        bool isRead = group.Members.Any(member => HasAssignment(member) && JoinedTopics.Of(group, member).Has(topic))
+            || group.Table?.Rows.Any(row => row.Topic == topic.Name && row.Files == topic.Files) == true;
         bool IsToRewind(ConsumerPosition? position) =>
             !isRead || position is null || KafkaCommits.OffsetOf(position).Offset < 0;
         return TryRewindAsync(group.Name, topic, fence, IsToRewind, cancellation);

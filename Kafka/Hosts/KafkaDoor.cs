@@ -46,7 +46,9 @@ internal static class KafkaDoor
         port.Add(KafkaApi.DescribeConfigs, DescribeConfigsRequest.Read, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, AlterConfigsRequest.Read, configs.ReplaceAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, IncrementalAlterConfigsRequest.Read, configs.AlterAsync);
-        var groups = KafkaGroups.AddTo(port, store.Routed, lookups, options.GroupDelayMs);
+        var groups = KafkaGroups.AddTo(
+            port, store.Routed, lookups, options.GroupDelayMs, options.GroupSessionMs,
+            () => replica.View.Newest?.Status);
         var transactions = new KafkaTransactions(requests.Client, groups, produce, () => replica.View.Newest?.Status);
         transactions.AddTo(port);
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, (request, call) =>
@@ -68,6 +70,12 @@ internal static class KafkaDoor
 /// <param name="GroupDelayMs">How long the first members of a group wait for more.</param>
 internal sealed record KafkaOptions(HostEndpoint Endpoint, HostEndpoint Advertised, int Partitions, int GroupDelayMs)
 {
+    /// <summary>Kafka's default for <see cref="GroupSessionMs"/>.</summary>
+    public const int DefaultGroupSessionMs = 45_000;
+
+    /// <summary>The session of a member of the consumer protocol. A classic member chooses its own.</summary>
+    public int GroupSessionMs { get; init; } = DefaultGroupSessionMs;
+
     /// <summary>Where the port notes the limits that it reaches, for the replica's status.</summary>
     public KafkaLimits Limits { get; } = new();
 }

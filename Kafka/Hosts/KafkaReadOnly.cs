@@ -27,6 +27,8 @@ internal static class KafkaReadOnly
             Refused(call, NoGroups, new HeartbeatResponse(GroupError)));
         port.Add(KafkaApi.LeaveGroup, LeaveGroupRequest.Read, (_, call) =>
             Refused(call, NoGroups, new LeaveGroupResponse(GroupError, [])));
+        port.Add(KafkaApi.ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest.Read, (_, call) =>
+            Refused(call, NoGroups, new ConsumerGroupHeartbeatResponse(GroupError, NoGroups)));
         port.Add(KafkaApi.OffsetCommit, OffsetCommitRequest.Read, RefuseCommit);
         // librdkafka needs a group's name even to assign partitions, and reports an error if these two fail.
         port.Add(KafkaApi.FindCoordinator, FindCoordinatorRequest.Read, FindCoordinatorAsync);

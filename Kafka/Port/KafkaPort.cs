@@ -38,7 +38,6 @@ internal sealed class KafkaPort : IDisposable
             (request, call) => call.Connection.Login.Handshake(request, call));
         Add(KafkaApi.SaslAuthenticate, SaslAuthenticateRequest.Read,
             (request, call) => call.Connection.Login.Authenticate(request, call));
-        Add(KafkaApi.ConsumerGroupHeartbeat, ConsumerGroupHeartbeatRequest.Read, RefuseNewGroups);
     }
 
     public IKafkaStore Store { get; }
@@ -162,14 +161,6 @@ internal sealed class KafkaPort : IDisposable
     private static async Task WriteAsync<TResponse>(KafkaRequest request, Task<TResponse> response)
         where TResponse : IKafkaResponse =>
         (await response.ConfigureAwait(false)).Write(request.Response, request.Version);
-
-    // As a Kafka with that protocol turned off. If the request were not listed, librdkafka would retry in silence.
-    private static ConsumerGroupHeartbeatResponse RefuseNewGroups(ConsumerGroupHeartbeatRequest request, KafkaCall call)
-    {
-        const string Reason = "Chorus has only the classic protocol of groups; set group.protocol=classic";
-        call.Connection.LogRefusal($"Kafka {call.Api.Name}", Reason);
-        return new(KafkaError.UnsupportedVersion, Reason);
-    }
 
     // A newer client learns from the error which version to ask with.
     private ApiVersionsResponse ListVersions(ApiVersionsRequest request, KafkaCall call) => new(

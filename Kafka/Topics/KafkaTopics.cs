@@ -1,7 +1,4 @@
-using System.Buffers.Binary;
 using System.Collections.Concurrent;
-using System.Text;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -39,12 +36,7 @@ internal sealed class KafkaTopics(IKafkaStore store)
     /// <summary>The UUID of a topic. Unlike its id, it survives new partitions and restores.</summary>
     public Guid UuidOf(TopicInfo topic)
     {
-        Span<byte> bytes = stackalloc byte[16];
-        bytes.Clear();
-        BinaryPrimitives.WriteUInt64BigEndian(bytes, topic.Files);
-        // Two groups of a sharded store may create topics in the same microsecond.
-        BinaryPrimitives.WriteUInt32BigEndian(bytes[8..], Crc32C.Compute(Encoding.UTF8.GetBytes(topic.Name)));
-        var uuid = new Guid(bytes, bigEndian: true);
+        Guid uuid = TopicUuid.Of(topic.Name, topic.Files);
         if (_names.TryAdd(uuid, topic.Name) && _names.Count > NamesMax)
             _names.Clear();
         return uuid;

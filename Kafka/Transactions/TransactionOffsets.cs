@@ -30,7 +30,10 @@ internal sealed class TransactionOffsets(IKafkaGroupStore store)
             return Error.CoordinatorNotAvailable;
         JoinedTopics joined = _session.Topics ?? JoinedTopics.None;
         if (topics.Values.Any(joined.IsReplacedBy) && !TransactionMutants.OffsetsReachSuccessors)
-            return await _subscribed.RestartAsync(_session, CancellationToken.None).ConfigureAwait(false);
+        {
+            Error error = await _subscribed.RestartAsync(_session, CancellationToken.None).ConfigureAwait(false);
+            return error == Error.StaleMemberEpoch ? Error.IllegalGeneration : error;
+        }
         foreach (IGrouping<string, KafkaOffset> ofTopic in byTopic)
         {
             TopicInfo? topic = topics.GetValueOrDefault(ofTopic.Key);

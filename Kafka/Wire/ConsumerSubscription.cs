@@ -1,27 +1,45 @@
-using System.Buffers.Binary;
-using System.Text;
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
 
 namespace Chorus.Kafka.Wire;
 
-/// <summary>The metadata with which Kafka's consumers join a group.</summary>
+/// <summary>The metadata with which classic consumers join a group, and the assignments that they get.</summary>
 internal static class ConsumerSubscription
 {
     /// <summary>The protocol type of their groups.</summary>
-    public const string ProtocolType = "consumer";
+    public const string ProtocolType = KafkaGroupRules.ConsumerType;
 
     /// <summary>Encodes a subscription of version 0 as far as its topics. Readers ignore what is added to it.</summary>
-    public static byte[] Encode(IReadOnlyList<string> topics)
+    public static byte[] Encode(IReadOnlyList<string> topics) =>
+        EncodeVersion0(writer => writer.Array(topics, topic => writer.String(topic)));
+
+    /// <summary>Encodes a whole subscription, with empty user data.</summary>
+    public static byte[] EncodeWhole(IReadOnlyList<string> topics) =>
+        EncodeVersion0(writer => writer.Array(topics, topic => writer.String(topic)).Bytes([]));
+
+    /// <summary>Encodes an assignment, with empty user data.</summary>
+    public static byte[] EncodeAssignment(KafkaAssignment assignment) => EncodeVersion0(writer => writer
+        .Array(assignment.Topics, set => writer.String(set.Topic).Array(set.Partitions, one => writer.Int32(one)))
+        .Bytes([]));
+
+    /// <summary>The partitions that a cooperative member keeps while it joins.</summary>
+    public static KafkaPartitionSet[] OwnedOf(ReadOnlyMemory<byte> metadata)
     {
-        int at = sizeof(short) + sizeof(int);
-        byte[] bytes = new byte[at + topics.Sum(topic => sizeof(short) + Encoding.UTF8.GetByteCount(topic))];
-        BinaryPrimitives.WriteInt32BigEndian(bytes.AsSpan(sizeof(short)), topics.Count);
-        foreach (string topic in topics)
+        try
         {
-            int length = Encoding.UTF8.GetBytes(topic, bytes.AsSpan(at + sizeof(short)));
-            BinaryPrimitives.WriteInt16BigEndian(bytes.AsSpan(at), (short)length);
-            at += sizeof(short) + length;
+            var reader = new KafkaReader(metadata, isFlexible: false);
+            if (reader.Int16() < 1)
+                return [];
+            reader.Array(reader.String);
+            reader.Bytes();
+            return reader.Array(
+                () => new KafkaPartitionSet { Topic = reader.String(), Partitions = { reader.Array(reader.Int32) } });
         }
-        return bytes;
+        catch (InvalidDataException)
+        {
+            // Some eager clients name version 1, and write version 0.
+            return [];
+        }
     }
 
     /// <summary>The topics of a subscription; null if the metadata has another form.</summary>
@@ -38,5 +56,12 @@ internal static class ConsumerSubscription
         {
             return null;
         }
+    }
+
+    private static byte[] EncodeVersion0(Action<KafkaWriter> write)
+    {
+        using var buffer = new PooledBuffer(new MemoryBudget(long.MaxValue));
+        write(new KafkaWriter(buffer, isFlexible: false).Int16(0));
+        return buffer.Written.ToArray();
     }
 }

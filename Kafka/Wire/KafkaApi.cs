@@ -15,8 +15,8 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi Fetch = new(1, nameof(Fetch), 4, 13, 12);
     public static readonly KafkaApi ListOffsets = new(2, nameof(ListOffsets), 1, 7, 6);
     public static readonly KafkaApi Metadata = new(3, nameof(Metadata), 0, 12, 9);
-    public static readonly KafkaApi OffsetCommit = new(8, nameof(OffsetCommit), 0, 8, 8);
-    public static readonly KafkaApi OffsetFetch = new(9, nameof(OffsetFetch), 0, 8, 6);
+    public static readonly KafkaApi OffsetCommit = new(8, nameof(OffsetCommit), 0, 9, 8);
+    public static readonly KafkaApi OffsetFetch = new(9, nameof(OffsetFetch), 0, 9, 6);
     public static readonly KafkaApi FindCoordinator = new(10, nameof(FindCoordinator), 0, 4, 3);
     public static readonly KafkaApi JoinGroup = new(11, nameof(JoinGroup), 0, 9, 6);
     public static readonly KafkaApi Heartbeat = new(12, nameof(Heartbeat), 0, 4, 4);
@@ -44,6 +44,7 @@ internal sealed record KafkaApi(short Key, string Name, short Oldest, short Newe
     public static readonly KafkaApi OffsetDelete = new(47, nameof(OffsetDelete), 0, 0, Never);
     public static readonly KafkaApi DescribeCluster = new(60, nameof(DescribeCluster), 0, 1, 0);
     public static readonly KafkaApi ConsumerGroupHeartbeat = new(68, nameof(ConsumerGroupHeartbeat), 0, 1, 0);
+    public static readonly KafkaApi ConsumerGroupDescribe = new(69, nameof(ConsumerGroupDescribe), 0, 1, 0);
 
     /// <summary>Whether a version is served.</summary>
     public bool Has(short version) => version >= Oldest && version <= Newest;

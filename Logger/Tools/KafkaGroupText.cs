@@ -23,7 +23,8 @@ internal static class KafkaGroupText
         Operation.KafkaGroupWrite when KafkaGroupStep.Parser.ParseOrNull(command.TopicBody) is { } step =>
             $"{step.Kind.ToString().ToLowerInvariant()} group {Encoding.UTF8.GetString(command.Key)}"
             + string.Concat(step.Members.Prepend(step.Member).OfType<KafkaMember>()
-                .Select(member => $" {(member.Id.Length > 0 ? member.Id : member.Instance)}")),
+                .Select(member => $" {(member.Id.Length > 0 ? member.Id : member.Instance)}"))
+            + (step.Kind == KafkaGroupStep.Types.Kind.Depart ? $" {step.Caller?.Id}" : ""),
         Operation.KafkaCommit when KafkaCommit.Parser.ParseOrNull(command.TopicBody) is { } commit =>
             $"{commit.Kind.ToString().ToLowerInvariant()} offsets of group {commit.Group} in "
             + Encoding.UTF8.GetString(command.Key)

@@ -14,7 +14,11 @@ internal static class KafkaGroupCommand
 
     /// <summary>Encodes a member's query.</summary>
     public static byte[] Heartbeat(string group, KafkaHeartbeat.Types.Kind kind, KafkaCaller caller) =>
-        Encode(Operation.KafkaHeartbeat, group, new KafkaHeartbeat { Kind = kind, Caller = caller });
+        Heartbeat(group, new KafkaHeartbeat { Kind = kind, Caller = caller });
+
+    /// <summary>The same with all its fields.</summary>
+    public static byte[] Heartbeat(string group, KafkaHeartbeat heartbeat) =>
+        Encode(Operation.KafkaHeartbeat, group, heartbeat);
 
     /// <summary>Encodes the query for one group, or without a name for all.</summary>
     public static byte[] Query(string group, bool withMembers = false) =>

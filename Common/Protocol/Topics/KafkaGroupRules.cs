@@ -38,6 +38,20 @@ internal static class KafkaGroupRules
     /// <summary>How long offsets outlast the use of their group.</summary>
     public const long UnusedMicrosMax = 7 * DayMicros;
 
+    /// <summary>The protocol type of the groups of consumers, as opposed to those of Kafka Connect.</summary>
+    public const string ConsumerType = "consumer";
+
+    /// <summary>The server's default assignor.</summary>
+    public const string UniformAssignor = "uniform";
+
+    /// <summary>The assignor that gives a member the same partitions of each topic.</summary>
+    public const string RangeAssignor = "range";
+
+    private const uint HeartbeatMsMax = 3_000;
+
+    /// <summary>How often a member of the consumer protocol is asked to send a heartbeat.</summary>
+    public static int HeartbeatMsOf(KafkaMember member) => (int)Math.Min(HeartbeatMsMax, member.SessionMs / 3);
+
     /// <summary>Whether a group may have a name. It is also the name of its consumers.</summary>
     public static bool IsName(string group) => TopicRules.CheckName("group", group) is null;
 
@@ -53,8 +67,12 @@ internal static class KafkaGroupRules
         {
             ProtocolType.Length: > 0 and <= byte.MaxValue,
             Member: { Id.Length: > 0, Protocols.Count: > 0 and <= ProtocolsMax, Assignment.IsEmpty: true },
-        },
-        Kind.Sync => step.Caller is not null,
+        } && HasValidMember(step) && (step.Subscription is null) == (step.Member.Claimed is null),
+        Kind.Beat => step is { Caller: { Id.Length: > 0, Generation: >= 0 }, Member.Protocols.Count: 0 }
+            && step.Member.Id == step.Caller.Id && step.Member.Instance == step.Caller.Instance
+            && HasValidMember(step) && (step.Caller.Generation > 0 || step.Subscription is not null),
+        Kind.Assign => step.Plan is not null,
+        Kind.Sync or Kind.Depart => step.Caller is not null,
         Kind.Leave or Kind.Expire => step.Members.Count <= MembersMax,
         _ => step.Kind == Kind.Delete,
     };
@@ -91,4 +109,10 @@ internal static class KafkaGroupRules
         }
         return lag;
     }
+
+    // A member is stored as it comes, so it must not bring what only the group may set.
+    private static bool HasValidMember(KafkaGroupStep step) =>
+        step.Member is { Subscription: 0, Number: 0, Epoch: 0, PreviousEpoch: 0, Revision: 0, Away: false }
+        && step.Member.Granted is null
+        && (step.Subscription?.Topics ?? []).All(topic => topic.Partitions is >= 0 and <= TopicLimits.PartitionsMax);
 }

@@ -7,20 +7,22 @@ internal sealed record OffsetFetchRequest(OffsetFetchRequest.Group[] Groups, boo
     public bool HasGroupErrors { get; private init; }
 
     public static OffsetFetchRequest Read(KafkaReader reader, short version) => new(
-        Groups: version >= 8 ? reader.Structs(() => ReadGroup(reader)) : [ReadGroup(reader)],
+        Groups: version >= 8 ? reader.Structs(() => ReadGroup(reader, version)) : [ReadGroup(reader, version)],
         RequireStable: version >= 7 && reader.Boolean())
     {
         HasGroupErrors = version >= 2,
     };
 
-    private static Group ReadGroup(KafkaReader reader) => new(
+    private static Group ReadGroup(KafkaReader reader, short version) => new(
         GroupId: reader.String(),
+        MemberId: version >= 9 ? reader.NullableString() : null,
+        MemberEpoch: version >= 9 ? reader.Int32() : -1,
         Topics: reader.NullableStructs(() => new Topic(
             Name: reader.String(),
             PartitionIndexes: reader.Array(reader.Int32))));
 
     /// <summary>Null stands for all topics.</summary>
-    internal sealed record Group(string GroupId, Topic[]? Topics);
+    internal sealed record Group(string GroupId, string? MemberId, int MemberEpoch, Topic[]? Topics);
 
     internal sealed record Topic(string Name, int[] PartitionIndexes);
 }

@@ -191,7 +191,7 @@ internal sealed class KafkaGroupClient(
     private async Task<Error> BeatAsync()
     {
         long sentMicros = Store.World.Events.Now;
-        (Error error, _) = await _door.Members.HeartbeatAsync(group.Name, _caller, default);
+        Error error = (await _door.Members.HeartbeatAsync(group.Name, _caller, default)).Reply.Error;
         if (error is Error.None or Error.RebalanceInProgress)
             group.Heard(_caller.Id, sentMicros);
         return error;

@@ -85,7 +85,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
         default);
 
     public KafkaGroupError Heartbeat(string id, string instance = "") =>
-        Done(Membership.HeartbeatAsync("g", Caller(id, instance), default)).Error;
+        Done(Membership.HeartbeatAsync("g", Caller(id, instance), default).AsTask()).Reply.Error;
 
     public KafkaCaller Caller(string id, string instance = "") =>
         new() { Id = id, Instance = instance, Generation = id.Length == 0 ? -1 : Group?.Generation ?? 1 };

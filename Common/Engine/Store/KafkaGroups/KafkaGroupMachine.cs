@@ -59,17 +59,17 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     }
 
     /// <inheritdoc/>
-    public Error? CheckCommit(string group, KafkaCaller caller)
+    public Error? CheckCommit(string group, KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions)
     {
         lock (_lock)
-            return Serves(group) ? FindOrEmpty(group).CheckCommit(caller) : null;
+            return Serves(group) ? FindOrEmpty(group).CheckCommit(caller, partitions) : null;
     }
 
     /// <inheritdoc/>
-    public Error CheckTransaction(string group, KafkaCaller caller)
+    public Error CheckTransaction(string group, KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions)
     {
         lock (_lock)
-            return FindOrEmpty(group).CheckTransaction(caller);
+            return FindOrEmpty(group).CheckTransaction(caller, partitions);
     }
 
     /// <inheritdoc/>
@@ -105,7 +105,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
             KafkaGroupReply? reply = query.Operation switch
             {
                 Operation.KafkaHeartbeat when ReadHeartbeat(query) is { } heartbeat =>
-                    FindOrEmpty(name).Answer(heartbeat.Kind, heartbeat.Caller),
+                    FindOrEmpty(name).Answer(heartbeat),
                 Operation.KafkaGroupQuery when KafkaGroupQuery.Parser.ParseOrNull(query.TopicBody) is { } asked =>
                     new() { Groups = { Describe(name, asked.Members) } },
                 _ => null,
@@ -149,7 +149,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
         }
     }
 
-    /// <summary>Adds the commands that end sessions and phases, and that remove groups which have been empty.</summary>
+    /// <summary>Adds the commands that end sessions and phases, set targets, and remove long empty groups.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {
         lock (_lock)
@@ -162,7 +162,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
                 KafkaGroupStep? step =
                     IsEmpty(group) && timeMicros - group.Info.ChangedMicros >= KafkaGroupRules.DayMicros
                         ? new KafkaGroupStep { Kind = Kind.Delete }
-                        : group.Timers.Due(_timerMicros);
+                        : group.Timers.Due(_timerMicros, group.View);
                 if (step is not null)
                     commands.Add(slots.RouteOf(group.Slot).AddTo(KafkaGroupCommand.Write(group.Info.Name, step)));
             }
@@ -232,7 +232,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
         _groups.GetValueOrDefault(name) ?? new KafkaGroup(new KafkaGroupInfo { Name = name });
 
     private IEnumerable<KafkaGroupInfo> Describe(string name, bool withMembers) =>
-        name.Length == 0 ? _groups.Values.Select(group => group.Summarize())
+        name.Length == 0 ? _groups.Values.Select(group => group.Summarize(withProgress: true))
         : _groups.TryGetValue(name, out KafkaGroup? found) ? [withMembers ? found.Info : found.Summarize()]
         : [];
 

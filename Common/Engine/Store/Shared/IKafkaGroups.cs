@@ -12,8 +12,8 @@ internal interface IKafkaGroups
     int MembersOf(string group);
 
     /// <summary>Whether a caller may commit for a group; null if another cluster serves it.</summary>
-    KafkaGroupError? CheckCommit(string group, KafkaCaller caller);
+    KafkaGroupError? CheckCommit(string group, KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions);
 
     /// <summary>Whether a caller may add offsets of a group to a transaction.</summary>
-    KafkaGroupError CheckTransaction(string group, KafkaCaller caller);
+    KafkaGroupError CheckTransaction(string group, KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions);
 }

@@ -37,7 +37,6 @@ CONSTANTS: dict[str, Any] = {
     "DescribeConfigs.Synonyms": [],
     "DescribeConfigs.ConfigType": 0,
     "DescribeConfigs.Documentation": None,
-    "ConsumerGroupHeartbeat.Assignment": None,
 }
 
 # Older versions have one element of what later became a list. The samples name their fields as in that list.
@@ -121,7 +120,7 @@ class Sample:
         if path == "FetchResponse.ErrorCode":
             return 0
         is_nullable = covers(field.get("nullableVersions", "none"), self.version)
-        if self.has_nulls and is_nullable and (self.is_request or field["type"] == "string"):
+        if self.has_nulls and is_nullable and (self.is_request or field["type"] in ("string", "Assignment")):
             return None
         if not field["type"].startswith("[]"):
             return self.invent(field["type"], field, path)

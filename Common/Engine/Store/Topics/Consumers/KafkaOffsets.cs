@@ -25,14 +25,17 @@ internal static class KafkaOffsets
         if (Read(command) is not { } commit)
             return Code.BadRequest;
         var reply = new KafkaGroupReply();
+        string name = Encoding.UTF8.GetString(command.Key);
+        KafkaPartitionSet partitions = KafkaGroupViews.PartitionsOf(name, commit.Offsets);
         lock (state.Lock)
         {
             // This also marks the snapshots, which an older program must refuse.
             if (!state.KeepsOldestExtents)
                 state.KeepOldestExtents();
-            if (commit.Kind == Kind.Store && state.KafkaGroups?.CheckCommit(commit.Group, commit.Caller) is { } error)
+            if (commit.Kind == Kind.Store
+                && state.KafkaGroups?.CheckCommit(commit.Group, commit.Caller, [partitions]) is { } error)
                 (reply.Checked, reply.Error) = (true, KafkaGroupMutants.CommitsCheckedOnce ? Error.None : error);
-            if (state.Find(Encoding.UTF8.GetString(command.Key)) is not { } topic)
+            if (state.Find(name) is not { } topic)
                 reply.Error = Error.UnknownTopicOrPartition;
             else if (reply.Error == Error.None && (reply.Error = Check(state, topic, commit)) == Error.None)
             {

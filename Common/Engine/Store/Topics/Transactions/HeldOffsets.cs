@@ -11,13 +11,20 @@ namespace Chorus.Common.KeyValue;
 internal static class HeldOffsets
 {
     /// <summary>Whether a caller may add offsets of a group to a transaction.</summary>
-    public static Error CheckMember(TopicState state, string group, KafkaCaller caller) =>
-        state.KafkaGroups?.CheckTransaction(group, caller) ?? Error.None;
+    public static Error CheckMember(TopicState state, GroupOffsets offsets)
+    {
+        IEnumerable<KafkaPartitionSet> partitions =
+            from ofTopic in offsets.Topics
+            let topic = state.FindByFiles(ofTopic.Files)
+            where topic is not null
+            select KafkaGroupViews.PartitionsOf(topic.Name, ofTopic.Offsets);
+        return state.KafkaGroups?.CheckTransaction(offsets.Group, offsets.Caller, partitions) ?? Error.None;
+    }
 
     /// <summary>The refusal of offsets; null if all of them may be held.</summary>
     public static TransactionReply? Check(TopicState state, GroupOffsets offsets)
     {
-        Error error = CheckMember(state, offsets.Group, offsets.Caller);
+        Error error = CheckMember(state, offsets);
         if (error != Error.None && !TransactionMutants.FormerMembersSendOffsets)
             return Refuse(error);
         int positions = state.PositionCount;

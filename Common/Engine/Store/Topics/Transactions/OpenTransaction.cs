@@ -17,8 +17,8 @@ internal sealed class OpenTransaction
     /// <summary>The partitions for which it has messages.</summary>
     public IReadOnlyCollection<PartitionKey> Partitions => _partitions.Keys;
 
-    /// <summary>The callers that have sent its offsets.</summary>
-    public HashSet<(string Group, KafkaCaller Caller)> Members { get; } = [];
+    /// <summary>Its offsets, with the callers that have sent them.</summary>
+    public List<GroupOffsets> Offsets { get; } = [];
 
     /// <summary>The sum of <see cref="StagedEntry.Bytes"/>.</summary>
     public long Bytes { get; private set; }
@@ -32,7 +32,7 @@ internal sealed class OpenTransaction
         Bytes += entry.Bytes;
         if (entry.Offsets is { } offsets)
         {
-            Members.Add((offsets.Group, offsets.Caller));
+            Offsets.Add(offsets);
             return;
         }
         PartitionKey key = entry.Partition;

@@ -43,7 +43,7 @@ internal static class TransactionQueries
             return;
         foreach (OpenTransaction open in state.Transactions.Open.Select(id => id.Open!))
         {
-            if (open.Members.Count == 0)
+            if (open.Offsets.Count == 0)
                 continue;
             PartitionKey[] written = [.. open.Partitions.Where(key => key.Files == topic.Files)];
             if (written.Length == 0 || !HasFormerMember(state, open))
@@ -54,5 +54,5 @@ internal static class TransactionQueries
     }
 
     private static bool HasFormerMember(TopicState state, OpenTransaction open) =>
-        open.Members.Any(one => HeldOffsets.CheckMember(state, one.Group, one.Caller) != KafkaGroupError.None);
+        open.Offsets.Exists(offsets => HeldOffsets.CheckMember(state, offsets) != KafkaGroupError.None);
 }

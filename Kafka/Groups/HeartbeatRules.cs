@@ -1,0 +1,100 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Topics;
+using Chorus.Kafka.Wire;
+using Error = Chorus.Common.Protocol.KafkaGroupError;
+
+namespace Chorus.Kafka.Groups;
+
+/// <summary>What a ConsumerGroupHeartbeat means, and what its sender is told when it is refused.</summary>
+internal static class HeartbeatRules
+{
+    /// <summary>Most topics that a member may name.</summary>
+    public const int NamesMax = 16_384;
+
+    private const string OldLeader = "its leader runs an older release. Upgrade all servers";
+
+    /// <summary>Checks what does not depend on the group.</summary>
+    public static KafkaOutcome Check(ConsumerGroupHeartbeatRequest request) => request switch
+    {
+        { MemberId: "" } or { MemberEpoch: < ConsumerGroupHeartbeatRequest.StaticLeaveEpoch } =>
+            new(KafkaError.InvalidRequest, "a heartbeat must have a member id, and an epoch of at least -2"),
+        { MemberEpoch: < 0 } => default,
+        { MemberEpoch: 0, RebalanceTimeoutMs: < 0 }
+            or { MemberEpoch: 0, SubscribedTopicNames: null, SubscribedTopicRegex: null } =>
+            new(KafkaError.InvalidRequest, "a member's first heartbeat must have its rebalance timeout and its topics"),
+        { SubscribedTopicNames.Length: > NamesMax } =>
+            new(KafkaError.InvalidRequest, $"a member may name up to {NamesMax} topics; subscribe by a pattern"),
+        { ServerAssignor: not (null or KafkaGroupRules.UniformAssignor or KafkaGroupRules.RangeAssignor) } =>
+            new(KafkaError.UnsupportedAssignor, "unknown assignor; set group.remote.assignor to uniform or range"),
+        _ => default,
+    };
+
+    /// <summary>The subscription that a request asks for, without topics; null if it is the stored one.</summary>
+    public static KafkaSubscription? SubscriptionOf(ConsumerGroupHeartbeatRequest request, KafkaSubscription? stored)
+    {
+        if (request is { SubscribedTopicNames: null, SubscribedTopicRegex: null, ServerAssignor: null })
+            return null;
+        IEnumerable<string>? names = request.SubscribedTopicNames?.Distinct().Order(StringComparer.Ordinal);
+        var asked = new KafkaSubscription
+        {
+            Names = { names ?? stored?.Names ?? [] },
+            Pattern = request.SubscribedTopicRegex ?? stored?.Pattern ?? "",
+            Assignor = request.ServerAssignor ?? stored?.Assignor ?? "",
+        };
+        bool isSame = stored is not null && asked.Names.Equals(stored.Names) && asked.Pattern == stored.Pattern
+            && asked.Assignor == stored.Assignor;
+        return isSame && !GroupProtocolMutants.FullHeartbeatsWrite ? null : asked;
+    }
+
+    /// <summary>The revoked partitions that a request no longer lists; null if there are none.</summary>
+    public static KafkaAssignment? ReleasedBy(ConsumerGroupHeartbeatRequest request, KafkaAssignment? revoked)
+    {
+        if (revoked is not { Topics.Count: > 0 }
+            || (request.TopicPartitions is null && !GroupProtocolMutants.MissingListsRelease))
+            return null;
+        ILookup<Guid, int[]> listed =
+            (request.TopicPartitions ?? []).ToLookup(one => one.TopicId, one => one.Partitions);
+        var released = new KafkaAssignment();
+        foreach (KafkaPartitionSet set in revoked.Topics)
+        {
+            IEnumerable<int> kept = listed[TopicUuid.Of(set.Topic, set.Files)].SelectMany(partitions => partitions);
+            var gone = new KafkaPartitionSet { Topic = set.Topic, Files = set.Files };
+            gone.Partitions.Add(set.Partitions.Except(kept));
+            if (gone.Partitions.Count > 0)
+                released.Topics.Add(gone);
+        }
+        return released.Topics.Count > 0 ? released : null;
+    }
+
+    /// <summary>The outcome of a BEAT.</summary>
+    public static KafkaOutcome OutcomeOf(in ClientResult result)
+    {
+        if (!TransactionOutcomes.LacksVersion(result))
+            return OutcomeOf(KafkaGroupRequests.ReplyOf(result).Error);
+        return Unsupported(result.Code == Code.BadRequest ? OldLeader : $"{result.Message}. {result.Cure}");
+    }
+
+    /// <summary>The group's answer. Only the errors that a person must mend have a message.</summary>
+    public static KafkaOutcome OutcomeOf(Error error) => error switch
+    {
+        // A leader of 0.6.0 takes the query for a classic heartbeat.
+        Error.UnknownMemberId => Unsupported(OldLeader),
+        Error.GroupIdNotFound => new(
+            KafkaError.GroupIdNotFound,
+            "the group belongs to Kafka Connect, Kafka Streams or a similar program; choose another group.id"),
+        Error.UnreleasedInstanceId => new(
+            KafkaError.UnreleasedInstanceId,
+            "another member has this group.instance.id; stop it, or wait for the end of its session if it has crashed"),
+        Error.FencedInstanceId => new(
+            KafkaError.FencedInstanceId,
+            "another member has taken this group.instance.id; give each running consumer its own"),
+        Error.GroupMaxSizeReached => new(
+            KafkaError.GroupMaxSizeReached,
+            "the group, or all groups together, have no room; use fewer members or subscriptions"),
+        _ => new((KafkaError)error),
+    };
+
+    private static KafkaOutcome Unsupported(string cause) => new(
+        KafkaError.UnsupportedVersion, $"this cluster has only group.protocol=classic so far: {cause}");
+}

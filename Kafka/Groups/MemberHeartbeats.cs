@@ -1,0 +1,212 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Kafka.Wire;
+using Error = Chorus.Common.Protocol.KafkaGroupError;
+using Kind = Chorus.Common.Protocol.KafkaGroupStep.Types.Kind;
+using Request = Chorus.Kafka.Wire.ConsumerGroupHeartbeatRequest;
+using Response = Chorus.Kafka.Wire.ConsumerGroupHeartbeatResponse;
+
+namespace Chorus.Kafka.Groups;
+
+/// <summary>
+/// Answers the heartbeats of one member of the consumer protocol on one connection, one at a time. Each is a query to
+/// the leader, and is followed by a write only if something has changed.
+/// </summary>
+/// <param name="store">The groups.</param>
+/// <param name="resolver">Finds the member's topics.</param>
+/// <param name="group">A valid name.</param>
+/// <param name="memberId">The member.</param>
+/// <param name="hasClientClosed">Asks whether the client has closed the connection.</param>
+/// <param name="stop">The server stops.</param>
+internal sealed class MemberHeartbeats(
+    IKafkaGroupStore store, SubscriptionResolver resolver, string group, string memberId, Func<bool> hasClientClosed,
+    CancellationToken stop)
+{
+    private const int AwaitingHeartbeatMs = 250;
+    private const int AttemptsMax = 3;
+
+    // A watch that takes longer, as when a shard is down, gives its result to a later heartbeat.
+    private const int WatchPatienceMs = 50;
+
+    private static readonly KafkaOutcome Unavailable = new(KafkaError.CoordinatorNotAvailable);
+
+    // What the last query has found. Before a join, that is the member which it replaces.
+    private KafkaMember? _member;
+    private KafkaSubscription? _subscription;
+    private KafkaShare? _share;
+
+    private KafkaAssignment? _sent;
+    private Watch? _watch;
+
+    public string MemberId => memberId;
+
+    /// <summary>The version of the state that the last response shows.</summary>
+    public ulong Version { get; private set; }
+
+    /// <summary>The member's topics in that state.</summary>
+    public JoinedTopics Topics { get; private set; } = JoinedTopics.None;
+
+    /// <summary>Joins, updates or removes the member, and keeps its session.</summary>
+    /// <param name="request">The caller has the rights for its group and its named topics.</param>
+    /// <param name="newMember">Makes a member with the client's name, its host and its session.</param>
+    public async Task<Response> AnswerAsync(Request request, Func<KafkaMember> newMember)
+    {
+        KafkaOutcome outcome = HeartbeatRules.Check(request);
+        if (outcome.Error != KafkaError.None)
+            return new(outcome.Error, outcome.Message);
+        if (request.MemberEpoch < 0)
+            return await LeaveAsync(request.MemberEpoch).ConfigureAwait(false);
+        for (int attempt = 0; attempt < AttemptsMax; attempt++)
+        {
+            outcome = await UpdateAsync(request, newMember).ConfigureAwait(false);
+            if (outcome.Error == KafkaError.None)
+                return Respond(request);
+            if (outcome.Error != KafkaError.CoordinatorLoadInProgress)
+                return new(outcome.Error, outcome.Message);
+        }
+        return new(Unavailable.Error, ErrorMessage: null);
+    }
+
+    private async Task<Response> LeaveAsync(int epoch)
+    {
+        Error error = Error.UnknownMemberId;
+        if (epoch == Request.StaticLeaveEpoch)
+        {
+            var depart = new KafkaGroupStep { Kind = Kind.Depart, Caller = new KafkaCaller { Id = memberId } };
+            error = await WriteAsync(depart).ConfigureAwait(false);
+        }
+        if (error == Error.UnknownMemberId)
+        {
+            var leave = new KafkaGroupStep { Kind = Kind.Leave, Members = { new KafkaMember { Id = memberId } } };
+            error = await WriteAsync(leave).ConfigureAwait(false);
+        }
+        return new((KafkaError)error, ErrorMessage: null, memberId, epoch);
+    }
+
+    private async Task<Error> WriteAsync(KafkaGroupStep step) =>
+        (await store.ChangeAsync(KafkaGroupCommand.Write(group, step), stop).ConfigureAwait(false)).Error;
+
+    private async Task<KafkaOutcome> UpdateAsync(Request request, Func<KafkaMember> newMember)
+    {
+        bool joins = request.MemberEpoch == 0;
+        // librdkafka names its instance only in full requests.
+        string? instance = request.InstanceId ?? (joins ? null : _member?.Instance);
+        var caller = new KafkaCaller { Id = memberId, Instance = instance ?? "", Generation = request.MemberEpoch };
+        KafkaOutcome outcome = await AskAsync(caller).ConfigureAwait(false);
+        if (outcome.Error != KafkaError.None)
+            return outcome;
+        Resolution? resolution = HeartbeatRules.SubscriptionOf(request, joins ? null : _subscription) is { } asked
+            ? await resolver.ResolveAsync(asked, Topics).ConfigureAwait(false)
+            : await TakeWatchedAsync().ConfigureAwait(false);
+        if (resolution is { Subscription: null })
+            return resolution.Refusal;
+        // A member that joins has no positions.
+        if (resolution is { HasReplacedTopic: true } && !joins)
+            return await TryRestartAsync().ConfigureAwait(false) ? new(KafkaError.FencedMemberEpoch) : Unavailable;
+        KafkaAssignment? released = HeartbeatRules.ReleasedBy(request, _share?.Revoked);
+        uint rebalanceMs = request.RebalanceTimeoutMs < 0 ? _member!.RebalanceMs : (uint)request.RebalanceTimeoutMs;
+        if (resolution is null && released is null && !_share!.NeedsBeat && rebalanceMs == _member!.RebalanceMs)
+            return default;
+        return await BeatAsync(new KafkaGroupStep
+        {
+            Kind = Kind.Beat,
+            Caller = caller,
+            Member = new(newMember()) { Id = memberId, Instance = caller.Instance, RebalanceMs = rebalanceMs },
+            Subscription = resolution?.Subscription,
+            Released = released,
+            Replaces = _member?.Id ?? "",
+            Revision = _member?.Revision ?? 0,
+        }).ConfigureAwait(false);
+    }
+
+    private async ValueTask<KafkaOutcome> AskAsync(KafkaCaller caller)
+    {
+        bool joins = caller.Generation == 0;
+        var question = new KafkaHeartbeat { Kind = KafkaHeartbeat.Types.Kind.Share, Caller = caller };
+        if (!joins && _share is not null)
+            question.Revision = _member!.Revision;
+        (KafkaGroupReply reply, ulong version) =
+            await store.AskAsync(KafkaGroupCommand.Heartbeat(group, question), stop).ConfigureAwait(false);
+        if (reply.Error != Error.None)
+            return HeartbeatRules.OutcomeOf(reply.Error);
+        if (!joins && reply.Share is null)
+            return new(KafkaError.FencedMemberEpoch);
+        Version = version;
+        _share = reply.Share;
+        if (joins || reply.Found is not null)
+        {
+            _member = reply.Found;
+            _subscription = reply.Subscription;
+            Topics = new JoinedTopics(_subscription?.Topics ?? [], _share?.Revoked);
+            // The member may have been told something else on another connection.
+            _sent = null;
+        }
+        return default;
+    }
+
+    private async Task<KafkaOutcome> BeatAsync(KafkaGroupStep step)
+    {
+        // A client that has gone may have sent later heartbeats elsewhere, and the query would have seen their effect.
+        if (hasClientClosed())
+            return Unavailable;
+        ClientResult result = await store.WriteAsync(KafkaGroupCommand.Write(group, step), stop).ConfigureAwait(false);
+        KafkaOutcome outcome = HeartbeatRules.OutcomeOf(result);
+        if (outcome.Error != KafkaError.None)
+            return outcome;
+        int epoch = KafkaGroupRequests.ReplyOf(result).Generation;
+        return await AskAsync(new KafkaCaller(step.Caller) { Generation = epoch }).ConfigureAwait(false);
+    }
+
+    // Null if the member's topics are not known to have changed.
+    private async ValueTask<Resolution?> TakeWatchedAsync()
+    {
+        if (_watch is { Result.IsCompletedSuccessfully: true, Result.Result: null })
+            _watch = null;
+        if (_watch is null)
+        {
+            _watch = new Watch(_member!.Revision, WatchAsync());
+            if (!_watch.Result.IsCompleted)
+                await Task.WhenAny(_watch.Result, store.DelayAsync(WatchPatienceMs, stop)).ConfigureAwait(false);
+        }
+        if (_watch is not { Result.IsCompleted: true } ended)
+            return null;
+        _watch = null;
+        return ended.Revision == _member!.Revision ? await ended.Result.ConfigureAwait(false) : null;
+    }
+
+    // If another of its topics is in a shard that is down, the member cannot be removed yet, and its heartbeats go on.
+    private async Task<Resolution?> WatchAsync()
+    {
+        Resolution? found = await resolver.WatchAsync(_subscription!, Topics).ConfigureAwait(false);
+        if (found is not { HasReplacedTopic: true })
+            return found;
+        return await TryRestartAsync().ConfigureAwait(false) ? found : null;
+    }
+
+    private async Task<bool> TryRestartAsync()
+    {
+        var session = new KafkaSession(group, new KafkaCaller { Id = memberId });
+        Error error = await new SubscribedTopics(store).RestartAsync(session, stop).ConfigureAwait(false);
+        return error == Error.UnknownMemberId;
+    }
+
+    private Response Respond(Request request)
+    {
+        KafkaAssignment assigned = _share!.Assigned;
+        int intervalMs = KafkaGroupRules.HeartbeatMsOf(_member!);
+        if (_share.Awaits)
+            intervalMs = Math.Min(AwaitingHeartbeatMs, intervalMs / 4);
+        var response = new Response(KafkaError.None, ErrorMessage: null, memberId, _member!.Epoch, intervalMs);
+        // A client sends all fields after an error, when it may have missed a response.
+        bool mayLackIt = request.RebalanceTimeoutMs >= 0 || request.MemberEpoch != _member.Epoch;
+        if (!mayLackIt && assigned.Equals(_sent))
+            return response;
+        _sent = assigned;
+        IEnumerable<Request.Topic> topics =
+            assigned.Topics.Select(set => new Request.Topic(TopicUuid.Of(set.Topic, set.Files), [.. set.Partitions]));
+        return response with { Assignment = new([.. topics]) };
+    }
+
+    // A look at the topics of the member in one revision.
+    private sealed record Watch(ulong Revision, Task<Resolution?> Result);
+}
