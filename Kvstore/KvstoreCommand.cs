@@ -64,7 +64,8 @@ internal sealed class KvstoreCommand
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
-            command._kafkaGroupDelay, command._kafkaGroupSession, command._history, command._initNewest, command._cs733);
+            command._kafkaGroupDelay, command._kafkaGroupSession, command._history, command._initNewest,
+            command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);

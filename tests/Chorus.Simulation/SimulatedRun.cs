@@ -82,6 +82,8 @@ internal sealed class SimulatedRun
             return KafkaClients.KafkaClientRun.Run(seed, options);
         if (Plan.KindOf(seed) == RunKind.Transactions)
             return Transactions.TransactionRun.Run(seed, options);
+        if (Plan.KindOf(seed) == RunKind.GroupProtocol)
+            return GroupProtocol.GroupProtocolRun.Run(seed, options);
         if (Plan.KindOf(seed) is not (
             RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction
             or RunKind.Timers))

@@ -174,6 +174,18 @@ internal enum Situation : byte
     ResetOfHeldOffsetsRefused,
     EndInDoubt,
 
+    // In runs with both of Kafka's group protocols.
+    ClassicGroupMigrated,
+    ClaimKept,
+    SubscriptionDemanded,
+    TableDropped,
+    InstanceTakenOver,
+    PlanOvertaken,
+    LateBeatRefused,
+    EarlierEpochCommitted,
+    EarlierEpochRefused,
+    ReplacedTopicRewound,
+
     // In runs with timers.
     TimerFired,
     TimerChangedUnderFire,
@@ -215,7 +227,8 @@ internal sealed class Situations
         < Situation.MemberLeft => RunKind.ShardedTopics,
         < Situation.ProducerResumed => RunKind.KafkaGroups,
         < Situation.StagedBatchRepeated => RunKind.KafkaClients,
-        < Situation.TimerFired => RunKind.Transactions,
+        < Situation.ClassicGroupMigrated => RunKind.Transactions,
+        < Situation.TimerFired => RunKind.GroupProtocol,
         < Situation.PassEnded => RunKind.Timers,
         _ => RunKind.Compaction,
     });

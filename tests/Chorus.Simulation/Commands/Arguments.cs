@@ -28,6 +28,7 @@ internal sealed record Arguments
           kafka-clients       5,000,000  Kafka's clients over deletions and restores
           transactions        6,000,000  Kafka's transactions, with late requests
           timers              7,000,000  a cluster with timers, up to 8,000,000
+          group-protocol      8,000,000  a group with members of both of Kafka's protocols
           bucket          1,000,000,000  Loggers that upload to a bucket which fails and loses objects
           history         2,000,000,000  a reader of what those Loggers and their bucket have
 

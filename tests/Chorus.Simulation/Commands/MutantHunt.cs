@@ -57,6 +57,7 @@ internal static class MutantSwitch
         typeof(Mutants), typeof(ShardMutants), typeof(TopicMutants), typeof(KafkaGroupMutants),
         typeof(KafkaClientMutants), typeof(SlowMutants), typeof(BucketMutants), typeof(ReadMutants),
         typeof(CompactionMutants), typeof(HealthMutants), typeof(TransactionMutants), typeof(TimerMutants),
+        typeof(GroupProtocolMutants),
     ];
 
     /// <summary>The names of all mutants.</summary>
@@ -75,6 +76,7 @@ internal static class MutantSwitch
         RunKind.KafkaGroups => NamesIn(typeof(KafkaGroupMutants)),
         RunKind.KafkaClients => NamesIn(typeof(KafkaClientMutants)),
         RunKind.Transactions => NamesIn(typeof(TransactionMutants)),
+        RunKind.GroupProtocol => NamesIn(typeof(GroupProtocolMutants)),
         RunKind.Bucket => NamesIn(typeof(BucketMutants)),
         RunKind.History => NamesIn(typeof(ReadMutants)),
         _ => [OfShardedTopics],

@@ -22,6 +22,7 @@ internal sealed record Scenario(string Name, SeedRange Seeds)
         Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutTransactions),
         Between("transactions", Plan.LastSeedWithoutTransactions + LastPartial, Plan.LastSeedWithoutTimers),
         Between("timers", Plan.LastSeedWithoutTimers, Plan.LastTimerSeed),
+        Between("group-protocol", Plan.LastTimerSeed + LastPartial, Plan.LastGroupProtocolSeed),
         Between("bucket", Plan.LastSeedWithoutBucket, Plan.LastSeedWithoutHistory),
         Between("history", Plan.LastSeedWithoutHistory, Plan.LastSeedWithoutHistory + Plan.LastSeedWithoutBucket),
     ];

@@ -16,6 +16,7 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     private readonly Process? _process;
     private readonly ClientProcess _client;
     private readonly SeededRandom _random;
+    private readonly Dictionary<string, ClientResult> _firstStaleResults = [];
 
     public Door(KafkaWorld world, SimulatedNode node)
     {
@@ -28,6 +29,7 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
         };
         _random = world.Store.World.Random.Fork();
         Node = node;
+        Directory = new TopicDirectory(this);
         var time = new SimulatedTime(() => world.WallMicros, RunLater);
         Rounds = new AppendRounds(this, time);
         Appends = new AppendStore(world.HasRounds ? Rounds : this, Budget, time);
@@ -40,6 +42,11 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     public AppendRounds Rounds { get; }
 
     public AppendStore Appends { get; }
+
+    public TopicDirectory Directory { get; }
+
+    // One door acts as those of a sharded store do, which never know.
+    public bool StoresSubscriptions => _world.Cluster.State.Topics.HasVersion7 && Node != _world.Cluster.Nodes[0];
 
     public bool IsUp => Node.Process == _process;
 
@@ -59,15 +66,23 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     {
         bool isCommit = new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit;
         double chance = _world is { IsRecreating: true, BeginsWithVersion6: true } ? 0.7 : 0.03;
-        if (!isCommit || !_world.IsRunning || !_random.Chance(chance))
+        if (!(isCommit || _world.HasLateGroupSteps) || !_world.IsRunning || !_random.Chance(chance))
             return WriteAsync(command, cancellation);
         long delayMicros = _random.Exponential(150_000);
         _world.Events.After(delayMicros, () => _world.Store.Watch(_client.WriteAsync(null, command, default).AsTask()));
         return PassOnAsync(new(new ClientResult(Code.OutcomeUnknown, default, 0, "no response arrived", "")));
     }
 
-    ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        PassOnAsync(_client.ReadAsync(null, query, new ShardCall(Reads: reads)));
+    async ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(
+        byte[] query, ReadMode reads, CancellationToken cancellation)
+    {
+        ClientResult result = await PassOnAsync(_client.ReadAsync(null, query, new ShardCall(Reads: reads)));
+        if (reads != ReadMode.Stale || !_world.HasLateGroupSteps || !_world.IsRunning)
+            return result;
+        string key = Convert.ToHexString(query);
+        _firstStaleResults.TryAdd(key, result);
+        return _random.Chance(0.3) ? _firstStaleResults[key] : result;
+    }
 
     async Task IKafkaGroupStore.DelayAsync(long ms, CancellationToken cancellation)
     {

@@ -32,6 +32,7 @@ internal sealed class DoorConnection
         Door = door;
         Groups = new GroupConnection(door, FirstDelayMs, closed.Token, stop: default)
         {
+            Directory = door.Directory,
             IsSocketClosed = () => _hasEnded,
         };
         Reads = new DoorReads(world, door);

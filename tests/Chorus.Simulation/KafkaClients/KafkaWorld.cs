@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
@@ -11,6 +12,9 @@ internal sealed class KafkaWorld
 {
     /// <summary>The topic of all clients.</summary>
     public const string Topic = "events";
+
+    // More than the clocks of any two machines differ.
+    private const long ClockMicros = 300_000;
 
     private readonly Dictionary<SimulatedNode, Door> _doors = [];
     private readonly long _startMicros;
@@ -44,6 +48,9 @@ internal sealed class KafkaWorld
 
     /// <summary>Whether clients and the operator aim at races that are otherwise rare.</summary>
     public bool HasRaces { get; }
+
+    /// <summary>Whether the steps of groups are held up as commits are, and stale reads lag far behind.</summary>
+    public bool HasLateGroupSteps { get; init; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>
     public Action? Changing { get; set; }
@@ -125,6 +132,19 @@ internal sealed class KafkaWorld
         foreach (SimulatedNode node in successor.Nodes)
             node.Clock.JumpWall(_skippedMicros);
         Store.Replace(Cluster, successor);
+    }
+
+    /// <summary>Loses the cluster, and restores a backup that has its first commands.</summary>
+    public async Task RestoreAsync(int commands)
+    {
+        SimulatedGroup lost = Cluster;
+        Trace.Add("op", "restores");
+        lost.SwitchOff();
+        await DelayAsync(20_000);
+        Skip(ClockMicros);
+        Action<KvStateMachine> backup = ClusterChanges.BackupOf(lost, commands, WallMicros);
+        Skip(ClockMicros);
+        Replace(new SimulatedGroup(Store.World, "b", voters: 3, backup, FoundingVersion));
     }
 
     /// <summary>The door of a node's present process; null if it has none.</summary>

@@ -90,8 +90,11 @@ internal sealed class Plan
     /// </summary>
     public const ulong LastSeedWithoutTimers = 7_000_000;
 
-    /// <summary>Higher seeds run Kafka's clients again, because tests name some.</summary>
+    /// <summary>The million after this one runs groups with both of Kafka's protocols.</summary>
     public const ulong LastTimerSeed = 8_000_000;
+
+    /// <summary>Higher seeds run Kafka's clients again, because tests name some.</summary>
+    public const ulong LastGroupProtocolSeed = 8_999_999;
 
     /// <summary>Higher seeds run Loggers that upload to a bucket: see <see cref="Buckets.BucketRun"/>.</summary>
     public const ulong LastSeedWithoutBucket = 1_000_000_000;
@@ -275,6 +278,7 @@ internal sealed class Plan
     public static RunKind KindOf(ulong seed) => seed switch
     {
         > LastSeedWithoutTimers and <= LastTimerSeed => RunKind.Timers,
+        > LastTimerSeed and <= LastGroupProtocolSeed => RunKind.GroupProtocol,
         <= LastSeedWithoutHealth => RunKind.Cluster,
         <= LastSeedWithoutSlowParts => RunKind.Health,
         <= LastUnshardedSeed => RunKind.Slow,
@@ -457,6 +461,7 @@ internal enum RunKind
     KafkaGroups,
     KafkaClients,
     Transactions,
+    GroupProtocol,
     Bucket,
     History,
 }

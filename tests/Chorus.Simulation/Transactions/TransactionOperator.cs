@@ -1,5 +1,4 @@
 using Chorus.Common.Client;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaClients;
@@ -23,9 +22,6 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
 
     /// <summary>It has a shared consumer, and in some runs a codec.</summary>
     public const string Jobs = "jobs";
-
-    // More than the clocks of any two machines differ.
-    private const long ClockMicros = 300_000;
 
     private readonly SeededRandom _random = world.Store.World.Random.Fork();
     private ClientProcess _process = new(world.Store, "op", world.Cluster);
@@ -121,13 +117,7 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
         int commands = lost.Commands.Count;
         world.Seen.NoteIf(lost.State.Topics.Transactions.StagedBytes > 0, Situation.OpenTransactionInBackup);
         await world.DelayAsync(_random.Pick([0, 20_000]));
-        world.Trace.Add("op", "restores");
-        lost.SwitchOff();
-        await world.DelayAsync(20_000);
-        world.Skip(ClockMicros);
-        Action<KvStateMachine> backup = ClusterChanges.BackupOf(lost, commands, world.WallMicros);
-        world.Skip(ClockMicros);
-        world.Replace(new SimulatedGroup(world.Store.World, "b", voters: 3, backup, world.FoundingVersion));
+        await world.RestoreAsync(commands);
         ledger.FollowCluster();
         _process = new ClientProcess(world.Store, "op", world.Cluster);
     }

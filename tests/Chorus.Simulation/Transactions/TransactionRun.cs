@@ -1,7 +1,6 @@
 using Chorus.Kafka.Topics;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaClients;
-using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
 
@@ -21,7 +20,7 @@ internal sealed class TransactionRun
     private readonly KafkaWorld _world;
     private readonly SeededRandom _random;
     private readonly TransactionLedger _ledger;
-    private int _strikes;
+    private readonly NodeFaults _faults;
     private int _ids;
 
     private TransactionRun(ulong seed, SimulationOptions options)
@@ -29,6 +28,7 @@ internal sealed class TransactionRun
         _world = new KafkaWorld(seed, options.Live);
         _random = _world.Store.World.Random.Fork();
         _ledger = new TransactionLedger(_world);
+        _faults = new NodeFaults(_world, _random);
         _ = new TimeoutWatch(_world);
     }
 
@@ -42,7 +42,7 @@ internal sealed class TransactionRun
         {
             var run = new TransactionRun(seed, options);
             result = run._world.ResultOf(
-                run.RunAll, () => new() { Writes = run._ledger.Commits, Strikes = run._strikes });
+                run.RunAll, () => new() { Writes = run._ledger.Commits, Strikes = run._faults.Strikes });
         });
         return result!;
     }
@@ -59,7 +59,7 @@ internal sealed class TransactionRun
             .. processors.Select(processor => processor.RunAsync()),
         ];
         Array.ForEach(actors, Store.Watch);
-        Strike(_random.Pick([400_000.0, 1_000_000, 4_000_000]));
+        _faults.Begin(_random.Pick([400_000.0, 1_000_000, 4_000_000]));
         Store.RunFor(DurationMicros);
         _world.Trace.Add("", "faults end");
         _world.IsRunning = false;
@@ -122,56 +122,5 @@ internal sealed class TransactionRun
         for (int left = _random.Pick([1, 2, 3, 5]); left > 0; left--)
             _ledger.AddBatch(transaction, _random.Pick(Lanes), count: _random.Pick([1, 1, 2]), valueBytes);
         return transaction;
-    }
-
-    private void Strike(double meanMicros) => _world.Events.After(1 + _random.Exponential(meanMicros), () =>
-    {
-        if (!_world.IsRunning)
-            return;
-        _strikes++;
-        SimulatedNode? leader = _random.Chance(0.6) ? _world.Cluster.Leader : null;
-        Strike(leader ?? _random.Pick(_world.Cluster.Nodes), _random.Between(20_000, 450_000));
-        Strike(meanMicros);
-    });
-
-    private void Strike(SimulatedNode node, long micros)
-    {
-        switch (_random.Next(6))
-        {
-            case 0:
-                node.Pause(micros);
-                break;
-            case 1:
-                node.HangDisk(micros);
-                break;
-            case 2:
-                CutAllLinks(2 * micros);
-                break;
-            case 3:
-                foreach (SimulatedNode each in _world.Cluster.Nodes)
-                    Restart(each, each.LosePower, micros / 4);
-                break;
-            default:
-                Restart(node, node.Kill, micros);
-                break;
-        }
-    }
-
-    // The leader loses its majority, and may be elected again afterwards.
-    private void CutAllLinks(long micros)
-    {
-        string[] names = [.. _world.Cluster.Nodes.Select(node => node.Name)];
-        foreach (string from in names)
-        {
-            foreach (string to in names.Where(name => name != from))
-                Store.World.Network.Block(from, to);
-        }
-        _world.Events.After(micros, Store.World.Network.HealAll);
-    }
-
-    private void Restart(SimulatedNode node, Action stop, long micros)
-    {
-        stop();
-        _world.Events.After(micros, node.Start);
     }
 }

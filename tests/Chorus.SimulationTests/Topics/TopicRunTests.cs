@@ -24,7 +24,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     private static readonly RunKind[] Kinds =
     [
         RunKind.Topics, RunKind.Compaction, RunKind.Timers, RunKind.ShardedTopics, RunKind.KafkaGroups,
-        RunKind.KafkaClients, RunKind.Transactions,
+        RunKind.KafkaClients, RunKind.Transactions, RunKind.GroupProtocol,
     ];
 
     public static TheoryData<string> Mutants => [.. Kinds.SelectMany(MutantSwitch.NamesOf)];
@@ -48,6 +48,10 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [Fact]
     public void Kafka_transactions_under_faults_keep_every_promise() =>
         Assert.NotEqual(0, Sweep(RunKind.Transactions, 15)[Situation.StagedBatchRepeated]);
+
+    [Fact]
+    public void Groups_with_both_protocols_keep_every_promise() =>
+        Assert.NotEqual(0, Sweep(RunKind.GroupProtocol, 15)[Situation.ClaimKept]);
 
     [Fact]
     public void Kafka_clients_go_on_in_every_cell_of_the_table()
@@ -93,6 +97,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(RunKind.Compaction)]
     [InlineData(RunKind.KafkaClients)]
     [InlineData(RunKind.Transactions)]
+    [InlineData(RunKind.GroupProtocol)]
     internal void A_seed_means_the_same_run(RunKind kind) =>
         Assert.Equal(Run(kind, 1).TraceHash, Run(kind, 1).TraceHash);
 
@@ -104,6 +109,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     [InlineData(nameof(RunKind.KafkaGroups), 60)]
     [InlineData(nameof(RunKind.KafkaClients), 200)]
     [InlineData(nameof(RunKind.Transactions), 300)]
+    [InlineData(nameof(RunKind.GroupProtocol), 300)]
     public void A_long_sweep_meets_every_situation(string name, int seeds)
     {
         RunKind kind = Enum.Parse<RunKind>(name);
@@ -162,6 +168,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
             RunKind.ShardedTopics => Plan.LastUnshardedTopicSeed,
             RunKind.KafkaGroups => Plan.LastSeedWithoutKafkaGroups,
             RunKind.Transactions => Plan.LastSeedWithoutTransactions,
+            RunKind.GroupProtocol => Plan.LastTimerSeed,
             _ => Plan.LastSeedWithoutKafkaClients,
         },
         new SimulationOptions());
