@@ -72,6 +72,7 @@ internal static class FormatsWriter
             groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
             groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
             groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
+            groups += WriteGroup(folder, ConsumerProtocolFormats.Directory, ConsumerProtocolFormats.Commands());
         }
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),

@@ -159,6 +159,20 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_partition_that_is_revoked_in_a_stored_snapshot_reaches_its_target()
+    {
+        string data = StoredFormats.Copy(7, ConsumerProtocolFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+        var response = new System.Buffers.ArrayBufferWriter<byte>();
+        store.Query(KafkaGroupCommand.Query("billing", withMembers: true), response, out _);
+
+        Assert.Equal(StoredFormats.Expected(7, ConsumerProtocolFormats.Directory), $"{store.Digest:x16}");
+        KafkaGroupInfo group = KafkaGroupReply.Parser.ParseFrom(response.WrittenSpan).Groups.Single();
+        Assert.Equal(["c", "a", "d"], group.Members.Select(member => member.Id));
+        Assert.Equal([1u, 2, 3], group.Table.Rows.Single().Owners);
+    }
+
+    [Fact]
     public void Stored_timers_wait_or_have_fired()
     {
         string data = StoredFormats.Copy(7, TimerFormats.Directory, _folder.Path);

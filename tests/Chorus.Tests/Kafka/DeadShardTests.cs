@@ -13,8 +13,10 @@ public sealed class DeadShardTests
 
     public DeadShardTests() => _group = new GroupSilence(_time);
 
-    [Fact]
-    public void A_member_with_a_short_timeout_reads_the_healthy_topic_of_its_pattern()
+    [Theory]
+    [InlineData("classic")]
+    [InlineData("consumer")]
+    public void A_member_with_a_short_timeout_reads_the_healthy_topic_of_its_pattern(string protocol)
     {
         int port = FreePorts.Take(1)[0];
         using var store = new RunningStore("-kafka", $":{port}", "-kafka-group-delay", "0");
@@ -27,7 +29,8 @@ public sealed class DeadShardTests
         store["b"].Stop();
 
         using var member = new GroupMember(
-            new KafkaClients($"127.0.0.1:{port}"), "^t.*", ("group.id", healthy), ("socket.timeout.ms", "3000"));
+            new KafkaClients($"127.0.0.1:{port}"), "^t.*", ("group.id", healthy), ("socket.timeout.ms", "3000"),
+            ("group.protocol", protocol));
 
         Waiting.Poll(() => !member.Values.IsEmpty, "the member reads");
         Assert.Equal(["hello"], member.Values);

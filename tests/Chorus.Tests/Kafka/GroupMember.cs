@@ -13,10 +13,11 @@ internal sealed class GroupMember : IDisposable
 
     public GroupMember(KafkaClients clients, string topic, params (string, string)[] settings)
     {
-        IConsumer<string?, string?> consumer = new ConsumerBuilder<string?, string?>(clients.ConsumerConfig(
-            [
-                ("group.id", topic), ("auto.offset.reset", "earliest"), ("heartbeat.interval.ms", "100"), .. settings,
-            ]))
+        Dictionary<string, string> config =
+            clients.ConsumerConfig([("group.id", topic), ("auto.offset.reset", "earliest"), .. settings]);
+        if (config.GetValueOrDefault("group.protocol") != "consumer")
+            config.TryAdd("heartbeat.interval.ms", "100");
+        IConsumer<string?, string?> consumer = new ConsumerBuilder<string?, string?>(config)
             .SetPartitionsAssignedHandler((_, _) => { Interlocked.Increment(ref _assignments); })
             .Build();
         consumer.Subscribe(topic);

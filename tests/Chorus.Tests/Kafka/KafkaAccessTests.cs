@@ -45,6 +45,17 @@ public sealed class KafkaAccessTests(GuardedServer server)
         Assert.Equal(code, refusal is null ? ErrorCode.NoError : ((KafkaException)refusal).Error.Code);
     }
 
+    [Fact]
+    public void A_member_of_the_consumer_protocol_cannot_name_a_topic_outside_its_prefixes()
+    {
+        using var consumer = As("limited-writer").Consumer(("group.id", "own/newer"), ("group.protocol", "consumer"));
+        consumer.Subscribe("other");
+
+        var refusal = Assert.ThrowsAny<KafkaException>(() => consumer.Consume(Waiting.Patience));
+
+        Assert.Equal(ErrorCode.TopicAuthorizationFailed, refusal.Error.Code);
+    }
+
     [Theory]
     [InlineData("limited-writer", "own/id", ErrorCode.NoError)]
     [InlineData("limited-writer", "other", ErrorCode.TransactionalIdAuthorizationFailed)]

@@ -153,14 +153,28 @@ public sealed class KafkaGroupTests(KafkaServer server)
     }
 
     [Fact]
-    public void A_consumer_of_the_newer_group_protocol_is_refused_at_once()
+    public async Task A_group_moves_to_the_consumer_protocol_and_back_and_tools_see_both_kinds_of_member()
     {
-        using var consumer = _clients.Consumer(("group.protocol", "consumer"), ("log_level", "0"));
-        consumer.Subscribe(_name);
+        await PublishAsync(_clients, _name, "a");
+        using IAdminClient admin = _clients.Admin();
+        using var classic = new GroupMember(_clients, _name, ("partition.assignment.strategy", "cooperative-sticky"));
+        Waiting.Poll(() => classic.Values.Count == 3, "the classic member reads all");
+        using (var member = new GroupMember(_clients, _name, ("group.protocol", "consumer")))
+        {
+            Waiting.Poll(() => (classic.Partitions.Length, member.Partitions.Length) == (2, 1), "both have partitions");
+            await PublishAsync(_clients, _name, "b");
+            Waiting.Poll(() => !member.Values.IsEmpty, "the new member reads");
 
-        var refusal = Assert.ThrowsAny<KafkaException>(() => consumer.Consume(Waiting.Patience));
+            Assert.Equal(["b2"], member.Values);
+            var group = (await admin.DescribeConsumerGroupsAsync([_name])).ConsumerGroupDescriptions.Single();
+            Assert.Equal((ConsumerGroupType.Consumer, "uniform"), (group.GroupType, group.PartitionAssignor));
+            Assert.Equal([2, 1], group.Members.Select(one => one.Assignment.TopicPartitions.Count));
+            Assert.Equal(2, (int)JsonNode.Parse(await server.Http.GetStringAsync(ConsumerPath))!["members"]!);
+        }
 
-        Assert.Contains("version not supported", refusal.Message, StringComparison.Ordinal);
+        Waiting.Poll(() => classic.Partitions.Length == 3, "the classic member takes over");
+        var listed = (await admin.ListConsumerGroupsAsync()).Valid.Single(one => one.GroupId == _name);
+        Assert.Equal(ConsumerGroupType.Classic, listed.Type);
     }
 
     [Fact]
@@ -190,9 +204,11 @@ public sealed class KafkaGroupTests(KafkaServer server)
 
         store.Run(reset);
 
-        using var next = new GroupMember(clients, topic, ("group.id", group));
+        using var next = new GroupMember(clients, topic, ("group.id", group), ("group.protocol", "consumer"));
         Waiting.Poll(() => !next.Values.IsEmpty, "the member reads one again");
         Assert.Equal(["a1"], next.Values);
+        Assert.NotEqual(0, store.TryRun(reset));
+        Assert.Equal(1, (int)JsonNode.Parse(store.Run("consumer", "list", "-o", "json"))!["members"]!);
     }
 
     [Fact]

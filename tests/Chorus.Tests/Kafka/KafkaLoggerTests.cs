@@ -52,6 +52,9 @@ public sealed class KafkaLoggerTests : IDisposable
         using var member = clients.Consumer();
         member.Subscribe(Topic);
         Assert.Equal(ErrorCode.GroupAuthorizationFailed, ErrorOf(member));
+        using var newer = clients.Consumer(("group.protocol", "consumer"), ("log_level", "0"));
+        newer.Subscribe(Topic);
+        Assert.Equal(ErrorCode.Local_Fatal, ErrorOf(newer));
         using var producer = clients.Producer();
         var refusal = await Assert.ThrowsAnyAsync<KafkaException>(() => producer.ProduceAsync(First, last));
         Assert.Equal(ErrorCode.PolicyViolation, refusal.Error.Code);

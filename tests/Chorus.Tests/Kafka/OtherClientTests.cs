@@ -11,17 +11,18 @@ public sealed class OtherClientTests(KafkaServer server)
 {
     [Fact]
     [Trait("Needs", "kafka-python")]
-    public Task Kafka_python_publishes_and_consumes() => RunAsync("kafka_python.py", "/usr/bin/python3");
+    public Task Kafka_python_publishes_and_consumes() => RunAsync("kafka_python.py", "/usr/bin/python3", []);
 
     [Theory]
     [Trait("Needs", "kafka-node")]
     [InlineData("kafkajs.mjs")]
     [InlineData("kafkajs-transactions.mjs")]
     [InlineData("platformatic.mjs")]
-    public Task A_client_for_node_publishes_and_consumes(string script) =>
-        RunAsync(script, "node", "--input-type=module");
+    [InlineData("platformatic.mjs", "consumer")]
+    public Task A_client_for_node_publishes_and_consumes(string script, string protocol = "classic") =>
+        RunAsync(script, "node", ["--input-type=module"], protocol);
 
-    private async Task RunAsync(string script, string program, params string[] flags)
+    private async Task RunAsync(string script, string program, string[] flags, string protocol = "classic")
     {
         string topic = KafkaServer.NewName();
         string[] values = [.. Enumerable.Range(10, 20).Select(number => $"{number}")];
@@ -30,6 +31,7 @@ public sealed class OtherClientTests(KafkaServer server)
             new ProcessStartInfo(program, [.. flags, "-", server.Clients.Servers, topic, .. values])
             {
                 WorkingDirectory = program == "node" ? Path.Combine(Repository.Root, "artifacts", "kafka-node") : "",
+                Environment = { ["GROUP_PROTOCOL"] = protocol },
                 RedirectStandardInput = true,
                 RedirectStandardOutput = true,
                 RedirectStandardError = true,

@@ -7,7 +7,8 @@ const producer = new Producer({ ...common, serializers: stringSerializers, autoc
 await producer.send({ messages: values.map(value => ({ topic, key: value, value })) })
 await producer.close()
 
-const consumer = new Consumer({ ...common, groupId: topic, deserializers: stringDeserializers })
+const groupProtocol = process.env.GROUP_PROTOCOL
+const consumer = new Consumer({ ...common, groupId: topic, groupProtocol, deserializers: stringDeserializers })
 const stream = await consumer.consume({ topics: [topic], mode: 'earliest' })
 let left = values.length
 await new Promise((resolve, reject) => stream.on('error', reject).on('data', message => {
