@@ -6,7 +6,7 @@ using Confluent.Kafka;
 namespace Chorus.SystemTest;
 
 /// <summary>
-/// An idempotent producer and two consumers of librdkafka, one with a group and one without, keep running while their
+/// An idempotent producer and consumers of librdkafka, of each group protocol and of none, keep running while their
 /// topic and their cluster change. After each change, the topic must have what was reported as delivered, once and in
 /// order, and the consumers must get all that the topic has.
 /// </summary>
@@ -35,7 +35,12 @@ internal sealed class KafkaChanges : IAsyncDisposable
         _load = load;
         _cluster = cluster;
         _store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
-        _workers = [new(run, load, cluster, Topic), new(run, load, cluster, Topic, partition: 0)];
+        _workers =
+        [
+            new(run, load, cluster, Topic),
+            new(run, load, cluster, Topic) { Protocol = GroupProtocol.Consumer },
+            new(run, load, cluster, Topic, partition: 0),
+        ];
         _producer = load.NewProducer(cluster, "steady", config =>
         {
             config.BatchNumMessages = 4;
@@ -222,7 +227,7 @@ internal sealed class KafkaChanges : IAsyncDisposable
     }
 
     private async Task<long?> LagAsync() =>
-        (await _store.Topic(Topic).DescribeAsync())!.Consumers is [var consumer] ? consumer.Lag : null;
+        (await _store.Topic(Topic).DescribeAsync())!.Consumers is [var one, var other] ? one.Lag + other.Lag : null;
 
     private async Task VerifyAsync()
     {
@@ -239,7 +244,7 @@ internal sealed class KafkaChanges : IAsyncDisposable
                 $"partition {partition.Key} has repeated or reordered messages: {string.Join(' ', partition)}");
         }
         await _run.UntilClearAsync(
-            "the consumers have handled all, and the group has committed it",
+            "the consumers have handled all, and the groups have committed it",
             async () =>
             {
                 foreach (KafkaWorker worker in _workers)

@@ -2,19 +2,32 @@ using Confluent.Kafka;
 
 namespace Chorus.SystemTest;
 
-/// <summary>
-/// Two consumers of librdkafka that share all topics. They may read a message again, but never skip one. A cooperative
-/// group has static members, an eager one has none.
-/// </summary>
-internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, bool isCooperative)
+/// <summary>How the members of a <see cref="KafkaGroup"/> rebalance.</summary>
+internal enum GroupKind
+{
+    Eager,
+
+    /// <summary>Its members are also static.</summary>
+    Cooperative,
+
+    /// <summary>By the consumer protocol. One member subscribes by a pattern.</summary>
+    Consumer,
+
+    /// <summary>It begins with a member of each protocol, and each changes its protocol when it restarts.</summary>
+    Migrating,
+}
+
+/// <summary>Two consumers of librdkafka that share all topics. They may read a message again, but skip none.</summary>
+internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupKind kind)
 {
     private readonly Dictionary<TopicPartition, List<string>> _read =
         KafkaLoad.Partitions.ToDictionary(partition => partition, _ => new List<string>());
 
     private readonly Member?[] _members = new Member?[2];
+    private readonly bool[] _isClassic = [kind != GroupKind.Consumer, kind is GroupKind.Eager or GroupKind.Cooperative];
     private int _assignments;
 
-    public string Name => isCooperative ? "cooperative" : "eager";
+    public string Name => kind.ToString().ToLowerInvariant();
 
     /// <summary>How often a member was given partitions.</summary>
     public int Assignments => _assignments;
@@ -24,7 +37,12 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, bool i
     {
         foreach (int number in Enumerable.Range(0, _members.Length).Where(number => _members[number] is null))
         {
-            Member member = _members[number] = new Member($"{Name}{number}");
+            Member member = _members[number] = new Member($"{Name}{number}")
+            {
+                IsClassic = _isClassic[number],
+                UsesPattern = kind == GroupKind.Consumer && number == 0,
+            };
+            _isClassic[number] ^= kind == GroupKind.Migrating;
             member.Polling = run.Spawn(
                 member.Name, () => Task.Factory.StartNew(() => Poll(member), TaskCreationOptions.LongRunning));
         }
@@ -73,26 +91,37 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, bool i
         GroupId = Store.Prefix + Name,
         AutoOffsetReset = AutoOffsetReset.Earliest,
         AutoCommitIntervalMs = 500,
-        HeartbeatIntervalMs = 500,
-        SessionTimeoutMs = 20_000,
-        PartitionAssignmentStrategy =
-            isCooperative ? PartitionAssignmentStrategy.CooperativeSticky : PartitionAssignmentStrategy.Range,
     };
+
+    private ConsumerConfig ConfigOf(Member member)
+    {
+        ConsumerConfig config = ConfigOf(member.Name);
+        if (!member.IsClassic)
+        {
+            config.GroupProtocol = GroupProtocol.Consumer;
+            return config;
+        }
+        config.HeartbeatIntervalMs = 500;
+        config.SessionTimeoutMs = 20_000;
+        config.PartitionAssignmentStrategy =
+            kind == GroupKind.Eager ? PartitionAssignmentStrategy.Range : PartitionAssignmentStrategy.CooperativeSticky;
+        if (kind == GroupKind.Cooperative)
+            config.GroupInstanceId = member.Name;
+        return config;
+    }
 
     private ConsumerBuilder<Null, string> BuilderOf(ConsumerConfig config) =>
         new ConsumerBuilder<Null, string>(config).SetLogHandler((_, line) => load.Log(config.ClientId, line.Message));
 
     private void Poll(Member member)
     {
-        ConsumerConfig config = ConfigOf(member.Name);
-        if (isCooperative)
-            config.GroupInstanceId = member.Name;
+        ConsumerConfig config = ConfigOf(member);
         using IConsumer<Null, string> consumer = BuilderOf(config).SetPartitionsAssignedHandler((_, given) =>
         {
             Interlocked.Increment(ref _assignments);
             load.Log(member.Name, $"is given {string.Join(", ", given)}");
         }).Build();
-        consumer.Subscribe(KafkaLoad.Topics);
+        consumer.Subscribe(member.UsesPattern ? [$"^({string.Join('|', KafkaLoad.Topics)})"] : KafkaLoad.Topics);
         while (!member.IsStopping && !run.Stop.IsCancellationRequested)
         {
             if (consumer.Consume(50) is { } result)
@@ -123,6 +152,10 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, bool i
         public volatile int Partitions;
 
         public string Name => name;
+
+        public bool IsClassic { get; init; }
+
+        public bool UsesPattern { get; init; }
 
         public bool Crashes { get; set; }
 

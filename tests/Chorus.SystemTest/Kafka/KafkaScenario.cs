@@ -4,7 +4,7 @@ using Confluent.Kafka;
 namespace Chorus.SystemTest;
 
 /// <summary>
-/// Kafka's producers and two groups while replicas and consumers fail. Every acknowledged message must be at the
+/// Kafka's producers and four groups while replicas and consumers fail. Every acknowledged message must be at the
 /// replicas and the Logger once and in order, and no group may skip one. <see cref="KafkaChanges"/> and
 /// <see cref="KafkaCrowds"/> add faults with clients of their own. A run without a time or named faults has only the
 /// quick ones.
@@ -33,7 +33,11 @@ internal sealed class KafkaScenario(Run run, World world)
             run.Spawn("a producer", () => _load.ProduceAsync(_clusters[0], "plain", CompressionType.None)),
             run.Spawn("a producer", () => _load.ProduceAsync(_clusters[^1], "zstd", CompressionType.Zstd)),
         ];
-        _groups = [new(run, _load, ports[0], isCooperative: false), new(run, _load, ports[^1], isCooperative: true)];
+        _groups =
+        [
+            new(run, _load, ports[0], GroupKind.Eager), new(run, _load, ports[^1], GroupKind.Cooperative),
+            new(run, _load, ports[0], GroupKind.Consumer), new(run, _load, ports[^1], GroupKind.Migrating),
+        ];
         Array.ForEach(_groups, group => group.Start());
         await using var changes = new KafkaChanges(run, world.Programs, _load, world.Kv);
         var crowds = new KafkaCrowds(run, _load, world.Kv);

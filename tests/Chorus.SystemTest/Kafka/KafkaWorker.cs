@@ -24,7 +24,9 @@ internal sealed class KafkaWorker(Run run, KafkaLoad load, Cluster cluster, stri
     private volatile bool _isStopping;
     private Task _polling = Task.CompletedTask;
 
-    public string Name => partition is null ? "member" : "reader";
+    public GroupProtocol Protocol { get; init; } = GroupProtocol.Classic;
+
+    public string Name => partition is null ? $"{Protocol.ToString().ToLowerInvariant()}-member" : "reader";
 
     public bool IsHeld => _isHeld;
 
@@ -52,7 +54,9 @@ internal sealed class KafkaWorker(Run run, KafkaLoad load, Cluster cluster, stri
         {
             config.QueuedMinMessages = 1;
             config.FetchQueueBackoffMs = 50;
-            config.HeartbeatIntervalMs = 1_000;
+            config.GroupProtocol = Protocol;
+            if (Protocol == GroupProtocol.Classic)
+                config.HeartbeatIntervalMs = 1_000;
             config.TopicMetadataRefreshIntervalMs = 1_000;
             // These save time when a replica is frozen. Java's timeout of requests is below its session, too.
             config.SocketTimeoutMs = 6_000;

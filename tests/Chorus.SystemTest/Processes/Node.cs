@@ -31,7 +31,7 @@ internal sealed class Node
             "-keepfor", "0",
         ];
         string[] doors = program != "Kvstore" ? []
-            : run.HasKafka ? ["-kafka", Kafka]
+            : run.HasKafka ? ["-kafka", Kafka, "-kafka-group-session", "20000"]
             : run.HasBucket ? ["-kafka", Kafka, "-kafka-group-delay", "0", "-history"]
             : run.Soak is null ? ["-memcached", Memcached]
             : ["-memcached", Memcached, "-cs733", Cs733];
