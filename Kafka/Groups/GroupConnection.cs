@@ -121,7 +121,11 @@ internal sealed class GroupConnection(
         if (response.MemberEpoch <= 0)
             return response;
         if (response.MemberEpoch != request.MemberEpoch)
+        {
+            // A commit of the former epoch must not get a higher fence than those that follow it.
+            session?.NoteCheck(heartbeats.Version);
             session = BeginEpoch(group, response, session);
+        }
         session!.Topics = heartbeats.Topics;
         if (session.HasWritten)
             session.NoteCheck(heartbeats.Version);
@@ -216,6 +220,8 @@ internal sealed class GroupConnection(
             {
                 await StoreAsync(commits[0].Session, [.. commits.SelectMany(commit => commit.Partitions)])
                     .ConfigureAwait(false);
+                if (commits.Count > 1)
+                    await RepeatStaleAsync(commits).ConfigureAwait(false);
                 commits.ForEach(commit => commit.Done.SetResult());
             }
             catch (Exception error)
@@ -223,6 +229,18 @@ internal sealed class GroupConnection(
                 IsBroken = true;
                 commits.ForEach(commit => commit.Done.SetException(error));
             }
+        }
+    }
+
+    // Commits that are stored together are checked as one, but an earlier epoch may count for some of them.
+    private async Task RepeatStaleAsync(List<WaitingCommit> commits)
+    {
+        foreach (WaitingCommit commit in commits)
+        {
+            KafkaPartition[] stale = [.. commit.Partitions.Where(one => one.Error == Error.StaleMemberEpoch)];
+            Array.ForEach(stale, one => one.Error = Error.None);
+            if (stale.Length > 0)
+                await StoreAsync(commit.Session, stale).ConfigureAwait(false);
         }
     }
 

@@ -67,6 +67,11 @@ internal static class HeartbeatRules
         return released.Topics.Count > 0 ? released : null;
     }
 
+    /// <summary>Whether a classic member needs nothing from its leader but partitions.</summary>
+    public static bool CanMigrate(KafkaMember member) =>
+        ConsumerSubscription.TopicsOf(member.Protocols[0].Metadata.Memory) is not null
+        && (member.Assignment.IsEmpty || ConsumerSubscription.IsPlainAssignment(member.Assignment.Memory));
+
     /// <summary>The outcome of a BEAT.</summary>
     public static KafkaOutcome OutcomeOf(in ClientResult result)
     {
@@ -82,13 +87,14 @@ internal static class HeartbeatRules
         Error.UnknownMemberId => Unsupported(OldLeader),
         Error.GroupIdNotFound => new(
             KafkaError.GroupIdNotFound,
-            "the group belongs to Kafka Connect, Kafka Streams or a similar program; choose another group.id"),
+            "its members use Kafka Connect, Kafka Streams or an assignor with data of its own; stop them first, or "
+                + "choose another group.id"),
         Error.UnreleasedInstanceId => new(
             KafkaError.UnreleasedInstanceId,
             "another member has this group.instance.id; stop it, or wait for the end of its session if it has crashed"),
         Error.FencedInstanceId => new(
             KafkaError.FencedInstanceId,
-            "another member has taken this group.instance.id; give each running consumer its own"),
+            "another member has this member id; restart the consumer"),
         Error.GroupMaxSizeReached => new(
             KafkaError.GroupMaxSizeReached,
             "the group, or all groups together, have no room; use fewer members or subscriptions"),

@@ -38,6 +38,9 @@ internal interface IKafkaGroupStore
     {
     }
 
+    /// <summary>Reports that a group has no room, where no response says so.</summary>
+    void NoteFullGroup(string consequence) => Warn(consequence);
+
     /// <summary>Reports that a topic has no room for the offsets of another group.</summary>
     void NoteFullTopic(string consequence)
     {

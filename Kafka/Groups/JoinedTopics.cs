@@ -48,7 +48,8 @@ internal sealed class JoinedTopics
             return new(ProtocolNote.Read(member));
         if (member.IsClassic())
             return new(subscription.Topics);
-        Dictionary<uint, KafkaAssignment> owned = group.Table.ByMember((row, partition) => row.Owners[partition]);
+        Dictionary<uint, KafkaAssignment> owned = group.Table.ByMember(
+            (row, partition) => row.Owners[partition] == member.Number ? member.Number : KafkaGroupViews.Nobody);
         return new(subscription.Topics, owned.GetValueOrDefault(member.Number));
     }
 

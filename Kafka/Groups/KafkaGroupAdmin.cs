@@ -54,10 +54,16 @@ internal sealed class KafkaGroupAdmin(IKafkaGroupStore store, IKafkaStore broker
             string name = KafkaGroupNames.NameOf(id);
             KafkaGroupReply reply = await FindAsync(call, Rights.Read, name).ConfigureAwait(false);
             AclOperations rights = request.IncludeAuthorizedOperations ? RightsOf(call, name) : AclOperations.NotAsked;
-            // At "not found", clients ask again with DescribeGroups.
-            Error error = reply.Error == Error.None ? Error.GroupIdNotFound : reply.Error;
-            groups.Add(reply.Groups is [{ Table: not null } group]
-                ? GroupDescriptions.WithTable(id, group, rights)
+            Error error = reply switch
+            {
+                { Error: not Error.None } => reply.Error,
+                // Clients then ask again with DescribeGroups.
+                { Groups: not [{ Table: not null }] } => Error.GroupIdNotFound,
+                _ when reply.Groups[0].Table.Rows.All(row => call.Allows(Rights.Read, row.Topic)) => Error.None,
+                _ => Error.TopicAuthorizationFailed,
+            };
+            groups.Add(error == Error.None
+                ? GroupDescriptions.WithTable(id, reply.Groups[0], rights)
                 : ConsumerGroupDescribeResponse.Group.Refusal(ErrorOf(call, error), id));
         }
         return new([.. groups]);

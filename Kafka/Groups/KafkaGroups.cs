@@ -153,6 +153,9 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     public void Warn(string message) => _port.Refusals.Warn(message);
 
     /// <inheritdoc/>
+    public void NoteFullGroup(string consequence) => _port.NoteLimit(KafkaLimit.Groups, consequence);
+
+    /// <inheritdoc/>
     public void NoteFullTopic(string consequence) => _port.NoteLimit(KafkaLimit.Offsets, consequence);
 
     // The first sweep waits, too: after a long outage the members must have time to return.

@@ -28,15 +28,27 @@ internal sealed class MemberHeartbeats(
     // A watch that takes longer, as when a shard is down, gives its result to a later heartbeat.
     private const int WatchPatienceMs = 50;
 
+    // If the group has no room for a change of topics, the next try follows after this many heartbeats.
+    private const int FullGroupPauseBeats = 20;
+
+    // After this error, a client sends all fields again.
     private static readonly KafkaOutcome Unavailable = new(KafkaError.CoordinatorNotAvailable);
+
+    // Leads to another attempt.
+    private static readonly KafkaOutcome Overtaken = new(KafkaError.CoordinatorLoadInProgress);
 
     // What the last query has found. Before a join, that is the member which it replaces.
     private KafkaMember? _member;
     private KafkaSubscription? _subscription;
-    private KafkaShare? _share;
+    private KafkaMemberAssignment? _assignment;
 
     private KafkaAssignment? _sent;
     private Watch? _watch;
+    private int _unwatchedBeats;
+    private bool _hasRun;
+
+    // About how long the member has had revoked partitions without sending a list.
+    private long _unlistedMs;
 
     public string MemberId => memberId;
 
@@ -61,7 +73,10 @@ internal sealed class MemberHeartbeats(
             outcome = await UpdateAsync(request, newMember).ConfigureAwait(false);
             if (outcome.Error == KafkaError.None)
                 return Respond(request);
-            if (outcome.Error != KafkaError.CoordinatorLoadInProgress)
+            // The group has moved to a shard without version 7, and its members wait for the operator.
+            if (outcome.Error == KafkaError.UnsupportedVersion && _hasRun)
+                return new(Unavailable.Error, outcome.Message);
+            if (outcome != Overtaken)
                 return new(outcome.Error, outcome.Message);
         }
         return new(Unavailable.Error, ErrorMessage: null);
@@ -95,19 +110,20 @@ internal sealed class MemberHeartbeats(
         KafkaOutcome outcome = await AskAsync(caller).ConfigureAwait(false);
         if (outcome.Error != KafkaError.None)
             return outcome;
-        Resolution? resolution = HeartbeatRules.SubscriptionOf(request, joins ? null : _subscription) is { } asked
-            ? await resolver.ResolveAsync(asked, Topics).ConfigureAwait(false)
-            : await TakeWatchedAsync().ConfigureAwait(false);
+        KafkaSubscription? asked = HeartbeatRules.SubscriptionOf(request, joins ? null : _subscription);
+        Resolution? resolution = asked is null
+            ? await TakeWatchedAsync().ConfigureAwait(false)
+            : await resolver.ResolveAsync(asked, Topics).ConfigureAwait(false);
         if (resolution is { Subscription: null })
             return resolution.Refusal;
         // A member that joins has no positions.
         if (resolution is { HasReplacedTopic: true } && !joins)
             return await TryRestartAsync().ConfigureAwait(false) ? new(KafkaError.FencedMemberEpoch) : Unavailable;
-        KafkaAssignment? released = HeartbeatRules.ReleasedBy(request, _share?.Revoked);
-        uint rebalanceMs = request.RebalanceTimeoutMs < 0 ? _member!.RebalanceMs : (uint)request.RebalanceTimeoutMs;
-        if (resolution is null && released is null && !_share!.NeedsBeat && rebalanceMs == _member!.RebalanceMs)
+        KafkaAssignment? released = HeartbeatRules.ReleasedBy(request, _assignment?.Revoked);
+        if (resolution is null && released is null && !NeedsBeat(request))
             return default;
-        return await BeatAsync(new KafkaGroupStep
+        uint rebalanceMs = request.RebalanceTimeoutMs < 0 ? _member!.RebalanceMs : (uint)request.RebalanceTimeoutMs;
+        outcome = await BeatAsync(new KafkaGroupStep
         {
             Kind = Kind.Beat,
             Caller = caller,
@@ -117,27 +133,43 @@ internal sealed class MemberHeartbeats(
             Replaces = _member?.Id ?? "",
             Revision = _member?.Revision ?? 0,
         }).ConfigureAwait(false);
+        if (outcome.Error != KafkaError.GroupMaxSizeReached || asked is not null)
+            return outcome;
+        // That error would end the client, although only its topics have changed.
+        store.NoteFullGroup($"group {group} does not get its new topics or partitions");
+        _unwatchedBeats = FullGroupPauseBeats;
+        return Overtaken;
+    }
+
+    private bool NeedsBeat(Request request)
+    {
+        // A delayed BEAT for an earlier try of this request must fail once the member has learned its epoch.
+        bool hasMissedEpoch = request.MemberEpoch != _member!.Epoch && !GroupProtocolMutants.MissedEpochsWriteNothing;
+        bool hasNewTimeout = request.RebalanceTimeoutMs >= 0 && request.RebalanceTimeoutMs != _member.RebalanceMs;
+        return hasMissedEpoch || hasNewTimeout || _assignment!.HasFreeTarget;
     }
 
     private async ValueTask<KafkaOutcome> AskAsync(KafkaCaller caller)
     {
         bool joins = caller.Generation == 0;
-        var question = new KafkaHeartbeat { Kind = KafkaHeartbeat.Types.Kind.Share, Caller = caller };
-        if (!joins && _share is not null)
+        var question = new KafkaHeartbeat { Kind = KafkaHeartbeat.Types.Kind.Assigned, Caller = caller };
+        if (!joins && _assignment is not null)
             question.Revision = _member!.Revision;
         (KafkaGroupReply reply, ulong version) =
             await store.AskAsync(KafkaGroupCommand.Heartbeat(group, question), stop).ConfigureAwait(false);
         if (reply.Error != Error.None)
             return HeartbeatRules.OutcomeOf(reply.Error);
-        if (!joins && reply.Share is null)
+        if (reply.Groups is [var classic] && joins && !classic.Members.All(HeartbeatRules.CanMigrate))
+            return HeartbeatRules.OutcomeOf(Error.GroupIdNotFound);
+        if (!joins && reply.MemberAssignment is null)
             return new(KafkaError.FencedMemberEpoch);
         Version = version;
-        _share = reply.Share;
+        _assignment = reply.MemberAssignment;
         if (joins || reply.Found is not null)
         {
             _member = reply.Found;
             _subscription = reply.Subscription;
-            Topics = new JoinedTopics(_subscription?.Topics ?? [], _share?.Revoked);
+            Topics = new JoinedTopics(_subscription?.Topics ?? [], _assignment?.Revoked);
             // The member may have been told something else on another connection.
             _sent = null;
         }
@@ -154,12 +186,22 @@ internal sealed class MemberHeartbeats(
         if (outcome.Error != KafkaError.None)
             return outcome;
         int epoch = KafkaGroupRequests.ReplyOf(result).Generation;
-        return await AskAsync(new KafkaCaller(step.Caller) { Generation = epoch }).ConfigureAwait(false);
+        KafkaAssignment revoked = _assignment?.Revoked ?? new KafkaAssignment();
+        outcome = await AskAsync(new KafkaCaller(step.Caller) { Generation = epoch }).ConfigureAwait(false);
+        if (outcome.Error != KafkaError.None || GroupProtocolMutants.RevokedGrantsKept)
+            return outcome;
+        // A plan may have revoked a partition that the client does not have, and would therefore never report.
+        return _assignment!.Revoked.Flatten().Except(revoked.Flatten()).Any() ? Overtaken : default;
     }
 
     // Null if the member's topics are not known to have changed.
     private async ValueTask<Resolution?> TakeWatchedAsync()
     {
+        if (_unwatchedBeats > 0)
+        {
+            _unwatchedBeats--;
+            return null;
+        }
         if (_watch is { Result.IsCompletedSuccessfully: true, Result.Result: null })
             _watch = null;
         if (_watch is null)
@@ -192,10 +234,13 @@ internal sealed class MemberHeartbeats(
 
     private Response Respond(Request request)
     {
-        KafkaAssignment assigned = _share!.Assigned;
+        KafkaAssignment assigned = _assignment!.Assigned;
         int intervalMs = KafkaGroupRules.HeartbeatMsOf(_member!);
-        if (_share.Awaits)
+        if (_assignment.Awaits)
             intervalMs = Math.Min(AwaitingHeartbeatMs, intervalMs / 4);
+        _hasRun = true;
+        if (MustAskForList(request, intervalMs))
+            return new(Unavailable.Error, ErrorMessage: null);
         var response = new Response(KafkaError.None, ErrorMessage: null, memberId, _member!.Epoch, intervalMs);
         // A client sends all fields after an error, when it may have missed a response.
         bool mayLackIt = request.RebalanceTimeoutMs >= 0 || request.MemberEpoch != _member.Epoch;
@@ -205,6 +250,16 @@ internal sealed class MemberHeartbeats(
         IEnumerable<Request.Topic> topics =
             assigned.Topics.Select(set => new Request.Topic(TopicUuid.Of(set.Topic, set.Files), [.. set.Partitions]));
         return response with { Assignment = new([.. topics]) };
+    }
+
+    // librdkafka sends no list if a partition is revoked while it still looks for the topic. But a list that is asked
+    // for also lacks what a slow application is about to take up, so this waits for half of the member's time.
+    private bool MustAskForList(Request request, int intervalMs)
+    {
+        bool owesList = _assignment!.Revoked.Topics.Count > 0 && request.TopicPartitions is null;
+        bool isDue = owesList && _unlistedMs > _member!.RebalanceMs / 2;
+        _unlistedMs = owesList && !isDue ? _unlistedMs + intervalMs : 0;
+        return isDue;
     }
 
     // A look at the topics of the member in one revision.

@@ -15,6 +15,8 @@ namespace Chorus.Kafka.Groups;
 internal sealed class SubscriptionResolver(
     IKafkaGroupStore store, TopicDirectory directory, string group, Func<string, bool> mayUse, CancellationToken stop)
 {
+    private TopicPattern? _pattern;
+
     /// <summary>Resolves a subscription that a member has just sent.</summary>
     /// <param name="asked">Without topics.</param>
     /// <param name="before">The member's topics so far. Those of a shard that is down stay as they are.</param>
@@ -23,7 +25,7 @@ internal sealed class SubscriptionResolver(
         HashSet<string> names = [.. asked.Names];
         if (asked.Pattern.Length > 0)
         {
-            TopicPattern pattern = directory.PatternOf(asked.Pattern);
+            TopicPattern pattern = PatternOf(asked.Pattern);
             Dictionary<string, KafkaTopic> listing = await directory.ListAsync(stop).ConfigureAwait(false);
             names.UnionWith(pattern.Match(listing.Keys).Concat(pattern.Filter(before.Found)).Where(mayUse));
             if (pattern.Problem is { } problem)
@@ -35,34 +37,67 @@ internal sealed class SubscriptionResolver(
     /// <summary>Looks whether the topics of a stored subscription have changed; null if they have not.</summary>
     public async Task<Resolution?> WatchAsync(KafkaSubscription stored, JoinedTopics before)
     {
-        HashSet<string> suspects = [];
-        Dictionary<string, KafkaTopic>? listing = null;
-        if (stored.Pattern.Length > 0)
-        {
-            TopicPattern pattern = directory.PatternOf(stored.Pattern);
-            listing = await directory.ListAsync(stop).ConfigureAwait(false);
-            suspects.UnionWith(
-                pattern.Match(listing.Keys).Where(name => before.EntryOf(name).Partitions == 0 && mayUse(name)));
-            if (pattern.Problem is { } problem)
-                store.Warn($"group {group} finds no new topics: {problem}");
-        }
-        foreach (KafkaTopic[] some in stored.Topics.Chunk(KafkaGroupRequests.TopicsAtOnce))
-        {
-            bool[] differ = await Task.WhenAll(some.Select(one => DiffersAsync(one, listing))).ConfigureAwait(false);
-            suspects.UnionWith(some.Where((_, index) => differ[index]).Select(topic => topic.Name));
-        }
-        if (suspects.Count == 0)
+        // One listing is cheaper than many lookups, and waits only once for a shard that is down.
+        bool usesListing = stored.Pattern.Length > 0 || stored.Topics.Count > KafkaGroupRequests.TopicsAtOnce;
+        HashSet<string> suspects = usesListing
+            ? CompareWith(await directory.ListAsync(stop).ConfigureAwait(false), stored, before)
+            : await CompareEachAsync(stored).ConfigureAwait(false);
+        // The member may have connected again with another token. For a named topic, that gives an error.
+        if (suspects.Count == 0 && (stored.Pattern.Length == 0 || stored.Topics.All(one => mayUse(one.Name))))
             return null;
         Resolution found = await LookUpAsync(stored, before, suspects, isRequest: false).ConfigureAwait(false);
         return stored.Equals(found.Subscription) ? null : found;
     }
 
-    private async Task<bool> DiffersAsync(KafkaTopic stored, Dictionary<string, KafkaTopic>? listing)
+    private static bool Differs(KafkaTopic stored, KafkaTopic? seen) =>
+        seen is { Partitions: > 0 } ? !seen.Equals(stored) : stored.Partitions > 0;
+
+    // Without those that a pattern no longer needs. The member may still have positions in a deleted topic, so the
+    // newest of those stay, and all whose deletion it has not been told yet.
+    private static IEnumerable<KafkaTopic> Prune(
+        IEnumerable<KafkaTopic> topics, HashSet<string> named, JoinedTopics before)
     {
-        KafkaTopic? seen = listing?.GetValueOrDefault(stored.Name);
-        if (seen is null && (listing is null || stored.Partitions > 0))
-            seen = await directory.FindAsync(stored.Name, stop).ConfigureAwait(false);
-        return seen is not null && (seen.Partitions > 0 || stored.Partitions > 0) && !seen.Equals(stored);
+        int deleted = 0;
+        foreach (KafkaTopic topic in topics.OrderByDescending(topic => topic.Files))
+        {
+            if (topic.Partitions > 0 || named.Contains(topic.Name) || before.EntryOf(topic.Name).Partitions > 0)
+                yield return topic;
+            else if (topic.Files != 0 && deleted < JoinedTopics.DeletedMax)
+            {
+                deleted++;
+                yield return topic;
+            }
+        }
+    }
+
+    // The directory forgets patterns if there are many.
+    private TopicPattern PatternOf(string text)
+    {
+        if (_pattern is { Problem: null } known && known.Text == text)
+            return known;
+        return _pattern = directory.PatternOf(text);
+    }
+
+    private HashSet<string> CompareWith(
+        Dictionary<string, KafkaTopic> listing, KafkaSubscription stored, JoinedTopics before)
+    {
+        HashSet<string> suspects =
+            [.. stored.Topics.Where(one => Differs(one, listing.GetValueOrDefault(one.Name))).Select(one => one.Name)];
+        if (stored.Pattern.Length == 0)
+            return suspects;
+        TopicPattern pattern = PatternOf(stored.Pattern);
+        suspects.UnionWith(
+            pattern.Match(listing.Keys).Where(name => before.EntryOf(name).Partitions == 0 && mayUse(name)));
+        if (pattern.Problem is { } problem)
+            store.Warn($"group {group} finds no new topics: {problem}");
+        return suspects;
+    }
+
+    private async Task<HashSet<string>> CompareEachAsync(KafkaSubscription stored)
+    {
+        KafkaTopic?[] seen = await Task.WhenAll(stored.Topics.Select(topic => directory.FindAsync(topic.Name, stop)))
+            .ConfigureAwait(false);
+        return [.. stored.Topics.Where((one, i) => seen[i] is { } && Differs(one, seen[i])).Select(one => one.Name)];
     }
 
     // Gives a subscription the present entries for some names.
@@ -77,25 +112,21 @@ internal sealed class SubscriptionResolver(
         {
             string cause = KafkaGroupRequests.OwnMembersText(group, taken.Name);
             if (isRequest && named.Contains(taken.Name))
-                return new Resolution(Refusal: new(KafkaError.InconsistentGroupProtocol, cause));
+                return new Resolution(Refusal: new(KafkaError.InvalidRequest, cause));
             // The member goes on with its other topics.
             store.Warn(cause);
             if (before.EntryOf(taken.Name).Files == 0)
                 present.Remove(taken.Name);
         }
-        ILookup<bool, KafkaTopic> isNeeded = subscription.Topics.Where(topic => !names.Contains(topic.Name))
+        IEnumerable<KafkaTopic> topics = subscription.Topics.Where(topic => !names.Contains(topic.Name))
             .Concat(names.Select(name => before.EntryOf(name, present, isComplete)))
-            .ToLookup(topic => topic.Partitions > 0 || named.Contains(topic.Name));
-        // The member may still have positions in a topic that has only just been deleted.
-        IEnumerable<KafkaTopic> deleted = isNeeded[false].Where(topic => topic.Files != 0)
-            .OrderByDescending(topic => topic.Files)
-            .Where((topic, rank) => rank < JoinedTopics.DeletedMax || before.EntryOf(topic.Name).Partitions > 0);
+            .Where(topic => mayUse(topic.Name) || named.Contains(topic.Name));
         var resolved = new KafkaSubscription
         {
             Names = { subscription.Names },
             Pattern = subscription.Pattern,
             Assignor = subscription.Assignor,
-            Topics = { isNeeded[true].Concat(deleted).OrderBy(topic => topic.Name, StringComparer.Ordinal) },
+            Topics = { Prune(topics, named, before).OrderBy(topic => topic.Name, StringComparer.Ordinal) },
         };
         return new Resolution(resolved, present.Values.Any(before.IsReplacedBy));
     }

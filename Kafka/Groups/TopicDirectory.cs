@@ -39,8 +39,10 @@ internal sealed class TopicDirectory(IKafkaGroupStore store)
     }
 
     /// <summary>A topic, without partitions if it does not exist; null if that is unknown.</summary>
-    public async ValueTask<KafkaTopic?> FindAsync(string name, CancellationToken stop)
+    public async Task<KafkaTopic?> FindAsync(string name, CancellationToken stop)
     {
+        if (name.Length > TopicLimits.NameLengthMax)
+            return null;
         if (_topics.TryGetValue(name, out Dated<KafkaTopic?>? known) && IsFresh(known, TopicMicrosMax))
             return known.Value;
         if (known is null && _topics.Count >= TopicsMax)

@@ -15,11 +15,12 @@ internal sealed class TopicPattern
 
     private readonly Regex? _regex;
     private readonly Lock _lock = new();
-    private IReadOnlyCollection<string>? _names;
+    private ICollection<string> _names = [];
     private string[] _matches = [];
 
     public TopicPattern(string text)
     {
+        Text = text;
         if (text.Length > LengthMax)
         {
             Problem = $"the pattern has {text.Length} characters, and may have {LengthMax}; shorten it, or name topics";
@@ -34,8 +35,7 @@ internal sealed class TopicPattern
         {
             // Parsed alone first, because the group around it would hide unbalanced parentheses.
             _ = new Regex(text, RegexOptions.None, MatchTimeMax);
-            const RegexOptions Options =
-                RegexOptions.NonBacktracking | RegexOptions.CultureInvariant | RegexOptions.ExplicitCapture;
+            const RegexOptions Options = RegexOptions.NonBacktracking | RegexOptions.CultureInvariant;
             _regex = new Regex($@"\A(?:{text})\z", Options, MatchTimeMax);
         }
         catch (RegexParseException error)
@@ -49,16 +49,21 @@ internal sealed class TopicPattern
         }
     }
 
+    public string Text { get; }
+
     /// <summary>Why it is refused, with the fix; null if it can be used. Matching may set it.</summary>
     public string? Problem { get; private set; }
 
-    /// <summary>The names that match. The result for the last listing is kept, since members share that.</summary>
-    public string[] Match(IReadOnlyCollection<string> names)
+    /// <summary>The names that match. Only those that the last listing lacked are matched anew.</summary>
+    public string[] Match(ICollection<string> names)
     {
         lock (_lock)
         {
-            if (!ReferenceEquals(names, _names))
-                (_names, _matches) = (names, Filter(names));
+            if (ReferenceEquals(names, _names))
+                return _matches;
+            string[] added = Filter(names.Where(name => !_names.Contains(name)));
+            _matches = [.. _matches.Where(names.Contains), .. added];
+            _names = names;
             return _matches;
         }
     }

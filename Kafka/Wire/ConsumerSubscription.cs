@@ -22,6 +22,22 @@ internal static class ConsumerSubscription
         .Array(assignment.Topics, set => writer.String(set.Topic).Array(set.Partitions, one => writer.Int32(one)))
         .Bytes([]));
 
+    /// <summary>Whether an assignment has the usual form, and no user data.</summary>
+    public static bool IsPlainAssignment(ReadOnlyMemory<byte> assignment)
+    {
+        try
+        {
+            var reader = new KafkaReader(assignment, isFlexible: false);
+            reader.Int16();
+            reader.Array(() => (reader.String(), reader.Array(reader.Int32)));
+            return reader.Rest.IsEmpty || reader.Bytes().IsEmpty;
+        }
+        catch (InvalidDataException)
+        {
+            return false;
+        }
+    }
+
     /// <summary>The partitions that a cooperative member keeps while it joins.</summary>
     public static KafkaPartitionSet[] OwnedOf(ReadOnlyMemory<byte> metadata)
     {

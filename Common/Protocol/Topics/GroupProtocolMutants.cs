@@ -37,6 +37,10 @@ internal static class GroupProtocolMutants
         PlansCoverLaterChanges = false,
         // A delayed BEAT is applied although the member has changed since its query.
         LateBeatsApplied = false,
+        // A member that has missed a response learns its epoch without a BEAT, so a delayed one still applies.
+        MissedEpochsWriteNothing = false,
+        // The response leaves out a grant that a plan has revoked meanwhile, and the member keeps it.
+        RevokedGrantsKept = false,
         // A member may keep for ever what it must release.
         ReleasesNeverTimeOut = false;
 }

@@ -53,6 +53,10 @@ internal static class KafkaGroupViews
         assignment.Topics[^1].Partitions.Add(partition);
     }
 
+    /// <summary>Lists the partitions one by one.</summary>
+    public static IEnumerable<(string Topic, ulong Files, int Partition)> Flatten(this KafkaAssignment assignment) =>
+        assignment.Topics.SelectMany(set => set.Partitions, (set, partition) => (set.Topic, set.Files, partition));
+
     /// <summary>The partitions of a commit in one topic.</summary>
     public static KafkaPartitionSet PartitionsOf(string topic, IEnumerable<KafkaOffset> offsets) =>
         new() { Topic = topic, Partitions = { offsets.Select(offset => (int)offset.Partition) } };

@@ -88,6 +88,7 @@ internal sealed class ConsumerMember : ModelMember
             case KafkaError.None:
                 connection.LosesClose = HasHiddenCloses;
                 Accept(response);
+                CheckNothingUnread();
                 break;
             case null or KafkaError.CoordinatorNotAvailable:
                 // After a timeout, librdkafka repeats the same request.
@@ -99,7 +100,7 @@ internal sealed class ConsumerMember : ModelMember
                 _nextBeatMicros = 0;
                 Drop([.. Held.Keys]);
                 break;
-            case KafkaError.UnreleasedInstanceId or KafkaError.FencedInstanceId when Caller.Instance.Length > 0:
+            case KafkaError.UnreleasedInstanceId when Caller.Instance.Length > 0:
                 IsRefused = true;
                 break;
             default:
@@ -135,6 +136,14 @@ internal sealed class ConsumerMember : ModelMember
         // The group does not wait for the partitions of a deleted topic, and nothing can be read there.
         if (_revoked.Any(place => Ledger.FilesOf(place.Topic) != Held[place]))
             Drop(_revoked);
+    }
+
+    // It would not report such a partition, which would wait for the rebalance timeout.
+    private void CheckNothingUnread()
+    {
+        bool isCurrent = Ledger.State.Members.Any(one => one.Id == Caller.Id && one.Epoch == Caller.Generation);
+        if (isCurrent && IsSettled && !HasHiddenCloses && Ledger.OwnsUnread(this))
+            throw new Violation("a member is told of each grant", $"{Name}: {TableChecks.Describe(Ledger.State)}");
     }
 
     private async Task ReleaseAsync(DoorConnection connection)

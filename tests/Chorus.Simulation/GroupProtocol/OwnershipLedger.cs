@@ -55,6 +55,10 @@ internal sealed class OwnershipLedger
     /// <summary>Whether the group still takes a process for a member. Otherwise its commits are refused.</summary>
     public bool Counts(ModelMember process) => Counts(State, process);
 
+    /// <summary>Whether a process owns a partition that it does not read.</summary>
+    public bool OwnsUnread(ModelMember process) =>
+        OwnersOf(State).Any(one => one.Value.Id == process.Caller.Id && !process.Held.ContainsKey(one.Key.Place));
+
     /// <summary>A restored cluster has taken over.</summary>
     public void NoteRestore()
     {
@@ -90,7 +94,7 @@ internal sealed class OwnershipLedger
         return member.IsClassic() ? epoch == group.Generation : epoch == member.Epoch || mayMissResponse;
     }
 
-    private static Dictionary<(Place, ulong), KafkaMember> OwnersOf(KafkaGroupInfo state) => (
+    private static Dictionary<(Place Place, ulong Files), KafkaMember> OwnersOf(KafkaGroupInfo state) => (
         from row in state.Table?.Rows ?? []
         from owner in row.Owners.Index()
         where owner.Item != KafkaGroupViews.Nobody

@@ -76,6 +76,8 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     async ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(
         byte[] query, ReadMode reads, CancellationToken cancellation)
     {
+        if (_world is { HasLateGroupSteps: true, IsRunning: true } && _random.Chance(0.05))
+            await WakeAsync(_random.Between(0, 150_000));
         ClientResult result = await PassOnAsync(_client.ReadAsync(null, query, new ShardCall(Reads: reads)));
         if (reads != ReadMode.Stale || !_world.HasLateGroupSteps || !_world.IsRunning)
             return result;

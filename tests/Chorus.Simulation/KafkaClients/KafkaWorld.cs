@@ -49,7 +49,7 @@ internal sealed class KafkaWorld
     /// <summary>Whether clients and the operator aim at races that are otherwise rare.</summary>
     public bool HasRaces { get; }
 
-    /// <summary>Whether the steps of groups are held up as commits are, and stale reads lag far behind.</summary>
+    /// <summary>Whether the steps and queries of groups are held up too, and stale reads lag far behind.</summary>
     public bool HasLateGroupSteps { get; init; }
 
     /// <summary>Called shortly before a change, so that clients can have requests under way.</summary>

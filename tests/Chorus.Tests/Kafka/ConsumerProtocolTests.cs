@@ -1,6 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Groups;
 using Chorus.Kafka.Wire;
+using Google.Protobuf;
 using static Chorus.Tests.Kafka.GroupWorld;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
@@ -86,6 +87,169 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
+    public void A_grant_that_is_revoked_before_its_response_needs_no_release()
+    {
+        _a.Beat();
+        _world.Pass(100);
+        _b.Beat();
+        _world.AfterNextWrite = () => _world.Pass(100);
+
+        _a.Send(_a.Bare);
+
+        Settle(_b);
+        Assert.Single(_b.Partitions);
+    }
+
+    [Fact]
+    public void A_member_that_sends_no_list_is_asked_for_one_after_half_its_rebalance_timeout()
+    {
+        Settle(_a);
+        int beats = 0;
+
+        for (; beats < 20 && _a.Send(_a.Bare).ErrorCode == KafkaError.None; beats++)
+            Settle(_b);
+
+        Assert.Equal(7, beats);
+        Settle(_a, _b);
+        Assert.Single(_b.Partitions);
+    }
+
+    [Fact]
+    public void A_delayed_step_does_not_fence_a_member_that_has_learned_its_epoch_since()
+    {
+        _a.Beat();
+        _world.Pass(100);
+        _a.Send(_a.Bare);
+        _a.Connection = new(_world, 0, default, default);
+        Change(Kind.Grow, "t", partitions: 3);
+        _world.AfterNextWrite = () => _world.NextWriteSucceeds = Task.FromResult(false);
+        Assert.Equal(KafkaError.CoordinatorNotAvailable, _a.Beat());
+        _world.UnreachableTopic = "t";
+        Assert.Equal(KafkaError.None, _a.Beat());
+
+        _world.Write(_world.LostWrite);
+
+        Assert.Equal(KafkaError.None, _a.Beat());
+    }
+
+    [Fact]
+    public void A_commit_of_the_former_epoch_does_not_outrank_the_next_one()
+    {
+        Settle(_a);
+        int former = _a.Next.MemberEpoch;
+        _a.Connection = new(_world, 0, default, default);
+        _a.Next = _a.Next with { ServerAssignor = "range" };
+        Settle(_a);
+
+        Assert.Equal([Error.None, Error.None], [_a.Commit(0, former), _a.Commit(0, offset: 2)]);
+    }
+
+    [Fact]
+    public async Task A_stale_commit_does_not_fail_those_that_wait_with_it()
+    {
+        Settle(_a);
+        var former = new KafkaCaller { Id = "a", Generation = _a.Next.MemberEpoch };
+        Settle(_a, _b);
+        var written = new TaskCompletionSource<bool>();
+        _world.NextWriteSucceeds = written.Task;
+        KafkaPartition[] offsets = [new("t", new()), new("t", new() { Partition = 1 }), new("t", new() { Offset = 1 })];
+
+        Task[] commits = Array.ConvertAll(offsets, one => _a.Connection.CommitAsync("g", former, [one]));
+        written.SetResult(true);
+        await Task.WhenAll(commits);
+
+        Assert.Equal([Error.None, Error.StaleMemberEpoch, Error.None], offsets.Select(one => one.Error));
+    }
+
+    [Fact]
+    public void A_member_whose_instance_a_classic_one_has_taken_gets_an_error_that_ends_it()
+    {
+        _a.Next = _a.Next with { InstanceId = "till" };
+        Settle(_a);
+
+        var joined = Done(_b.Connection.JoinAsync("g", Step(StepKind.Add, "c", "till", ClassicSubscription)));
+
+        Assert.Equal("c", joined.Groups[0].Leader);
+        Assert.Equal(KafkaError.UnreleasedInstanceId, _a.Send(_a.Bare).ErrorCode);
+    }
+
+    [Fact]
+    public void New_partitions_for_which_the_group_has_no_room_do_not_end_its_member()
+    {
+        Settle(_a);
+        _b.Next = _b.Next with { SubscribedTopicNames = [], InstanceId = Filler() };
+        Settle(_a, _b);
+        Change(Kind.Grow, "t", partitions: 256);
+
+        Settle(_a);
+
+        Assert.Equal(2, _a.Partitions.Length);
+        Assert.Contains("new topics or partitions", Assert.Single(_world.Warnings), StringComparison.Ordinal);
+        _b.Send(_b.Bare with { MemberEpoch = -1 });
+        for (int i = 0; i < 3; i++)
+            Settle(_a);
+        Assert.Equal(256, _a.Partitions.Length);
+    }
+
+    [Fact]
+    public void A_classic_group_without_room_for_a_table_refuses_the_newcomer()
+    {
+        KafkaGroupStep join = Step(StepKind.Add, "c", Filler(), ClassicSubscription);
+        join.Member.Claimed = new();
+        join.Subscription = new() { Topics = { new KafkaTopic { Name = "wide", Files = 1, Partitions = 256 } } };
+        Assert.Equal(Error.None, Done(_world.Join(join)).Error);
+
+        Assert.Equal(KafkaError.GroupMaxSizeReached, _a.Beat());
+    }
+
+    [Fact]
+    public void Without_version_7_a_new_member_fails_and_one_whose_group_has_moved_waits()
+    {
+        Settle(_a);
+        _world.Store.BeginNewCluster(new(_world.Index), _world.NowMicros);
+        _world.EnabledVersion = 6;
+
+        Assert.Equal(KafkaError.UnsupportedVersion, _b.Beat());
+        Assert.EndsWith("Switch it on", _b.Send(_b.Next).ErrorMessage, StringComparison.Ordinal);
+        Assert.Equal([KafkaError.FencedMemberEpoch, KafkaError.CoordinatorNotAvailable], [_a.Beat(), _a.Beat()]);
+    }
+
+    [Fact]
+    public void A_group_whose_assignor_sends_data_of_its_own_does_not_migrate()
+    {
+        Done(_world.Join(Step(StepKind.Add, "c", metadata: ClassicSubscription)));
+        var assigned = new KafkaMember { Id = "c", Assignment = ByteString.CopyFrom(0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 9) };
+        Done(_world.Membership.SyncAsync("g", _world.Caller("c"), [assigned], default));
+
+        Assert.Equal(KafkaError.GroupIdNotFound, _a.Beat());
+    }
+
+    [Fact]
+    public void A_heartbeat_does_not_look_up_many_topics_one_by_one()
+    {
+        _a.Next = _a.Next with { SubscribedTopicNames = [.. Enumerable.Range(0, 100).Select(one => $"t{one}")] };
+        Settle(_a);
+        _world.Pass(3_000);
+        int reads = _world.Reads;
+
+        _a.Beat();
+
+        Assert.Equal(2, _world.Reads - reads);
+    }
+
+    [Fact]
+    public void A_pattern_loses_the_topics_that_a_new_token_does_not_cover()
+    {
+        _a.Next = _a.Next with { SubscribedTopicNames = [], SubscribedTopicRegex = "t" };
+        Settle(_a, _b);
+
+        _a.Connection = new(_world, 0, default, default) { MayUse = _ => false };
+        Settle(_a, _b);
+
+        Assert.Equal([0, 1], _b.Partitions);
+    }
+
+    [Fact]
     public void A_member_that_releases_nothing_is_removed_after_its_rebalance_timeout()
     {
         Settle(_a);
@@ -113,7 +277,7 @@ public sealed class ConsumerProtocolTests
         Assert.Equal(KafkaError.None, next.Beat());
 
         Assert.Equal(_a.Partitions.Single(), next.Partitions.Single());
-        Assert.Equal(KafkaError.FencedInstanceId, _a.Send(_a.Bare).ErrorCode);
+        Assert.Equal([KafkaError.FencedMemberEpoch, KafkaError.UnreleasedInstanceId], [_a.Beat(), _a.Beat()]);
         next.Send(next.Bare with { MemberEpoch = -2 });
         for (int i = 0; i < 4; i++)
             Settle(_b);
@@ -215,7 +379,7 @@ public sealed class ConsumerProtocolTests
     {
         var classic = new GroupConnection(_world, 0, default, default);
         Done(classic.JoinAsync("g", Step(StepKind.Add, "c", metadata: ClassicSubscription)));
-        Done(_world.Sync("c"));
+        Done(classic.SyncAsync("g", _world.Caller("c"), []));
         Assert.Empty(_world.Group!.Subscriptions);
         Settle(_a);
         Assert.Empty(_a.Partitions);
@@ -268,6 +432,9 @@ public sealed class ConsumerProtocolTests
         Assert.Equal(
             [4, 4, 7, 7, 7, 7], steps.Select(one => _world.Store.VersionOf(KafkaGroupCommand.Write("g", one))));
     }
+
+    // Nearly fills a group.
+    private static string Filler() => new('x', KafkaGroupRules.GroupBytesMax - 1_000);
 
     private void Change(Kind kind, string topic, uint partitions = 2)
     {

@@ -44,6 +44,14 @@ internal sealed class GroupWorld : IKafkaGroupStore
     /// <summary>Only stale reads of this topic succeed, as if its cluster had no leader.</summary>
     public string? UnreachableTopic { get; set; }
 
+    /// <summary>The last write that did not succeed.</summary>
+    public byte[] LostWrite { get; private set; } = [];
+
+    /// <summary>The door's writes of a higher command version are refused.</summary>
+    public byte EnabledVersion { get; set; } = CommandVersions.Newest;
+
+    public int Reads { get; private set; }
+
     public List<string> Warnings { get; } = [];
 
     public KafkaGroupInfo? Group =>
@@ -143,6 +151,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     public ClientResult Read(byte[] query)
     {
+        Reads++;
         if (KvCommandView.OperationOf(query) == KvCommand.Types.Operation.KafkaHeartbeat)
             Store.Find<KafkaGroupMachine>()!.Hear(new StoreCommand(query));
         var response = new ArrayBufferWriter<byte>();
@@ -155,10 +164,15 @@ internal sealed class GroupWorld : IKafkaGroupStore
         Task<bool> succeeds = NextWriteSucceeds;
         NextWriteSucceeds = Task.FromResult(true);
         if (!await succeeds)
+        {
+            LostWrite = command;
             return new ClientResult(Code.OutcomeUnknown, default, 0, "no answer", "");
+        }
+        if (Store.VersionOf(command) > EnabledVersion)
+            return new ClientResult(Code.Refused, RefusalReason.CommandVersion.ToArray(), 0, "off", "Switch it on");
         ClientResult result = Write(command);
-        AfterNextWrite?.Invoke();
-        AfterNextWrite = null;
+        (Action? after, AfterNextWrite) = (AfterNextWrite, null);
+        after?.Invoke();
         return result;
     }
 

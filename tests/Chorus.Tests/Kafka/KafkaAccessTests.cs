@@ -46,6 +46,22 @@ public sealed class KafkaAccessTests(GuardedServer server)
     }
 
     [Fact]
+    public async Task A_group_of_the_consumer_protocol_is_described_only_to_a_reader_of_all_its_topics()
+    {
+        using var writer = As("writer").Producer();
+        await writer.ProduceAsync("hidden", new Message());
+        using var member =
+            new GroupMember(As("writer"), "hidden", ("group.id", "own/wide"), ("group.protocol", "consumer"));
+        Waiting.Poll(() => member.Partitions.Length > 0, "the member has its partition");
+        using IAdminClient admin = As("limited-writer").Admin();
+
+        var refusal = await Assert.ThrowsAsync<Confluent.Kafka.Admin.DescribeConsumerGroupsException>(
+            () => admin.DescribeConsumerGroupsAsync(["own/wide"]));
+
+        Assert.Equal(ErrorCode.TopicAuthorizationFailed, refusal.Results.ConsumerGroupDescriptions[0].Error.Code);
+    }
+
+    [Fact]
     public void A_member_of_the_consumer_protocol_cannot_name_a_topic_outside_its_prefixes()
     {
         using var consumer = As("limited-writer").Consumer(("group.id", "own/newer"), ("group.protocol", "consumer"));

@@ -54,7 +54,7 @@ public sealed class KafkaLoggerTests : IDisposable
         Assert.Equal(ErrorCode.GroupAuthorizationFailed, ErrorOf(member));
         using var newer = clients.Consumer(("group.protocol", "consumer"), ("log_level", "0"));
         newer.Subscribe(Topic);
-        Assert.Equal(ErrorCode.Local_Fatal, ErrorOf(newer));
+        Assert.Equal(ErrorCode.GroupAuthorizationFailed, ErrorOf(newer));
         using var producer = clients.Producer();
         var refusal = await Assert.ThrowsAnyAsync<KafkaException>(() => producer.ProduceAsync(First, last));
         Assert.Equal(ErrorCode.PolicyViolation, refusal.Error.Code);

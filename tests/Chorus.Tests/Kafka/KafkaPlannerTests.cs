@@ -80,7 +80,7 @@ public sealed class KafkaPlannerTests
 
     private static void Plan(KafkaGroupInfo group)
     {
-        KafkaRoster.NoteChange(group);
+        KafkaRoster.FollowMembers(group);
         new KafkaTableChanges(group).Assign(KafkaPlanner.Plan(group).Plan, version: 1);
     }
 

@@ -33,7 +33,7 @@ internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes
         if (step.Subscription is not null)
         {
             KafkaRoster.Subscribe(_info, member, step.Subscription);
-            KafkaRoster.NoteChange(_info);
+            KafkaRoster.FollowMembers(_info);
         }
         var table = new KafkaTableChanges(_info);
         if (step.Caller.Generation == 0)

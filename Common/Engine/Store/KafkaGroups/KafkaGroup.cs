@@ -43,7 +43,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         protocolType == KafkaGroupRules.ConsumerType && member.Protocols.All(one => one.Name != StreamsProtocol);
 
     /// <summary>A step has been applied.</summary>
-    public void NoteChange() => _view = null;
+    public void DropView() => _view = null;
 
     /// <summary>Finds a member by its id.</summary>
     public KafkaMember? Find(string id) => info.Members.FirstOrDefault(member => member.Id == id);
@@ -85,8 +85,12 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         member = Find(caller.Id);
         if (Bytes == 0 && GroupProtocolMutants.DroppedGroupsNotFound)
             return Error.GroupIdNotFound;
+        // librdkafka 2.14 would read on at FENCED_INSTANCE_ID. It ends at this error, which its next join gets if a
+        // member of its own protocol has the instance. From a classic one, that join would take the instance back.
+        if (member is null && FindInstance(caller.Instance)?.IsClassic() == true)
+            return Error.UnreleasedInstanceId;
         if (member is null)
-            return FindInstance(caller.Instance) is { Away: false } ? Error.FencedInstanceId : Error.FencedMemberEpoch;
+            return Error.FencedMemberEpoch;
         bool isCurrent = caller.Generation == member.Epoch || caller.Generation == member.PreviousEpoch;
         return isCurrent && !member.Away ? Error.None : Error.FencedMemberEpoch;
     }
@@ -121,8 +125,8 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     public KafkaGroupReply Answer(KafkaHeartbeat heartbeat)
     {
         (Kind kind, KafkaCaller caller) = (heartbeat.Kind, heartbeat.Caller);
-        if (kind == Kind.Share)
-            return AnswerShare(caller, heartbeat.Revision);
+        if (kind == Kind.Assigned)
+            return AnswerAssigned(caller, heartbeat.Revision);
         KafkaMember? member = null;
         var reply = new KafkaGroupReply
         {
@@ -178,14 +182,16 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     /// <summary>Its entry in a snapshot.</summary>
     public byte[] Encode() => info.ToByteArray();
 
-    private KafkaGroupReply AnswerShare(KafkaCaller caller, ulong knownRevision)
+    private KafkaGroupReply AnswerAssigned(KafkaCaller caller, ulong knownRevision)
     {
         Error error = CheckBeat(caller, out KafkaMember? member);
         var reply = new KafkaGroupReply { Error = error };
+        if (error == Error.None && info is { Table: null, Members.Count: > 0 })
+            reply.Groups.Add(info);
         if (error != Error.None || member is null)
             return reply;
         if (caller.Generation > 0)
-            reply.Share = View!.ShareOf(member, caller.Generation);
+            reply.MemberAssignment = View!.AssignmentOf(member);
         if (knownRevision == 0 || knownRevision != member.Revision)
         {
             reply.Found = member;
@@ -213,8 +219,10 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
             return null;
         if (member.Away)
             return Error.UnknownMemberId;
-        bool counts = caller.Generation == member.Epoch || (caller.Generation < member.Epoch && partitions.Any()
-            && partitions.All(ofTopic => view.HasOwnedSince(member, caller.Generation, ofTopic)));
-        return counts ? Error.None : Error.StaleMemberEpoch;
+        if (caller.Generation == member.Epoch)
+            return Error.None;
+        bool hasKeptAll =
+            partitions.Any() && partitions.All(ofTopic => view.HasOwnedSince(member, caller.Generation, ofTopic));
+        return caller.Generation < member.Epoch && hasKeptAll ? Error.None : Error.StaleMemberEpoch;
     }
 }

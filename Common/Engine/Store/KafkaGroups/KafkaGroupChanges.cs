@@ -51,11 +51,12 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
                 Remove(step, reply);
                 break;
         }
-        if (reply.Error != Error.None)
+        // Each new connection writes a LEAVE that names nobody.
+        if (reply.Error != Error.None || step is { Kind: Kind.Leave, Members.Count: 0 })
             return reply;
-        group.NoteChange();
-        if (_info.Phase == KafkaPhase.Stable && Table is { } table && !group.Classic.Any(one => one.Unsynced)
-            && table.NeedsGeneration([.. group.Classic]))
+        group.DropView();
+        bool haveAllSynced = _info.Phase == KafkaPhase.Stable && !group.Classic.Any(one => one.Unsynced);
+        if (haveAllSynced && Table?.NeedsGeneration([.. group.Classic]) == true)
             Begin(KafkaPhase.Joining);
         return reply;
     }
@@ -145,7 +146,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
         KafkaRoster.Subscribe(_info, member, step.Subscription);
         bool hasSameTopics = known?.Subscription == member.Subscription;
         if (known?.Id != member.Id || !hasSameTopics)
-            KafkaRoster.NoteChange(_info);
+            KafkaRoster.FollowMembers(_info);
         if (known is not null && known.Id != member.Id)
             (_info.Fence, _info.Leader) = (version, _info.Leader == known.Id ? member.Id : _info.Leader);
         bool isSameType = _info.ProtocolType == step.ProtocolType;
@@ -204,7 +205,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
         foreach (KafkaMember late in group.Classic.Where(one => hasEnded && IsLate(one)).ToArray())
             Remove(late.Id, "");
         if (_info.Members.Count < count)
-            KafkaRoster.NoteChange(_info);
+            KafkaRoster.FollowMembers(_info);
         Advance(classicCount, hasEnded);
     }
 
@@ -223,11 +224,13 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
             if (hasChanged)
                 Begin(KafkaPhase.Joining);
         }
-        else if (hasPhaseEnded
-            ? group.Classic.Any(one => one.Joined)
-            : _info.DelayMs == 0 && group.Classic.All(one => one.Joined))
+        else if (IsJoiningOver(hasPhaseEnded))
             BeginGeneration();
     }
+
+    private bool IsJoiningOver(bool hasTimedOut) => hasTimedOut
+        ? group.Classic.Any(one => one.Joined)
+        : _info.DelayMs == 0 && group.Classic.All(one => one.Joined);
 
     // With a table, a static member that does not join would keep its partitions from their targets.
     private bool IsLate(KafkaMember member) => _info.Phase == KafkaPhase.Joining

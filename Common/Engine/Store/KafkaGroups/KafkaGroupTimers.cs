@@ -89,7 +89,7 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
             return false;
         // Without a table, static members that do not join stay, so with only those there is nothing to write.
         return group.Phase == KafkaPhase.Joining
-            ? group.Members.Any(member => member.Joined || member.Instance.Length == 0 || !member.IsClassic())
+            ? (group.Table is not null || group.Members.Any(member => member.Joined || member.Instance.Length == 0))
                 && !KafkaGroupMutants.JoiningNeverEnds
             : group.Phase == KafkaPhase.Stable || !KafkaGroupMutants.SyncingNeverEnds;
     }

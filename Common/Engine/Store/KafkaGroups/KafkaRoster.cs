@@ -11,7 +11,7 @@ internal static class KafkaRoster
     {
         if (subscription is null)
             return 0;
-        long bytes = hasTable ? KafkaTableChanges.GrowthBytes(group.Table, subscription) : 0;
+        long bytes = hasTable ? KafkaTableChanges.GrowthBytes(group, subscription) : 0;
         if (group.Subscriptions.Contains(subscription))
             return bytes;
         bool freesFormer = group.Members.Count(member => member.Subscription == known?.Subscription) == 1;
@@ -29,8 +29,8 @@ internal static class KafkaRoster
         member.Subscription = group.Subscriptions.IndexOf(subscription) + 1;
     }
 
-    /// <summary>A member has come or gone, or has another subscription.</summary>
-    public static void NoteChange(KafkaGroupInfo group)
+    /// <summary>Adapts or drops the table after a member has come or gone, or has another subscription.</summary>
+    public static void FollowMembers(KafkaGroupInfo group)
     {
         DropUnusedSubscriptions(group);
         if (group.Table is null)

@@ -15,11 +15,15 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
 
     private readonly KafkaTable _table = group.Table;
 
-    /// <summary>About how much a table, which may be missing so far, grows by a subscription.</summary>
-    public static long GrowthBytes(KafkaTable? table, KafkaSubscription subscription)
+    /// <summary>About how much a group's table grows by a subscription. A new table gets all topics.</summary>
+    public static long GrowthBytes(KafkaGroupInfo group, KafkaSubscription subscription)
     {
-        Dictionary<(string, ulong), KafkaRow> rows = RowsOf(table ?? new KafkaTable());
-        return subscription.Topics.Sum(topic => rows.TryGetValue((topic.Name, topic.Files), out KafkaRow? row)
+        Dictionary<(string, ulong), KafkaRow> rows = RowsOf(group.Table ?? new KafkaTable());
+        IEnumerable<KafkaTopic> topics = subscription.Topics;
+        if (group.Table is null)
+            topics = topics.Union(group.Subscriptions.SelectMany(one => one.Topics));
+        topics = topics.Where(topic => topic.Partitions > 0);
+        return topics.Sum(topic => rows.TryGetValue((topic.Name, topic.Files), out KafkaRow? row)
             ? PartitionBytes * Math.Max(0, topic.Partitions - row.Owners.Count)
             : (PartitionBytes * (topic.Partitions + 1L)) + topic.CalculateSize());
     }
@@ -91,11 +95,7 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
     /// <summary>Frees what a BEAT releases, and returns whether there was any.</summary>
     public bool Release(KafkaMember member, KafkaGroupStep beat)
     {
-        HashSet<(string, ulong, int)> released =
-        [
-            .. (beat.Released?.Topics ?? [])
-                .SelectMany(set => set.Partitions, (set, partition) => (set.Topic, set.Files, partition)),
-        ];
+        HashSet<(string, ulong, int)> released = [.. beat.Released?.Flatten() ?? []];
         HashSet<(string, ulong)> deleted =
         [
             .. group.SubscriptionOf(member)!.Topics.Where(topic => topic.Partitions == 0)
@@ -132,7 +132,7 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
     {
         ILookup<string, KafkaRow> rows = _table.Rows.ToLookup(row => row.Topic);
         Claim[] claims = [.. classic.SelectMany(member => ClaimsOf(member, rows))];
-        Claim[] confirmed = Array.FindAll(claims, claim => claim.Row?.Owners[claim.Partition] == claim.Member);
+        Claim[] confirmed = Array.FindAll(claims, claim => claim.IsOwned);
         HashSet<uint> numbers = [.. classic.Select(member => member.Number)];
         foreach (KafkaRow row in _table.Rows)
         {
@@ -145,7 +145,11 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
         foreach (Claim claim in confirmed.Where(_ => !GroupProtocolMutants.ClaimsIgnored))
             claim.Row!.Owners[claim.Partition] = claim.Member;
         if (_table.AwaitsClaims)
-            _table.AwaitsClaims = !TryAdopt(claims) || classic.Any(member => member.Claimed is null);
+        {
+            Adopt(claims);
+            // This generation takes away what the table cannot show as a member's own, and the next one confirms that.
+            _table.AwaitsClaims = !claims.All(claim => claim.IsOwned) || classic.Any(member => member.Claimed is null);
+        }
         Grant(classic);
         Dictionary<uint, KafkaAssignment> assigned = _table.ByMember(KeeperOf);
         foreach (KafkaMember member in classic)
@@ -224,21 +228,20 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
         }
     }
 
-    // Enters what a client has assigned. False if a member has a partition that the table cannot show as its own; the
-    // assignment of this generation takes that away.
-    private bool TryAdopt(Claim[] claims)
+    // Enters what a client has assigned.
+    private void Adopt(Claim[] claims)
     {
-        bool isComplete = true;
         foreach ((uint member, KafkaRow? row, int partition) in claims)
         {
             if (row?.Owners[partition] == Nobody)
                 row.Owners[partition] = row.Targets[partition] = member;
-            isComplete &= row?.Owners[partition] == member;
         }
         Refit();
-        return isComplete;
     }
 
     // The row is null if the table lacks the partition.
-    private sealed record Claim(uint Member, KafkaRow? Row, int Partition);
+    private sealed record Claim(uint Member, KafkaRow? Row, int Partition)
+    {
+        public bool IsOwned => Row?.Owners[Partition] == Member;
+    }
 }

@@ -9,7 +9,7 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal sealed class KafkaTableView(KafkaTable table)
 {
-    private readonly Dictionary<uint, KafkaShare> _shares = [];
+    private readonly Dictionary<uint, KafkaMemberAssignment> _assignments = [];
     private HashSet<uint>? _releasing;
     private ILookup<string, KafkaRow>? _rows;
 
@@ -29,23 +29,21 @@ internal sealed class KafkaTableView(KafkaTable table)
             && (row.Since[partition] <= epoch || GroupProtocolMutants.CommitsIgnoreSince)));
     }
 
-    /// <summary>The part of a member whose request names an epoch. The caller must not change it.</summary>
-    public KafkaShare ShareOf(KafkaMember member, int knownEpoch)
+    /// <summary>A member's partitions. The caller must not change it.</summary>
+    public KafkaMemberAssignment AssignmentOf(KafkaMember member)
     {
-        if (knownEpoch != member.Epoch)
-            return Collect(member.Number, knownEpoch);
-        if (!_shares.TryGetValue(member.Number, out KafkaShare? share))
-            _shares[member.Number] = share = Collect(member.Number, knownEpoch);
-        return share;
+        if (!_assignments.TryGetValue(member.Number, out KafkaMemberAssignment? assignment))
+            _assignments[member.Number] = assignment = Collect(member.Number);
+        return assignment;
     }
 
     private static uint ReleaserOf(KafkaRow row, int partition) =>
         row.Owners[partition] == row.Targets[partition] ? Nobody : row.Owners[partition];
 
-    private KafkaShare Collect(uint member, int knownEpoch)
+    private KafkaMemberAssignment Collect(uint member)
     {
-        var share = new KafkaShare { Assigned = new(), Revoked = new() };
-        share.Awaits = table.NeedsPlan() || table.AwaitsClaims;
+        var assignment = new KafkaMemberAssignment { Assigned = new(), Revoked = new() };
+        assignment.Awaits = table.NeedsPlan() || table.AwaitsClaims;
         foreach (KafkaRow row in table.Rows)
         {
             for (int partition = 0; partition < row.Owners.Count; partition++)
@@ -53,19 +51,16 @@ internal sealed class KafkaTableView(KafkaTable table)
                 uint owner = row.Owners[partition];
                 bool isTarget = row.Targets[partition] == member;
                 if (owner == member && isTarget)
-                    share.Assigned.Add(row, partition);
+                    assignment.Assigned.Add(row, partition);
                 else if (owner == member)
-                {
-                    share.Revoked.Add(row, partition);
-                    share.NeedsBeat |= row.Since[partition] > knownEpoch;
-                }
+                    assignment.Revoked.Add(row, partition);
                 else if (isTarget)
                 {
-                    share.Awaits = true;
-                    share.NeedsBeat |= owner == Nobody && !table.AwaitsClaims;
+                    assignment.Awaits = true;
+                    assignment.HasFreeTarget |= owner == Nobody && !table.AwaitsClaims;
                 }
             }
         }
-        return share;
+        return assignment;
     }
 }
