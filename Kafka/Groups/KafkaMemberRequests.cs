@@ -109,9 +109,12 @@ internal sealed class KafkaMemberRequests(Func<KafkaCall, GroupConnection> conne
         KafkaMember NewMember() => new() { ClientId = call.ClientId, ClientHost = HostOf(call), SessionMs = sessionMs };
         ConsumerGroupHeartbeatResponse response =
             await connectionOf(call).BeatAsync(group, request, NewMember).ConfigureAwait(false);
-        // librdkafka shows none of these causes, and retries some of the errors in silence.
+        // librdkafka shows none of these causes.
         if (response.ErrorMessage is { } cause)
-            call.Connection.LogRefusal($"Kafka {call.Api.Name}", $"group {group}: {cause}");
+        {
+            string client = TransactionRules.Show(request.InstanceId ?? call.ClientId);
+            call.Connection.LogRefusal($"Kafka {call.Api.Name}", $"group {group}, client '{client}': {cause}");
+        }
         return response with { ErrorCode = ErrorOf(call, (Error)response.ErrorCode) };
     }
 

@@ -46,6 +46,7 @@ internal sealed class MemberHeartbeats(
     private Watch? _watch;
     private int _unwatchedBeats;
     private bool _hasRun;
+    private KafkaOutcome _lastRefusal;
 
     // About how long the member has had revoked partitions without sending a list.
     private long _unlistedMs;
@@ -73,11 +74,8 @@ internal sealed class MemberHeartbeats(
             outcome = await UpdateAsync(request, newMember).ConfigureAwait(false);
             if (outcome.Error == KafkaError.None)
                 return Respond(request);
-            // The group has moved to a shard without version 7, and its members wait for the operator.
-            if (outcome.Error == KafkaError.UnsupportedVersion && _hasRun)
-                return new(Unavailable.Error, outcome.Message);
             if (outcome != Overtaken)
-                return new(outcome.Error, outcome.Message);
+                return Refuse(outcome);
         }
         return new(Unavailable.Error, ErrorMessage: null);
     }
@@ -230,6 +228,22 @@ internal sealed class MemberHeartbeats(
         var session = new KafkaSession(group, new KafkaCaller { Id = memberId });
         Error error = await new SubscribedTopics(store).RestartAsync(session, stop).ConfigureAwait(false);
         return error == Error.UnknownMemberId;
+    }
+
+    private Response Refuse(KafkaOutcome outcome)
+    {
+        bool isRepeat = outcome == _lastRefusal;
+        _lastRefusal = outcome;
+        KafkaError error = outcome.Error switch
+        {
+            // The group has moved to a shard without version 7, and its members wait for the operator.
+            KafkaError.UnsupportedVersion when _hasRun => Unavailable.Error,
+            // librdkafka 2.14 would retry these for ever, and tell its application nothing.
+            KafkaError.InvalidRegularExpression or KafkaError.GroupIdNotFound when isRepeat =>
+                KafkaError.InvalidRequest,
+            _ => outcome.Error,
+        };
+        return new(error, outcome.Message);
     }
 
     private Response Respond(Request request)

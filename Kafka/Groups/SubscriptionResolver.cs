@@ -27,9 +27,13 @@ internal sealed class SubscriptionResolver(
         {
             TopicPattern pattern = PatternOf(asked.Pattern);
             Dictionary<string, KafkaTopic> listing = await directory.ListAsync(stop).ConfigureAwait(false);
-            names.UnionWith(pattern.Match(listing.Keys).Concat(pattern.Filter(before.Found)).Where(mayUse));
+            string[] matches = [.. pattern.Match(listing.Keys).Concat(pattern.Filter(before.Found)).Where(mayUse)];
             if (pattern.Problem is { } problem)
                 return new Resolution(Refusal: new(KafkaError.InvalidRegularExpression, problem));
+            // With the classic protocol, librdkafka is content if a pattern matches the beginning of a name.
+            if (matches.Length == 0)
+                store.Warn($"a pattern of group {group} matches no topic yet; note that it must match a whole name");
+            names.UnionWith(matches);
         }
         return await LookUpAsync(asked, before, names, isRequest: true).ConfigureAwait(false);
     }

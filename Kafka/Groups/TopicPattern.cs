@@ -40,7 +40,8 @@ internal sealed class TopicPattern
         }
         catch (RegexParseException error)
         {
-            Problem = $"the pattern is not a valid regular expression ({error.Error}); correct it";
+            Problem = $"the pattern is not a valid regular expression, or has unsupported syntax ({error.Error}); "
+                + @"correct it, and avoid \Q, \p and named groups";
         }
         catch (NotSupportedException)
         {

@@ -351,6 +351,25 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
+    public void A_client_that_retries_a_refused_pattern_gets_an_error_that_ends_it()
+    {
+        _a.Next = _a.Next with { SubscribedTopicRegex = "(" };
+
+        Assert.Equal([KafkaError.InvalidRegularExpression, KafkaError.InvalidRequest], [_a.Beat(), _a.Beat()]);
+    }
+
+    [Fact]
+    public void A_pattern_that_matches_only_the_beginning_of_names_is_logged()
+    {
+        Change(Kind.Create, "p-1");
+        _a.Next = _a.Next with { SubscribedTopicRegex = "^p-" };
+
+        Settle(_a);
+
+        Assert.Contains("must match a whole name", Assert.Single(_world.Warnings), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_malformed_heartbeat_or_one_for_a_dropped_group_changes_nothing()
     {
         Assert.Equal(KafkaError.InvalidRequest, _a.Send(_a.Bare).ErrorCode);
