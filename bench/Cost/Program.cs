@@ -1,10 +1,16 @@
 // bench/cost runs this: CostBench FOLDER BYTES write|publish:CALLERS... Before and after each measurement it prints a
 // line and waits for one, so that only what lies between is counted. The second has operations and allocated bytes.
+// bench/topics runs: CostBench planning.
 using System.Globalization;
 using Chorus.Bench.Cost;
 
 const int Rounds = 128;
 
+if (args is ["planning"])
+{
+    GroupPlans.Measure();
+    return;
+}
 int valueBytes = int.Parse(args[1], CultureInfo.InvariantCulture);
 foreach (string[] load in args[2..].Select(argument => argument.Split(':')))
 {

@@ -4,6 +4,7 @@
 // It prints one number. Idle consumers then stay until standard input ends.
 // The modes for work queues print JSON: work BYTES SECONDS HANDLERS BACKLOG, and work-latency BYTES SECONDS.
 // idle-workers is as idle. timer-delay, timer-burst and timer-fill take a number of timers, and print JSON.
+// TopicsBench rebalance SERVERS TOPIC ROUNDS measures a Kafka group, and prints JSON.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
@@ -11,6 +12,11 @@ using Chorus.Bench.Topics;
 const int Producers = 64;
 const int PipelineWindow = 2_000;
 
+if (args is ["rebalance", var servers, var topic, var rounds])
+{
+    Console.WriteLine(await new GroupBench(servers, topic).RunAsync(int.Parse(rounds, CultureInfo.InvariantCulture)));
+    return;
+}
 await using IBroker broker = args[0] switch
 {
     "nats" => await NatsBroker.OpenAsync(args[1]),
