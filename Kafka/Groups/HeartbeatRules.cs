@@ -67,10 +67,20 @@ internal static class HeartbeatRules
         return released.Topics.Count > 0 ? released : null;
     }
 
-    /// <summary>Whether a classic member needs nothing from its leader but partitions.</summary>
-    public static bool CanMigrate(KafkaMember member) =>
-        ConsumerSubscription.TopicsOf(member.Protocols[0].Metadata.Memory) is not null
-        && (member.Assignment.IsEmpty || ConsumerSubscription.IsPlainAssignment(member.Assignment.Memory));
+    /// <summary>Whether the server can take over a running classic group without ending any of its members.</summary>
+    public static Error CheckMigration(KafkaGroupInfo group)
+    {
+        foreach (KafkaMember member in group.Members)
+        {
+            // librdkafka copies the user data of that assignor into the assignments, but never reads it there.
+            bool needsOnlyPartitions = group.Protocol == "cooperative-sticky" || member.Assignment.IsEmpty
+                || ConsumerSubscription.IsPlainAssignment(member.Assignment.Memory);
+            if (!needsOnlyPartitions || ConsumerSubscription.TopicsOf(member.Protocols[0].Metadata.Memory) is null)
+                return Error.GroupIdNotFound;
+        }
+        // Their next joins add subscriptions, claims and rows, and must find room.
+        return group.CalculateSize() > KafkaGroupRules.GroupBytesMax / 2 ? Error.GroupMaxSizeReached : Error.None;
+    }
 
     /// <summary>The outcome of a BEAT.</summary>
     public static KafkaOutcome OutcomeOf(in ClientResult result)

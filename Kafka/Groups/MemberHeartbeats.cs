@@ -24,6 +24,7 @@ internal sealed class MemberHeartbeats(
 {
     private const int AwaitingHeartbeatMs = 250;
     private const int AttemptsMax = 3;
+    private const int ListMarginBeats = 4;
 
     // A watch that takes longer, as when a shard is down, gives its result to a later heartbeat.
     private const int WatchPatienceMs = 50;
@@ -47,9 +48,7 @@ internal sealed class MemberHeartbeats(
     private int _unwatchedBeats;
     private bool _hasRun;
     private KafkaOutcome _lastRefusal;
-
-    // About how long the member has had revoked partitions without sending a list.
-    private long _unlistedMs;
+    private long? _askForListMicros;
 
     public string MemberId => memberId;
 
@@ -69,13 +68,14 @@ internal sealed class MemberHeartbeats(
             return new(outcome.Error, outcome.Message);
         if (request.MemberEpoch < 0)
             return await LeaveAsync(request.MemberEpoch).ConfigureAwait(false);
+        _hasRun |= request.MemberEpoch > 0;
         for (int attempt = 0; attempt < AttemptsMax; attempt++)
         {
             outcome = await UpdateAsync(request, newMember).ConfigureAwait(false);
             if (outcome.Error == KafkaError.None)
                 return Respond(request);
             if (outcome != Overtaken)
-                return Refuse(outcome);
+                return Refuse(request, outcome);
         }
         return new(Unavailable.Error, ErrorMessage: null);
     }
@@ -155,12 +155,12 @@ internal sealed class MemberHeartbeats(
             question.Revision = _member!.Revision;
         (KafkaGroupReply reply, ulong version) =
             await store.AskAsync(KafkaGroupCommand.Heartbeat(group, question), stop).ConfigureAwait(false);
-        if (reply.Error != Error.None)
-            return HeartbeatRules.OutcomeOf(reply.Error);
-        if (reply.Groups is [var classic] && joins && !classic.Members.All(HeartbeatRules.CanMigrate))
-            return HeartbeatRules.OutcomeOf(Error.GroupIdNotFound);
-        if (!joins && reply.MemberAssignment is null)
+        // The group has moved to a shard whose leader runs 0.6.0, and the member must give up its partitions.
+        if (!joins && reply is { Error: Error.None or Error.UnknownMemberId, MemberAssignment: null })
             return new(KafkaError.FencedMemberEpoch);
+        Error error = reply.Groups is [var classic] ? HeartbeatRules.CheckMigration(classic) : reply.Error;
+        if (error != Error.None)
+            return HeartbeatRules.OutcomeOf(error);
         Version = version;
         _assignment = reply.MemberAssignment;
         if (joins || reply.Found is not null)
@@ -230,12 +230,15 @@ internal sealed class MemberHeartbeats(
         return error == Error.UnknownMemberId;
     }
 
-    private Response Refuse(KafkaOutcome outcome)
+    private Response Refuse(Request request, KafkaOutcome outcome)
     {
         bool isRepeat = outcome == _lastRefusal;
         _lastRefusal = outcome;
+        bool mayHideInstance = _member is null && request is { InstanceId: null, RebalanceTimeoutMs: < 0 };
         KafkaError error = outcome.Error switch
         {
+            // Only a full request shows whether the member's next join would take an instance from its successor.
+            KafkaError.FencedMemberEpoch when mayHideInstance && !isRepeat => Unavailable.Error,
             // The group has moved to a shard without version 7, and its members wait for the operator.
             KafkaError.UnsupportedVersion when _hasRun => Unavailable.Error,
             // librdkafka 2.14 would retry these for ever, and tell its application nothing.
@@ -252,8 +255,7 @@ internal sealed class MemberHeartbeats(
         int intervalMs = KafkaGroupRules.HeartbeatMsOf(_member!);
         if (_assignment.Awaits)
             intervalMs = Math.Min(AwaitingHeartbeatMs, intervalMs / 4);
-        _hasRun = true;
-        if (MustAskForList(request, intervalMs))
+        if (MustAskForList(request))
             return new(Unavailable.Error, ErrorMessage: null);
         var response = new Response(KafkaError.None, ErrorMessage: null, memberId, _member!.Epoch, intervalMs);
         // A client sends all fields after an error, when it may have missed a response.
@@ -267,13 +269,20 @@ internal sealed class MemberHeartbeats(
     }
 
     // librdkafka sends no list if a partition is revoked while it still looks for the topic. But a list that is asked
-    // for also lacks what a slow application is about to take up, so this waits for half of the member's time.
-    private bool MustAskForList(Request request, int intervalMs)
+    // for also lacks what a slow application is about to take up, so this waits until the member is nearly removed.
+    private bool MustAskForList(Request request)
     {
-        bool owesList = _assignment!.Revoked.Topics.Count > 0 && request.TopicPartitions is null;
-        bool isDue = owesList && _unlistedMs > _member!.RebalanceMs / 2;
-        _unlistedMs = owesList && !isDue ? _unlistedMs + intervalMs : 0;
-        return isDue;
+        if (_assignment!.Revoked.Topics.Count == 0 || request.TopicPartitions is not null)
+        {
+            _askForListMicros = null;
+            return false;
+        }
+        long marginMs = Math.Min(_member!.RebalanceMs / 2, ListMarginBeats * KafkaGroupRules.HeartbeatMsOf(_member));
+        _askForListMicros ??= store.NowMicros + ((_member.RebalanceMs - marginMs) * 1_000);
+        if (store.NowMicros < _askForListMicros)
+            return false;
+        _askForListMicros = null;
+        return true;
     }
 
     // A look at the topics of the member in one revision.

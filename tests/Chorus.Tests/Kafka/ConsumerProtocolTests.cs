@@ -101,15 +101,16 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
-    public void A_member_that_sends_no_list_is_asked_for_one_after_half_its_rebalance_timeout()
+    public void A_member_that_sends_no_list_is_asked_for_one_shortly_before_it_would_be_removed()
     {
+        _a.Next = _a.Next with { RebalanceTimeoutMs = 60_000 };
         Settle(_a);
         int beats = 0;
 
         for (; beats < 20 && _a.Send(_a.Bare).ErrorCode == KafkaError.None; beats++)
             Settle(_b);
 
-        Assert.Equal(7, beats);
+        Assert.Equal(17, beats);
         Settle(_a, _b);
         Assert.Single(_b.Partitions);
     }
@@ -171,6 +172,9 @@ public sealed class ConsumerProtocolTests
 
         Assert.Equal("c", joined.Groups[0].Leader);
         Assert.Equal(KafkaError.UnreleasedInstanceId, _a.Send(_a.Bare).ErrorCode);
+        _a.Connection = new(_world, 0, default, default);
+        Assert.Equal(KafkaError.CoordinatorNotAvailable, _a.Send(_a.Bare).ErrorCode);
+        Assert.Equal(KafkaError.UnreleasedInstanceId, _a.Beat());
     }
 
     [Fact]
@@ -195,8 +199,6 @@ public sealed class ConsumerProtocolTests
     public void A_classic_group_without_room_for_a_table_refuses_the_newcomer()
     {
         KafkaGroupStep join = Step(StepKind.Add, "c", Filler(), ClassicSubscription);
-        join.Member.Claimed = new();
-        join.Subscription = new() { Topics = { new KafkaTopic { Name = "wide", Files = 1, Partitions = 256 } } };
         Assert.Equal(Error.None, Done(_world.Join(join)).Error);
 
         Assert.Equal(KafkaError.GroupMaxSizeReached, _a.Beat());
@@ -208,10 +210,21 @@ public sealed class ConsumerProtocolTests
         Settle(_a);
         _world.Store.BeginNewCluster(new(_world.Index), _world.NowMicros);
         _world.EnabledVersion = 6;
+        _a.Connection = new(_world, 0, default, default);
 
         Assert.Equal(KafkaError.UnsupportedVersion, _b.Beat());
         Assert.EndsWith("Switch it on", _b.Send(_b.Next).ErrorMessage, StringComparison.Ordinal);
         Assert.Equal([KafkaError.FencedMemberEpoch, KafkaError.CoordinatorNotAvailable], [_a.Beat(), _a.Beat()]);
+    }
+
+    [Fact]
+    public void A_member_gives_up_its_partitions_if_an_older_leader_does_not_know_it()
+    {
+        Settle(_a);
+
+        _world.NextReply = new KafkaGroupReply { Error = Error.UnknownMemberId };
+
+        Assert.Equal(KafkaError.FencedMemberEpoch, _a.Beat());
     }
 
     [Fact]
@@ -375,7 +388,7 @@ public sealed class ConsumerProtocolTests
         Assert.Equal(KafkaError.InvalidRequest, _a.Send(_a.Bare).ErrorCode);
         Assert.Equal(KafkaError.InvalidRequest, _a.Send(_a.Next with { MemberEpoch = -3 }).ErrorCode);
         Assert.Equal(KafkaError.UnsupportedAssignor, _a.Send(_a.Next with { ServerAssignor = "sticky" }).ErrorCode);
-        Assert.Equal(KafkaError.FencedMemberEpoch, _a.Send(_a.Bare with { MemberEpoch = 5 }).ErrorCode);
+        Assert.Equal(KafkaError.FencedMemberEpoch, _a.Send(_a.Next with { MemberEpoch = 5 }).ErrorCode);
         Assert.Null(_world.Group);
     }
 

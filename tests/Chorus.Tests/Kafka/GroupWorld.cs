@@ -50,6 +50,9 @@ internal sealed class GroupWorld : IKafkaGroupStore
     /// <summary>The door's writes of a higher command version are refused.</summary>
     public byte EnabledVersion { get; set; } = CommandVersions.Newest;
 
+    /// <summary>Takes the place of the response to the next query.</summary>
+    public KafkaGroupReply? NextReply { get; set; }
+
     public int Reads { get; private set; }
 
     public List<string> Warnings { get; } = [];
@@ -152,6 +155,11 @@ internal sealed class GroupWorld : IKafkaGroupStore
     public ClientResult Read(byte[] query)
     {
         Reads++;
+        if (NextReply is { } reply)
+        {
+            NextReply = null;
+            return new ClientResult(Code.Ok, reply.ToByteArray(), Index, "", "");
+        }
         if (KvCommandView.OperationOf(query) == KvCommand.Types.Operation.KafkaHeartbeat)
             Store.Find<KafkaGroupMachine>()!.Hear(new StoreCommand(query));
         var response = new ArrayBufferWriter<byte>();

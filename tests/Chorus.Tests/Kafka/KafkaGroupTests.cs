@@ -159,6 +159,10 @@ public sealed class KafkaGroupTests(KafkaServer server)
         using IAdminClient admin = _clients.Admin();
         using var classic = new GroupMember(_clients, _name, ("partition.assignment.strategy", "cooperative-sticky"));
         Waiting.Poll(() => classic.Values.Count == 3, "the classic member reads all");
+        // From its second join on, its assignments have user data.
+        using (var other = new GroupMember(_clients, _name, ("partition.assignment.strategy", "cooperative-sticky")))
+            Waiting.Poll(() => other.Partitions.Length > 0, "another classic member has a partition");
+        Waiting.Poll(() => classic.Partitions.Length == 3, "the classic member has all again");
         using (var member = new GroupMember(_clients, _name, ("group.protocol", "consumer")))
         {
             Waiting.Poll(() => (classic.Partitions.Length, member.Partitions.Length) == (2, 1), "both have partitions");
