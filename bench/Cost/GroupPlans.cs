@@ -79,8 +79,8 @@ internal static class GroupPlans
     {
         var subscription = new KafkaSubscription { Assignor = assignor };
         int partitions = TopicLimits.AllPartitionsMax / topics;
-        for (int i = 0; i < topics; i++)
-            subscription.Topics.Add(new KafkaTopic { Name = $"events-{i}", Files = 1, Partitions = partitions });
+        for (uint i = 1; i <= topics; i++)
+            subscription.Topics.Add(new KafkaTopic { Name = $"events-{i}", Files = i, Partitions = partitions });
         var group = new KafkaGroupInfo { Table = new(), Subscriptions = { subscription } };
         for (int i = 0; i < KafkaGroupRules.MembersMax; i++)
             group.Members.Add(new KafkaMember { Id = $"{Guid.NewGuid()}", Epoch = 1, Subscription = 1 });

@@ -8,6 +8,9 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal static class KafkaPlanner
 {
+    private static readonly EqualityComparer<List<int>> ByContent =
+        EqualityComparer<List<int>>.Create((left, right) => left!.SequenceEqual(right!), HashOf);
+
     /// <summary>The ASSIGN for a group that has a table.</summary>
     public static KafkaGroupStep Plan(KafkaGroupInfo group)
     {
@@ -36,32 +39,51 @@ internal static class KafkaPlanner
     {
         var subscribers = new KafkaSubscribers(group);
         // A static member has a new id after each restart, and must keep its place in the ranges.
-        uint[] ordered =
-        [
-            .. group.Members
-                .OrderBy(member => member.Instance.Length > 0 ? member.Instance : member.Id, StringComparer.Ordinal)
-                .Select(member => member.Number),
-        ];
+        KafkaMember[] ordered =
+            [.. group.Members.OrderBy(one => one.Instance.Length > 0 ? one.Instance : one.Id, StringComparer.Ordinal)];
         List<TopicPool> pools = [];
-        foreach (IGrouping<string, KafkaRow> rows in
-            group.Table.Rows.GroupBy(row => string.Join(',', subscribers.SubscriptionsOf(row))))
+        foreach (IGrouping<List<int>, KafkaRow> rows in
+            group.Table.Rows.GroupBy(subscribers.SubscriptionsOf, ByContent))
         {
-            List<int> subscriptions = subscribers.SubscriptionsOf(rows.First());
-            bool IsSubscriber(uint member) => subscribers.Includes(subscriptions, member);
-            if (subscriptions.Count > 0)
-                pools.Add(new(Array.FindAll(ordered, IsSubscriber), [.. rows.Select(row => Begin(row, IsSubscriber))]));
+            bool IsSubscriber(uint member) => subscribers.Includes(rows.Key, member);
+            if (rows.Key.Count > 0)
+                pools.Add(new(MembersWith(rows.Key, ordered), [.. rows.Select(row => Begin(row, IsSubscriber))]));
         }
         return pools;
+    }
+
+    private static int HashOf(List<int> numbers)
+    {
+        var hash = new HashCode();
+        foreach (int number in numbers)
+            hash.Add(number);
+        return hash.ToHashCode();
+    }
+
+    private static uint[] MembersWith(List<int> subscriptions, KafkaMember[] members)
+    {
+        Span<bool> isIncluded = stackalloc bool[KafkaGroupRules.MembersMax + 1];
+        isIncluded.Clear();
+        foreach (int subscription in subscriptions)
+            isIncluded[subscription] = true;
+        Span<uint> numbers = stackalloc uint[KafkaGroupRules.MembersMax];
+        int count = 0;
+        foreach (KafkaMember member in members)
+        {
+            if (isIncluded[member.Subscription])
+                numbers[count++] = member.Number;
+        }
+        return numbers[..count].ToArray();
     }
 
     // A partition whose target has left may as well stay with its owner.
     private static PlannedTopic Begin(KafkaRow row, Predicate<uint> isSubscriber)
     {
-        uint[] targets = [.. row.Targets];
+        uint[] targets = new uint[row.Targets.Count];
         for (int partition = 0; partition < targets.Length; partition++)
         {
-            if (targets[partition] == KafkaGroupViews.Nobody && isSubscriber(row.Owners[partition]))
-                targets[partition] = row.Owners[partition];
+            bool stays = row.Targets[partition] == KafkaGroupViews.Nobody && isSubscriber(row.Owners[partition]);
+            targets[partition] = stays ? row.Owners[partition] : row.Targets[partition];
         }
         return new PlannedTopic(row, targets);
     }

@@ -6,7 +6,7 @@ namespace Chorus.Common.KeyValue;
 internal sealed class KafkaSubscribers
 {
     private readonly KafkaMember?[] _members;
-    private readonly Dictionary<(string Topic, ulong Files), List<int>> _subscriptions = [];
+    private readonly Dictionary<RowKey, List<int>> _subscriptions = [];
 
     public KafkaSubscribers(KafkaGroupInfo group)
     {
@@ -17,8 +17,8 @@ internal sealed class KafkaSubscribers
         {
             foreach (KafkaTopic topic in subscription.Topics.Where(topic => topic.Partitions > 0))
             {
-                if (!_subscriptions.TryGetValue((topic.Name, topic.Files), out List<int>? numbers))
-                    _subscriptions[(topic.Name, topic.Files)] = numbers = [];
+                if (!_subscriptions.TryGetValue(new(topic), out List<int>? numbers))
+                    _subscriptions[new(topic)] = numbers = [];
                 numbers.Add(index + 1);
             }
         }
@@ -28,9 +28,26 @@ internal sealed class KafkaSubscribers
     public KafkaMember? Find(uint number) => number < _members.Length ? _members[number] : null;
 
     /// <summary>The numbers of the subscriptions that have a topic, in ascending order.</summary>
-    public List<int> SubscriptionsOf(KafkaRow row) => _subscriptions.GetValueOrDefault((row.Topic, row.Files)) ?? [];
+    public List<int> SubscriptionsOf(KafkaRow row) => _subscriptions.GetValueOrDefault(new(row)) ?? [];
 
     /// <summary>Whether a member exists, and has one of the subscriptions of a topic.</summary>
     public bool Includes(List<int> subscriptions, uint number) =>
         Find(number) is { } member && subscriptions.BinarySearch(member.Subscription) >= 0;
+}
+
+/// <summary>The topic of a row.</summary>
+internal readonly record struct RowKey(string Topic, ulong Files)
+{
+    public RowKey(KafkaRow row)
+        : this(row.Topic, row.Files)
+    {
+    }
+
+    public RowKey(KafkaTopic topic)
+        : this(topic.Name, topic.Files)
+    {
+    }
+
+    /// <summary>Topics seldom share their time of creation, so the name need not be hashed.</summary>
+    public override int GetHashCode() => Files.GetHashCode();
 }

@@ -18,12 +18,12 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
     /// <summary>About how much a group's table grows by a subscription. A new table gets all topics.</summary>
     public static long GrowthBytes(KafkaGroupInfo group, KafkaSubscription subscription)
     {
-        Dictionary<(string, ulong), KafkaRow> rows = RowsOf(group.Table ?? new KafkaTable());
+        Dictionary<RowKey, KafkaRow> rows = RowsOf(group.Table ?? new KafkaTable());
         IEnumerable<KafkaTopic> topics = subscription.Topics;
         if (group.Table is null)
             topics = topics.Union(group.Subscriptions.SelectMany(one => one.Topics));
         topics = topics.Where(topic => topic.Partitions > 0);
-        return topics.Sum(topic => rows.TryGetValue((topic.Name, topic.Files), out KafkaRow? row)
+        return topics.Sum(topic => rows.TryGetValue(new(topic), out KafkaRow? row)
             ? PartitionBytes * Math.Max(0, topic.Partitions - row.Owners.Count)
             : (PartitionBytes * (topic.Partitions + 1L)) + topic.CalculateSize());
     }
@@ -64,10 +64,10 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
     public void Assign(KafkaTable plan, ulong version)
     {
         var subscribers = new KafkaSubscribers(group);
-        Dictionary<(string, ulong), KafkaRow> rows = RowsOf(_table);
+        Dictionary<RowKey, KafkaRow> rows = RowsOf(_table);
         foreach (KafkaRow planned in plan.Rows)
         {
-            if (!rows.TryGetValue((planned.Topic, planned.Files), out KafkaRow? row))
+            if (!rows.TryGetValue(new(planned), out KafkaRow? row))
                 continue;
             List<int> subscriptions = subscribers.SubscriptionsOf(row);
             for (int partition = 0; partition < Math.Min(planned.Targets.Count, row.Targets.Count); partition++)
@@ -167,8 +167,8 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
             || !(assigned.GetValueOrDefault(member.Number) ?? new KafkaAssignment()).Equals(member.Granted));
     }
 
-    private static Dictionary<(string, ulong), KafkaRow> RowsOf(KafkaTable table) =>
-        table.Rows.ToDictionary(row => (row.Topic, row.Files));
+    private static Dictionary<RowKey, KafkaRow> RowsOf(KafkaTable table) =>
+        table.Rows.ToDictionary(row => new RowKey(row));
 
     private static uint KeeperOf(KafkaRow row, int partition) =>
         row.Owners[partition] == row.Targets[partition] ? row.Owners[partition] : Nobody;
@@ -184,12 +184,12 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
     // Members learn of new partitions at different times, and the highest count is the newest.
     private void AddPartitions()
     {
-        Dictionary<(string, ulong), KafkaRow> rows = RowsOf(_table);
+        Dictionary<RowKey, KafkaRow> rows = RowsOf(_table);
         foreach (KafkaTopic topic in group.Subscriptions.SelectMany(one => one.Topics).Where(one => one.Partitions > 0))
         {
-            if (!rows.TryGetValue((topic.Name, topic.Files), out KafkaRow? row))
+            if (!rows.TryGetValue(new(topic), out KafkaRow? row))
             {
-                rows[(topic.Name, topic.Files)] = row = new KafkaRow { Topic = topic.Name, Files = topic.Files };
+                rows[new(topic)] = row = new KafkaRow { Topic = topic.Name, Files = topic.Files };
                 _table.Rows.Add(row);
             }
             while (row.Owners.Count < topic.Partitions)

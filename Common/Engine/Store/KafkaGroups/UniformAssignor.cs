@@ -39,7 +39,7 @@ internal sealed class UniformAssignor
 
     private void Fill(TopicPool pool)
     {
-        PriorityQueue<uint, long>? takers = null;
+        PriorityQueue<uint, int>? takers = null;
         foreach (PlannedTopic topic in pool.Topics)
         {
             for (int partition = 0; partition < topic.Targets.Length; partition++)
@@ -58,8 +58,8 @@ internal sealed class UniformAssignor
         Dictionary<uint, PriorityQueue<Place, int>> offers = OffersOf(pool);
         if (offers.Count == 0)
             return false;
-        PriorityQueue<uint, long> takers = LeastLoadedFirst(pool);
-        var givers = new PriorityQueue<uint, long>(offers.Keys.Select(member => (member, -RankOf(member))));
+        PriorityQueue<uint, int> takers = LeastLoadedFirst(pool);
+        var givers = new PriorityQueue<uint, int>(offers.Keys.Select(member => (member, -RankOf(member))));
         while (givers.TryDequeue(out uint giver, out _) && _loads[giver] - _loads[takers.Peek()] >= 2)
         {
             Place place = offers[giver].Dequeue();
@@ -75,7 +75,9 @@ internal sealed class UniformAssignor
     // nothing. The highest partitions follow, so that it gives some of each topic.
     private Dictionary<uint, PriorityQueue<Place, int>> OffersOf(TopicPool pool)
     {
-        int least = pool.Members.Min(member => _loads[member]);
+        int least = int.MaxValue;
+        foreach (uint member in pool.Members)
+            least = Math.Min(least, _loads[member]);
         Dictionary<uint, PriorityQueue<Place, int>> offers = [];
         foreach ((int index, PlannedTopic topic) in pool.Topics.Index())
         {
@@ -93,10 +95,10 @@ internal sealed class UniformAssignor
         return offers;
     }
 
-    private PriorityQueue<uint, long> LeastLoadedFirst(TopicPool pool) =>
-        new(pool.Members.Select(member => (member, RankOf(member))));
+    private PriorityQueue<uint, int> LeastLoadedFirst(TopicPool pool) =>
+        new(Array.ConvertAll(pool.Members, member => (member, RankOf(member))));
 
-    private uint Take(PriorityQueue<uint, long> takers)
+    private uint Take(PriorityQueue<uint, int> takers)
     {
         uint taker = takers.Peek();
         _loads[taker]++;
@@ -104,7 +106,7 @@ internal sealed class UniformAssignor
     }
 
     // Orders by load. Equal members take turns in a fixed order, which spreads each topic over them.
-    private long RankOf(uint member) => ((long)_loads[member] * _loads.Length) + member;
+    private int RankOf(uint member) => (_loads[member] * _loads.Length) + (int)member;
 
     private readonly record struct Place(int Topic, int Partition);
 }
