@@ -92,6 +92,9 @@ internal abstract class ModelMember
     {
         if (Held.TryAdd(place, files))
             Ledger.NoteTaken(this, place, files);
+        // A static classic member may inherit a partition before it subscribes to the topic.
+        else if (Held[place] == 0)
+            Held[place] = files;
     }
 
     protected async Task<Error> CommitAsync(DoorConnection connection, KafkaCaller caller, Place place, ulong files)

@@ -93,6 +93,12 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.Null(Run(RunKind.Transactions, number).Failure);
 
     [Theory]
+    // A static classic member inherited a grant of a replaced topic, and read the new one beside its owner.
+    [InlineData(302_525)]
+    public void A_seed_with_both_group_protocols_that_has_failed_stays_clean(int number) =>
+        Assert.Null(Run(RunKind.GroupProtocol, number).Failure);
+
+    [Theory]
     [InlineData(RunKind.Topics)]
     [InlineData(RunKind.Compaction)]
     [InlineData(RunKind.KafkaClients)]

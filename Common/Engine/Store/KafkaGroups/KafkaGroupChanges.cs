@@ -164,8 +164,9 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
     }
 
     // The leader joins again when the topics have changed. It cannot assign to an id that it was not told.
+    // What the server has granted names topics only by name, so it passes only to a process with the same topics.
     private bool KeepsGeneration(KafkaMember known, KafkaMember member, bool hasSameTopics) => known.Id != member.Id
-        ? _info.Phase == KafkaPhase.Stable && ChooseProtocol() == _info.Protocol
+        ? _info.Phase == KafkaPhase.Stable && ChooseProtocol() == _info.Protocol && (hasSameTopics || !_hadTable)
         : known.Protocols.Equals(member.Protocols) && hasSameTopics && !KafkaGroupMutants.UnchangedJoinsRebalance
             && (_info.Phase == KafkaPhase.Syncing || (_info.Phase == KafkaPhase.Stable && member.Id != _info.Leader));
 
