@@ -152,7 +152,7 @@ def compare_heartbeats(options: Options) -> None:
     print("Targets of heartbeats: no more CPU than classic members, and no records.")
 
 
-def measure_planning(_: Options) -> None:
+def measure_planning() -> None:
     lines = subprocess.check_output([*build_project("Cost"), "planning"], text=True, timeout=300).splitlines()
     cases = (line.split("\t") for line in lines)
     runner.print_table(["16,384 partitions for 1,024 members", "ms:"], ([name, f"{float(ms):.1f}"] for name, ms in cases))
