@@ -9,7 +9,9 @@ namespace Chorus.Common.KeyValue;
 /// <param name="roomBytes">How much the group may grow.</param>
 internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes)
 {
-    private const int FirstEpochMax = 1 << 30;
+    // librdkafka reads the member id of a response up to a zero byte, and relies on the epoch to begin with one.
+    private const int EpochMax = (1 << 24) - 1;
+    private const int FirstEpochMax = 1 << 23;
 
     private readonly KafkaGroupInfo _info = group.Info;
 
@@ -89,10 +91,10 @@ internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes
         return member;
     }
 
-    // Members keep their ids when their group is dropped. Its successor begins at the version, and so repeats no epoch.
+    // Members keep their ids when their group is dropped. Its successor begins at the version, to avoid their epochs.
     private int NextEpoch()
     {
-        if (_info.MemberEpoch is 0 or int.MaxValue)
+        if (_info.MemberEpoch is 0 or EpochMax)
             _info.MemberEpoch = (int)(version % FirstEpochMax);
         return ++_info.MemberEpoch;
     }
