@@ -45,6 +45,33 @@ public sealed class KafkaAccessTests(GuardedServer server)
         Assert.Equal(code, refusal is null ? ErrorCode.NoError : ((KafkaException)refusal).Error.Code);
     }
 
+    [Fact]
+    public async Task A_group_of_the_consumer_protocol_is_described_only_to_a_reader_of_all_its_topics()
+    {
+        using var writer = As("writer").Producer();
+        await writer.ProduceAsync("hidden", new Message());
+        using var member =
+            new GroupMember(As("writer"), "hidden", ("group.id", "own/wide"), ("group.protocol", "consumer"));
+        Waiting.Poll(() => member.Partitions.Length > 0, "the member has its partition");
+        using IAdminClient admin = As("limited-writer").Admin();
+
+        var refusal = await Assert.ThrowsAsync<Confluent.Kafka.Admin.DescribeConsumerGroupsException>(
+            () => admin.DescribeConsumerGroupsAsync(["own/wide"]));
+
+        Assert.Equal(ErrorCode.TopicAuthorizationFailed, refusal.Results.ConsumerGroupDescriptions[0].Error.Code);
+    }
+
+    [Fact]
+    public void A_member_of_the_consumer_protocol_cannot_name_a_topic_outside_its_prefixes()
+    {
+        using var consumer = As("limited-writer").Consumer(("group.id", "own/newer"), ("group.protocol", "consumer"));
+        consumer.Subscribe("other");
+
+        var refusal = Assert.ThrowsAny<KafkaException>(() => consumer.Consume(Waiting.Patience));
+
+        Assert.Equal(ErrorCode.TopicAuthorizationFailed, refusal.Error.Code);
+    }
+
     [Theory]
     [InlineData("limited-writer", "own/id", ErrorCode.NoError)]
     [InlineData("limited-writer", "other", ErrorCode.TransactionalIdAuthorizationFailed)]
