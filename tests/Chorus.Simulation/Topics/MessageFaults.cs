@@ -179,7 +179,8 @@ internal sealed class MessageFaults
             foreach ((string name, int bytes) in node.DamagedMessages)
             {
                 FileLedger files = _context.Files!;
-                if (!files.IsSafe(node.Messages!, name, bytes))
+                // A place that was dropped, but not durably, can still hide the damage of the message file.
+                if (!files.IsSafe(node.Messages!, name, bytes) || !files.IsWritten(node.Messages!, name, bytes))
                     continue;
                 node.DamagedMessages.Remove(name);
                 _context.Invariants.Situations.NoteIf(files.KeepsCompressed(name), Situation.CompressedFileRepaired);
