@@ -1,4 +1,6 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.State;
 using Chorus.Kafka.Groups;
 using Chorus.Kafka.Wire;
 using Google.Protobuf;
@@ -41,6 +43,37 @@ public sealed class ConsumerProtocolTests
 
         Assert.Equal((0, 1), (_a.Partitions.Single(), _b.Partitions.Single()));
         Assert.Equal(3_000, _b.Send(_b.Bare).HeartbeatIntervalMs);
+    }
+
+    [Fact]
+    public void A_partition_keeps_one_owner_when_the_epochs_wrap()
+    {
+        _a.Beat();
+        SetLastEpoch(KafkaBeats.EpochMax - 10);
+        Settle(_a);
+        SetLastEpoch(KafkaBeats.EpochMax);
+        _a.Next = _a.Next with { RebalanceTimeoutMs = 40_000 };
+        _a.Beat();
+        Settle(_a);
+        Assert.InRange(_a.Next.MemberEpoch, 1, 1 << 23);
+        Settle(_b);
+
+        // A step that releases nothing.
+        _a.Next = _a.Next with { RebalanceTimeoutMs = 50_000 };
+        _a.Beat();
+        Settle(_b);
+
+        Assert.Empty(_b.Partitions);
+        Settle(_a, _b);
+        Assert.Single(_b.Partitions);
+
+        void SetLastEpoch(int epoch)
+        {
+            var group = new KafkaGroupInfo(_world.Group!) { MemberEpoch = epoch };
+            KafkaGroupMachine groups = _world.Store.Find<KafkaGroupMachine>()!;
+            groups.Clear();
+            Assert.True(groups.TryLoad(group.ToByteArray()));
+        }
     }
 
     [Fact]

@@ -9,8 +9,12 @@ namespace Chorus.Common.KeyValue;
 /// <param name="roomBytes">How much the group may grow.</param>
 internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes)
 {
-    // librdkafka reads the member id of a response up to a zero byte, and relies on the epoch to begin with one.
-    private const int EpochMax = (1 << 24) - 1;
+    /// <summary>
+    /// The highest epoch of a member. librdkafka reads the member id of a response up to a zero byte, and relies on the
+    /// epoch to begin with one.
+    /// </summary>
+    public const int EpochMax = (1 << 24) - 1;
+
     private const int FirstEpochMax = 1 << 23;
 
     private readonly KafkaGroupInfo _info = group.Info;

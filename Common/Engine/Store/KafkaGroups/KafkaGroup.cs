@@ -92,7 +92,9 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         if (member is null)
             return Error.FencedMemberEpoch;
         bool isCurrent = caller.Generation == member.Epoch || caller.Generation == member.PreviousEpoch;
-        return isCurrent && !member.Away ? Error.None : Error.FencedMemberEpoch;
+        // Epochs are compared by size, so a member whose next one would be lower must join again.
+        bool wouldFall = member.Epoch > info.MemberEpoch % KafkaBeats.EpochMax;
+        return isCurrent && !member.Away && !wouldFall ? Error.None : Error.FencedMemberEpoch;
     }
 
     /// <summary>Whether a caller may commit. Members do so before they join, when they give partitions up.</summary>
