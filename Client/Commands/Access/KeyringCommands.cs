@@ -199,7 +199,9 @@ internal sealed class KeyringCommands
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
             throw ChorusException.Failed(
-                "key_exists", $"{existing} already exists", $"Replace it with Client access rotate {owner}");
+                "key_exists", $"{existing} already exists",
+                $"Change its role or prefixes with Client access trust {path}{KeyFile.PublicEnd} -role ROLE, or "
+                    + $"replace it with Client access rotate {owner}");
         }
         if (isTrusted && File.Exists(TrustedPath(owner)))
         {

@@ -35,6 +35,10 @@ internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
     }
 
     /// <summary>The value of <c>role</c> in a file.</summary>
-    public override string ToString() => RoleName + string.Concat(Prefixes.Select(
-        prefix => $" {PrefixMark}{Uri.EscapeDataString(prefix).Replace("%2F", "/").Replace("%3A", ":")}"));
+    public override string ToString() =>
+        RoleName + string.Concat(Prefixes.Select(prefix => $" {PrefixMark}{Escape(prefix)}"));
+
+    // People read this text too, so the characters that are common in names stay as they are.
+    private static string Escape(string prefix) =>
+        Uri.EscapeDataString(prefix).Replace("%2F", "/").Replace("%3A", ":").Replace("%7B", "{").Replace("%7D", "}");
 }

@@ -167,8 +167,8 @@ public sealed class Keyring
         {
             throw new KeyringException(
                 $"there is no CURVE key for '{Name}' in {Folder}",
-                $"Create it (Client access new {Name} -keyring {Folder}), or name another one with -as. Add -role "
-                    + "observer for a Logger, and -role member for a replica");
+                $"Name another one with -as or the variable {NameVariable}, or create it (Client access new {Name} "
+                    + $"-keyring {Folder}). Add -role observer for a Logger, and -role member for a replica");
         }
         string[] servers =
             [.. Directory.EnumerateFiles(Folder, ServerName + "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)];

@@ -7,4 +7,9 @@ public sealed class KeyringException(string message, string cure) : Exception(me
 {
     /// <summary>What to do about it.</summary>
     public string Cure { get; } = cure;
+
+    /// <summary>The usual exception text, with the fix after the cause.</summary>
+    public override string ToString() => Message.Length == 0
+        ? base.ToString()
+        : base.ToString().Replace(Message, $"{Message}. {Cure}", StringComparison.Ordinal);
 }

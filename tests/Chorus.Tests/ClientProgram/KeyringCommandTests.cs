@@ -57,6 +57,28 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void The_prefixes_of_a_key_are_changed_by_trusting_it_again_and_are_shown_with_their_braces()
+    {
+        string[] grant = ["-role", "writer", "-prefix", "{shop}", "-prefix", "%7B"];
+        Assert.Equal(0, _program.Run("access", "new", "shop", "-role", "reader"));
+        Assert.Equal(1, _program.Run(["access", "new", "shop", .. grant]));
+        string file = Path.Combine(Keys, "shop.key");
+        Assert.Contains($"Client access trust {file}", _program.Error, StringComparison.Ordinal);
+
+        Assert.Equal(0, _program.Run(["access", "trust", file, .. grant]));
+        Assert.Contains("writer prefix={shop} ", _program.Out, StringComparison.Ordinal);
+        Assert.Equal(["{shop}", "%7B"], KeyFile.Read(Path.Combine(Keys, "trusted", "shop.key")).Grant!.Prefixes);
+    }
+
+    [Fact]
+    public void A_program_that_looks_for_the_wrong_key_is_told_how_to_name_its_own()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "server,shop"));
+        KeyringException error = Assert.Throws<KeyringException>(() => Keyring.Open(Keys, "client"));
+        Assert.Contains("CHORUS_AS", error.ToString(), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_prefix_limit_outlasts_a_rotation_and_revoke_removes_all_files_of_an_owner()
     {
         Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader", "-prefix", "a/"));
