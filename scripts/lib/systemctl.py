@@ -82,6 +82,8 @@ def main(arguments: list[str]) -> int:
             return start(name)
         case ["stop", name]:
             return stop(name)
+        case ["restart", name]:
+            return stop(name) or start(name)
         case ["supervise", name]:
             supervise(name, f"@{name}")
             return 0

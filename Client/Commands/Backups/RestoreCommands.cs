@@ -8,6 +8,7 @@ using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 using Chorus.Common.Shards;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
@@ -18,6 +19,7 @@ namespace Chorus.Client.Commands;
 internal sealed class RestoreCommands(CommandContext context)
 {
     private const string Consent = "i-accept-data-loss";
+    private const int JoinPort = 13000;
 
     private readonly FlagOption<string?> _data = Flag.Path(
         "data", "DIR", "data directory to create; must be new or empty").AsRequired();
@@ -283,6 +285,15 @@ internal sealed class RestoreCommands(CommandContext context)
 
     private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
 
+    // Nodes on other machines cannot join at a loopback address, and a server opens no other one without keys.
+    private static string JoinFlags(Member founder)
+    {
+        HostEndpoint raft = HostEndpoint.Parse(founder.PeerAddress, "-raft");
+        return raft.IsLoopback
+            ? $"-hjoin :{JoinPort}{Given("-keyring", Keyring.ChosenFolder ?? "")}"
+            : $"-hjoin {raft with { Port = JoinPort }} -keyring {Keyring.ChosenFolder ?? KeyringFolder.Default}";
+    }
+
     private static string Text(
         ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId, bool inherits)
     {
@@ -300,7 +311,7 @@ internal sealed class RestoreCommands(CommandContext context)
             ? $"{data}: cluster {id}, member {founder.Id}\nstart it: Kvstore -id {founder.Id} "
                 + $"-port {founder.ClientAddress} -raft {founder.PeerAddress}"
                 + Given("-hrecov", founder.TransferAddress) + Given("-feed", founder.FeedAddress)
-                + $" -data {data} -hjoin :13000{(inherits ? " -history" : "")}{remark}"
+                + $" -data {data} {JoinFlags(founder)}{(inherits ? " -history" : "")}{remark}"
             : "nothing was made";
         if (state.IsCustom && clusterId is not null)
         {

@@ -53,6 +53,17 @@ public sealed class LookingTests : IDisposable
     }
 
     [Fact]
+    public void Wait_can_wait_for_nodes_that_are_not_voters_yet()
+    {
+        Assert.Equal(0, _program.Run("wait", "-servers", ":11000", "-voters", "3"));
+        foreach (string id in Ids)
+            _program.Cluster.Statuses[AddressOf(id)].Members[2].Member.Kind = Member.Types.Kind.Learner;
+        Assert.Equal(0, _program.Run("wait", "-servers", ":11000", "-voters", "2", "-time", "0"));
+        Assert.Equal(4, _program.Run("wait", "-servers", ":11000", "-voters", "3", "-time", "0"));
+        Assert.Contains("the cluster has 2 voters, not 3", _program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_doctor_finds_nothing_in_a_healthy_cluster()
     {
         _program.Reach = Reached;

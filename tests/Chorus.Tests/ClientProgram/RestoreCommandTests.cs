@@ -29,6 +29,18 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal("n0", NodeNameIn("new"));
     }
 
+    [Theory]
+    [InlineData(":12000", "-hjoin :13000 (")]
+    [InlineData("host0:12000", "-hjoin host0:13000 -keyring keys (")]
+    public void The_suggested_start_lets_the_other_nodes_join(string raft, string flags)
+    {
+        MakeReplica("old");
+        Assert.Equal(
+            ExitCodes.Ok,
+            _program.Run("force-recovery", "old", "-data", "new", "-id", "n0", "-raft", raft, "-i-accept-data-loss"));
+        Assert.Contains(flags, _program.Out, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task A_restore_keeps_the_age_limits_and_warns_of_one_that_will_remove_most_messages()
     {
