@@ -293,8 +293,16 @@ public sealed class HistoryTests : IDisposable
         var trimmed = new ReadResult(ReadOutcome.Gap, 0, 0) { Next = 1 };
         var probe = new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset };
 
-        Assert.Equal("the topic may have just changed", (await loggers.ReadAsync(fetch, trimmed, default)).Obstacle);
-        Assert.Equal("the topic may have just changed", (await loggers.ReadAsync(probe, trimmed, default)).Obstacle);
+        foreach (TopicFetch asked in (TopicFetch[])[fetch, probe])
+        {
+            ReadResult result = await loggers.ReadAsync(asked, trimmed, default);
+            Assert.Equal((ReadOutcome.Wait, WaitCause.Renumbered), (result.Outcome, result.Cause));
+
+            // To an id that it has never seen, the Logger responds as one of 0.6.0 does to an earlier id.
+            var unknown = new TopicFetch(asked) { TopicId = asked.TopicId - 1 };
+            result = await loggers.ReadAsync(unknown, trimmed, default);
+            Assert.Equal("the topic may have just changed", result.Obstacle);
+        }
     }
 
     [Fact]
