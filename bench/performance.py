@@ -1,0 +1,83 @@
+"""The commands of docs/performance.md, and which of their figures the page shows."""
+from dataclasses import dataclass, field
+
+import kafka_peer
+import queues
+from runner import parse_table
+
+MISSING = "—"
+Table = list[list[str]]  # the first row is the head
+
+
+def printed_tables(output: str) -> list[Table]:
+    return [table for block in output.split("\n\n") if (table := parse_table(block))]
+
+
+def figure(table: Table, row_name: str, column: str) -> str:
+    if not table or column not in table[0]:
+        return MISSING
+    return next((row[table[0].index(column)] for row in table[1:] if row[0] == row_name), MISSING)
+
+
+@dataclass(frozen=True)
+class Excerpt:
+    """A table of the page. `rows` and `columns` map its titles to those that the command prints; without them it has all."""
+
+    title: str
+    source: str = ""  # a cell in the first column of the printed table; by default the first table is taken
+    rows: dict[str, str] = field(default_factory=dict)
+    columns: dict[str, str] = field(default_factory=dict)
+
+    def take(self, output: str) -> Table:
+        """Empty if the output lacks the table."""
+        for table in printed_tables(output):
+            if not self.source or any(row[0] == self.source for row in table):
+                if not self.columns:
+                    return [[self.title, *table[0][1:]], *table[1:]]
+                rows = self.rows or {row[0]: row[0] for row in table[1:]}
+                return [[self.title, *self.columns],
+                        *([title, *(figure(table, name, column) for column in self.columns.values())] for title, name in rows.items())]
+        return []
+
+
+@dataclass(frozen=True)
+class Command:
+    begin: str  # how it begins on the page
+    seconds: int  # on two cores, with --old and Kafka
+    quick: str  # the flags that --quick adds
+    excerpts: list[Excerpt]  # the tables that follow it on the page
+    takes_old: bool = True
+
+
+MEASURED = Excerpt("what", columns={"measured": "this version"})
+CHORUS, FLUSHING_KAFKA, DEFAULT_KAFKA = "Chorus", "Kafka, flushing each write", "Kafka's default, no flush"
+BESIDE_KAFKA = {CHORUS: "this version", FLUSHING_KAFKA: kafka_peer.FLUSHED, DEFAULT_KAFKA: kafka_peer.DEFAULT}
+PUBLISH, REPLAY = "publish, MB/s", "replay from the page cache, MB/s"
+STREAM = Excerpt("one stream", columns=BESIDE_KAFKA | {"floor": "floor"}, rows={
+    name: f"1024: {name}" for name in (
+        PUBLISH, "publish until all files are flushed, MB/s", "publish, servers' CPU s/GB", "replay from the disk, MB/s", REPLAY)})
+STEADY = Excerpt("from publish to delivery", columns=MEASURED.columns, rows={
+    name: name for name in ("1 partition: p50, ms", "1 partition: p99, ms", "100 partitions: p50, ms", "100 partitions: p99, ms")})
+BESIDE_JETSTREAM = {
+    CHORUS: "Chorus",
+    "Chorus, Kafka port": "Chorus by librdkafka, linger.ms=0",
+    "JetStream, flushing each write": queues.JETSTREAM,
+    "JetStream's default, no flush": "JetStream, default (not flushed)",
+}
+SIZES = {"128 B": "128 B", "1 KiB": "1 KiB"}
+PIPELINE = Excerpt("publishes a second", "one producer, acknowledged a second", BESIDE_JETSTREAM, SIZES)
+DELIVERY = Excerpt("from publish to delivery, p50 in µs", "publish to delivery, p50 in µs", BESIDE_JETSTREAM, SIZES)
+JOBS = Excerpt("jobs a second", columns={"1 handler": "1", "16": "16", "256": "256"},
+               rows={CHORUS: queues.PLAIN, queues.KEYED: queues.KEYED, "JetStream, flushing each write": queues.JETSTREAM})
+
+COMMANDS = {
+    "stream": Command("bench/topics sustained", 720, "--reps 1 --mib 32", [STREAM]),
+    "events": Command("bench/events", 150, "--reps 1 --seconds 1.5 --records 20000", [MEASURED]),
+    "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
+    "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
+    "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
+    "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
+    "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
+    "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),
+    "weather": Command("bench/weather", 120, "--dur 6", [Excerpt("condition")], takes_old=False),
+}
