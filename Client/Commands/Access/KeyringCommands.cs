@@ -198,10 +198,13 @@ internal sealed class KeyringCommands
         string path = Path.Combine(Folder(), owner);
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
-            throw ChorusException.Failed(
-                "key_exists", $"{existing} already exists",
-                $"Change its role or prefixes with Client access trust {path}{KeyFile.PublicEnd} -role ROLE, or "
-                    + $"replace it with Client access rotate {owner}");
+            string cure = $"Replace it with Client access rotate {owner}";
+            if (isTrusted)
+            {
+                cure += $". To change only its rights, run Client access trust {path}{KeyFile.PublicEnd} -keyring "
+                    + $"{Folder()} with the same -role and -prefix flags";
+            }
+            throw ChorusException.Failed("key_exists", $"{existing} already exists", cure);
         }
         if (isTrusted && File.Exists(TrustedPath(owner)))
         {

@@ -57,7 +57,7 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
             return TrySwitchAtFirstUse(target, version);
         return Refuse(
             target, Code.Refused, $"this needs command version {version}, which is not switched on in this cluster",
-            $"Upgrade all servers and change readers, and then run: Client command-version {version}");
+            $"Upgrade all servers, backup jobs and change readers, and then run: Client command-version {version}");
     }
 
     /// <summary>Once a round of the loop.</summary>

@@ -63,7 +63,7 @@ public sealed class KeyringCommandTests : IDisposable
         Assert.Equal(0, _program.Run("access", "new", "shop", "-role", "reader"));
         Assert.Equal(1, _program.Run(["access", "new", "shop", .. grant]));
         string file = Path.Combine(Keys, "shop.key");
-        Assert.Contains($"Client access trust {file}", _program.Error, StringComparison.Ordinal);
+        Assert.Contains($"Client access trust {file} -keyring {Keys}", _program.Error, StringComparison.Ordinal);
 
         Assert.Equal(0, _program.Run(["access", "trust", file, .. grant]));
         Assert.Contains("writer prefix={shop} ", _program.Out, StringComparison.Ordinal);
