@@ -74,6 +74,19 @@ public sealed class LargeBatchTests : IDisposable
     }
 
     [Fact]
+    public void A_copy_out_of_a_segment_fails_if_the_list_was_lost()
+    {
+        Start();
+        var position = new LogPosition(_node.Storage, Named(".log")[0], default, 0);
+        using var writer = new ExtentWriter(Disk, incarnation: 5);
+        writer.Places.Add(default, [new(0, new byte[BatchFrame.HeaderBytes], position)], out _);
+
+        Disk.Damage(Assert.Single(Named(".places")), "emptied");
+
+        Assert.False(writer.Places.TryCopyOut(default, Assert.Single(writer.Places.Use.Counted).Link));
+    }
+
+    [Fact]
     public void A_deleted_topic_gives_its_share_of_the_segments_back()
     {
         Start();

@@ -96,10 +96,13 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use, uint firs
     }
 
     /// <summary>Copies the batches that an extent has in a segment to its message file.</summary>
-    /// <returns>False if some are damaged or unreadable. Those keep their places.</returns>
+    /// <returns>False if the list is lost, or if some are damaged or unreadable. Those keep their places.
+    /// </returns>
     public bool TryCopyOut(ExtentKey key, SegmentLink link)
     {
-        if (Recount(key) is not { } places)
+        // The recount forgets a lost list, and the scrub could then no longer tell from the lengths.
+        bool isLost = IsListLost(key);
+        if (Recount(key) is not { } places || isLost)
             return false;
         places.RemoveAll(place => place.Link != link);
         using var bytes = new ExtentBytes(Storage, key, isCold: true);
