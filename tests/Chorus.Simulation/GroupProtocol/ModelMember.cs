@@ -90,11 +90,11 @@ internal abstract class ModelMember
 
     protected void Take(Place place, ulong files)
     {
-        if (Held.TryAdd(place, files))
-            Ledger.NoteTaken(this, place, files);
-        // A static classic member may inherit a partition before it subscribes to the topic.
-        else if (Held[place] == 0)
-            Held[place] = files;
+        // A static classic member may inherit a partition before it subscribes to the topic, and learns its files.
+        if (Held.TryGetValue(place, out ulong known) && (known != 0 || files == 0))
+            return;
+        Held[place] = files;
+        Ledger.NoteTaken(this, place, files);
     }
 
     protected async Task<Error> CommitAsync(DoorConnection connection, KafkaCaller caller, Place place, ulong files)

@@ -1,3 +1,4 @@
+using System.Text.Json.Nodes;
 using Confluent.Kafka;
 
 namespace Chorus.SystemTest;
@@ -68,7 +69,8 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
                     shares.Any(share => share != KafkaLoad.Partitions.Length / shares.Length)
                         ? $"its members have {string.Join(" and ", shares)} partitions"
                         : ends.Where(end => _read[end.Key].Count < end.Value)
-                            .Select(end => $"it is at {_read[end.Key].Count} of {end}").FirstOrDefault());
+                            .Select(end => $"it is at {_read[end.Key].Count} of {end}{ViewsOf(end.Key)}")
+                            .FirstOrDefault());
             }
         });
 
@@ -86,6 +88,12 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
             load.Verify($"group {Name}", partition, values);
     }
 
+    // These show whether a client fetches the partition at all, and from which broker.
+    private string ViewsOf(TopicPartition partition) => string.Concat(
+        from member in _members
+        let view = member.Statistics?["topics"]?[partition.Topic]?["partitions"]?[$"{partition.Partition.Value}"]
+        select $"\n{member.Name}: {view?.ToJsonString()}");
+
     private ConsumerConfig ConfigOf(string member) => new(load.ConfigOf(servers, member))
     {
         GroupId = Store.Prefix + Name,
@@ -96,6 +104,7 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
     private ConsumerConfig ConfigOf(Member member)
     {
         ConsumerConfig config = ConfigOf(member.Name);
+        config.StatisticsIntervalMs = 30_000;
         if (!member.IsClassic)
         {
             config.GroupProtocol = GroupProtocol.Consumer;
@@ -120,7 +129,7 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
         {
             Interlocked.Increment(ref _assignments);
             load.Log(member.Name, $"is given {string.Join(", ", given)}");
-        }).Build();
+        }).SetStatisticsHandler((_, json) => member.Statistics = JsonNode.Parse(json)).Build();
         consumer.Subscribe(member.UsesPattern ? [$"^({string.Join('|', KafkaLoad.Topics)})"] : KafkaLoad.Topics);
         while (!member.IsStopping && !run.Stop.IsCancellationRequested)
         {
@@ -150,6 +159,7 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
     {
         public volatile bool IsStopping;
         public volatile int Partitions;
+        public volatile JsonNode? Statistics;
 
         public string Name => name;
 
