@@ -22,7 +22,8 @@ internal sealed class MemberHeartbeats(
     IKafkaGroupStore store, SubscriptionResolver resolver, string group, string memberId, Func<bool> hasClientClosed,
     CancellationToken stop)
 {
-    private const int AwaitingHeartbeatMs = 250;
+    private const int SecondHeartbeatMs = 250;
+    private const int JoinTimeFactor = 4;
     private const int AttemptsMax = 3;
     private const int ListMarginBeats = 4;
 
@@ -69,11 +70,12 @@ internal sealed class MemberHeartbeats(
         if (request.MemberEpoch < 0)
             return await LeaveAsync(request.MemberEpoch).ConfigureAwait(false);
         _hasRun |= request.MemberEpoch > 0;
+        long startMicros = store.NowMicros;
         for (int attempt = 0; attempt < AttemptsMax; attempt++)
         {
             outcome = await UpdateAsync(request, newMember).ConfigureAwait(false);
             if (outcome.Error == KafkaError.None)
-                return Respond(request);
+                return Respond(request, IntervalMsAfter(request, (store.NowMicros - startMicros) / 1_000));
             if (outcome != Overtaken)
                 return Refuse(request, outcome);
         }
@@ -249,12 +251,19 @@ internal sealed class MemberHeartbeats(
         return new(error, outcome.Message);
     }
 
-    private Response Respond(Request request)
+    // librdkafka uses the interval as the timeout of its heartbeats, until one succeeds. With a short interval and a
+    // slow store, none would. So only a join, whose plan follows at once, gets a shorter one, and only if it was quick.
+    private int IntervalMsAfter(Request request, long elapsedMs)
+    {
+        int usualMs = KafkaGroupRules.HeartbeatMsOf(_member!);
+        return request.MemberEpoch == 0 && _assignment!.Awaits
+            ? (int)Math.Clamp(JoinTimeFactor * elapsedMs, Math.Min(SecondHeartbeatMs, usualMs / 4), usualMs)
+            : usualMs;
+    }
+
+    private Response Respond(Request request, int intervalMs)
     {
         KafkaAssignment assigned = _assignment!.Assigned;
-        int intervalMs = KafkaGroupRules.HeartbeatMsOf(_member!);
-        if (_assignment.Awaits)
-            intervalMs = Math.Min(AwaitingHeartbeatMs, intervalMs / 4);
         if (MustAskForList(request))
             return new(Unavailable.Error, ErrorMessage: null);
         var response = new Response(KafkaError.None, ErrorMessage: null, memberId, _member!.Epoch, intervalMs);

@@ -128,6 +128,7 @@ internal sealed class KafkaScenario(Run run, World world)
             new("kill all replicas", KillAllAsync),
             new("freeze the leader", FreezeAsync),
             new("kill the leader in a rebalance", InterruptRebalanceAsync),
+            new("slow the disks in a rebalance", SlowRebalanceAsync),
             new("add a partition", _ => changes.AddPartitionAsync()),
             new("wake an old leader", _ => changes.WakeOldLeaderAsync()),
             new("lose the majority", _ => changes.LoseMajorityAsync()),
@@ -202,6 +203,15 @@ internal sealed class KafkaScenario(Run run, World world)
         await RestartConsumersAsync(crashes: false);
         await run.PauseAsync(_random.Next(500));
         await cluster.FailOverAsync();
+    }
+
+    // Two such flushes take longer than librdkafka waits for a heartbeat that was asked for early.
+    private async Task SlowRebalanceAsync(Cluster cluster)
+    {
+        await cluster.ClientAsync("chaos", "slow-disk", "600");
+        await RestartConsumersAsync(crashes: false);
+        await ProgressAsync();
+        await cluster.ClientAsync("chaos", "heal");
     }
 
     /// <param name="Name">What happens.</param>

@@ -15,6 +15,7 @@ namespace Chorus.Tests.Kafka;
 public sealed class ConsumerProtocolTests
 {
     private const string ClassicSubscription = "\0\0\0\0\0\u0001\0\u0001t";
+    private const int EpochMax = (1 << 24) - 1;
 
     private readonly GroupWorld _world = new();
     private readonly BeatingMember _a;
@@ -37,21 +38,42 @@ public sealed class ConsumerProtocolTests
         Assert.Null(_a.Send(_a.Bare).Assignment);
         Settle(_b);
         Assert.Empty(_b.Partitions);
-        Assert.Equal(250, _b.Send(_b.Bare).HeartbeatIntervalMs);
 
         Settle(_a, _b);
 
         Assert.Equal((0, 1), (_a.Partitions.Single(), _b.Partitions.Single()));
-        Assert.Equal(3_000, _b.Send(_b.Bare).HeartbeatIntervalMs);
+    }
+
+    [Theory]
+    [InlineData(0, 250)]
+    [InlineData(500, 2_000)]
+    [InlineData(2_000, 3_000)]
+    public void Only_a_quick_join_shortens_the_interval_which_is_also_a_timeout(int writeMs, int intervalMs)
+    {
+        Settle(_a);
+        _world.AfterNextWrite = () => _world.NowMicros += writeMs * 1_000;
+
+        ConsumerGroupHeartbeatResponse joined = _b.Send(_b.Next);
+
+        Assert.Equal(intervalMs, joined.HeartbeatIntervalMs);
+        Assert.Equal(3_000, _b.Send(_b.Bare with { MemberEpoch = joined.MemberEpoch }).HeartbeatIntervalMs);
+    }
+
+    [Fact]
+    public void The_first_byte_of_an_epoch_is_zero_however_long_the_log_is()
+    {
+        _world.Index = (1ul << 29) + (1ul << 24);
+        Settle(_a);
+        Assert.InRange(_a.Next.MemberEpoch, 1, EpochMax);
     }
 
     [Fact]
     public void A_partition_keeps_one_owner_when_the_epochs_wrap()
     {
         _a.Beat();
-        SetLastEpoch(KafkaBeats.EpochMax - 10);
+        SetLastEpoch(EpochMax - 10);
         Settle(_a);
-        SetLastEpoch(KafkaBeats.EpochMax);
+        SetLastEpoch(EpochMax);
         _a.Next = _a.Next with { RebalanceTimeoutMs = 40_000 };
         _a.Beat();
         Settle(_a);

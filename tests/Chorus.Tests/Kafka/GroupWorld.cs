@@ -29,7 +29,7 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     public KafkaCommits Commits { get; }
 
-    public ulong Index { get; private set; }
+    public ulong Index { get; set; }
 
     public Term Term { get; set; } = new(1);
 
