@@ -98,7 +98,9 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
     {
         GroupId = Store.Prefix + Name,
         AutoOffsetReset = AutoOffsetReset.Earliest,
-        AutoCommitIntervalMs = 500,
+        // librdkafka begins a new partition only when no commit is under way. A member that goes on reading in a
+        // rebalance must therefore commit less often than a commit takes, also on a busy machine.
+        AutoCommitIntervalMs = kind == GroupKind.Eager ? 500 : 5_000,
     };
 
     private ConsumerConfig ConfigOf(Member member)
