@@ -53,6 +53,9 @@ internal static class KafkaGroupRequests
     /// <summary>How many topics of one request are read or written at a time.</summary>
     public const int TopicsAtOnce = 32;
 
+    // All topics of a subscription are looked up within one heartbeat, for which librdkafka waits three seconds.
+    private const int LookupsAtOnce = 256;
+
     /// <summary>Sends a command.</summary>
     public static async ValueTask<KafkaGroupReply> ChangeAsync(
         this IKafkaGroupStore store, byte[] command, CancellationToken cancellation) =>
@@ -88,7 +91,7 @@ internal static class KafkaGroupRequests
     {
         Dictionary<string, TopicInfo> found = [];
         bool isComplete = true;
-        foreach (string[] some in topics.Chunk(TopicsAtOnce))
+        foreach (string[] some in topics.Chunk(LookupsAtOnce))
         {
             foreach ((TopicInfo? topic, KafkaGroupError error) in await Task
                 .WhenAll(some.Select(name => store.FindTopicAsync(name, group, reads, cancellation).AsTask()))

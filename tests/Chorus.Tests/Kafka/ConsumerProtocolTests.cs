@@ -60,6 +60,19 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
+    public void As_many_topics_as_a_cluster_has_are_looked_up_within_one_interval_over_a_slow_link()
+    {
+        string[] names = [.. Enumerable.Range(0, TopicLimits.TopicsMax).Select(number => $"t{number}")];
+        _world.HasSlowReads = true;
+
+        Task<ConsumerGroupHeartbeatResponse> join = _a.Connection.BeatAsync(
+            "g", _a.Next with { SubscribedTopicNames = names }, () => new() { SessionMs = SessionMs });
+        _world.Pass(3_000);
+
+        Assert.Equal(KafkaError.None, Done(join).ErrorCode);
+    }
+
+    [Fact]
     public void The_first_byte_of_an_epoch_is_zero_however_long_the_log_is()
     {
         _world.Index = (1ul << 29) + (1ul << 24);

@@ -53,6 +53,9 @@ internal sealed class GroupWorld : IKafkaGroupStore
     /// <summary>Takes the place of the response to the next query.</summary>
     public KafkaGroupReply? NextReply { get; set; }
 
+    /// <summary>Whether each query of the door takes 100 ms.</summary>
+    public bool HasSlowReads { get; set; }
+
     public int Reads { get; private set; }
 
     public List<string> Warnings { get; } = [];
@@ -188,10 +191,15 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     void IKafkaGroupStore.NoteFullTopic(string consequence) => Warnings.Add(consequence);
 
-    ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(byte[] query, ReadMode reads, CancellationToken cancellation) =>
-        reads != ReadMode.Stale && Encoding.UTF8.GetString(new StoreCommand(query).Key) == UnreachableTopic
-            ? new(new ClientResult(Code.NotLeader, default, 0, "no answer", ""))
-            : new(Read(query));
+    async ValueTask<ClientResult> IKafkaGroupStore.ReadAsync(
+        byte[] query, ReadMode reads, CancellationToken cancellation)
+    {
+        if (HasSlowReads)
+            await ((IKafkaGroupStore)this).DelayAsync(100, cancellation).ConfigureAwait(false);
+        return reads != ReadMode.Stale && Encoding.UTF8.GetString(new StoreCommand(query).Key) == UnreachableTopic
+            ? new ClientResult(Code.NotLeader, default, 0, "no answer", "")
+            : Read(query);
+    }
 
     Task IKafkaGroupStore.DelayAsync(long ms, CancellationToken cancellation)
     {
