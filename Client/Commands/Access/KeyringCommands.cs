@@ -198,7 +198,7 @@ internal sealed class KeyringCommands
         string path = Path.Combine(Folder(), owner);
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
-            string cure = $"Replace it with Client access rotate {owner}";
+            string cure = $"Replace it with Client access rotate {owner} -keyring {Folder()}";
             if (isTrusted)
             {
                 cure += $". To change only its rights, run Client access trust {path}{KeyFile.PublicEnd} -keyring "

@@ -62,6 +62,7 @@ public sealed class KeyringCommandTests : IDisposable
         string[] grant = ["-role", "writer", "-prefix", "{shop}", "-prefix", "%7B"];
         Assert.Equal(0, _program.Run("access", "new", "shop", "-role", "reader"));
         Assert.Equal(1, _program.Run(["access", "new", "shop", .. grant]));
+        Assert.Contains($"Client access rotate shop -keyring {Keys}", _program.Error, StringComparison.Ordinal);
         string file = Path.Combine(Keys, "shop.key");
         Assert.Contains($"Client access trust {file} -keyring {Keys}", _program.Error, StringComparison.Ordinal);
 
