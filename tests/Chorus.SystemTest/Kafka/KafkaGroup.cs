@@ -132,11 +132,22 @@ internal sealed class KafkaGroup(Run run, KafkaLoad load, string servers, GroupK
             Interlocked.Increment(ref _assignments);
             load.Log(member.Name, $"is given {string.Join(", ", given)}");
         }).SetStatisticsHandler((_, json) => member.Statistics = JsonNode.Parse(json)).Build();
-        consumer.Subscribe(member.UsesPattern ? [$"^({string.Join('|', KafkaLoad.Topics)})"] : KafkaLoad.Topics);
+        string[] topics = member.UsesPattern ? [$"^({string.Join('|', KafkaLoad.Topics)})"] : KafkaLoad.Topics;
+        consumer.Subscribe(topics);
         while (!member.IsStopping && !run.Stop.IsCancellationRequested)
         {
-            if (consumer.Consume(50) is { } result)
-                Note(result);
+            try
+            {
+                if (consumer.Consume(50) is { } result)
+                    Note(result);
+            }
+            // The topic's shard was silent for a second. The client would look again only after five minutes.
+            catch (ConsumeException error) when (run.IsSharded && error.Error.Code == ErrorCode.UnknownTopicOrPart)
+            {
+                load.Log(member.Name, error.Error);
+                consumer.Unsubscribe();
+                consumer.Subscribe(topics);
+            }
             member.Partitions = consumer.Assignment.Count;
         }
         if (member is { IsStopping: true, Crashes: false })
