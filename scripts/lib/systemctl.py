@@ -28,10 +28,11 @@ def supervise(name: str, notify: str) -> None:
     template, instance = name.split("@")
     unit = settings(Path(f"/etc/systemd/system/{template}@.service"), instance)
     user = pwd.getpwnam(unit["User"])
-    data = Path("/var/lib", unit["StateDirectory"])
-    data.mkdir(parents=True, exist_ok=True)
-    data.chmod(int(unit["StateDirectoryMode"], 8))
-    os.chown(data, user.pw_uid, user.pw_gid)
+    for directory in unit["StateDirectory"].split():
+        data = Path("/var/lib", directory)
+        data.mkdir(parents=True, exist_ok=True)
+        data.chmod(int(unit["StateDirectoryMode"], 8))
+        os.chown(data, user.pw_uid, user.pw_gid)
     variables = {"PATH": os.environ["PATH"], "NOTIFY_SOCKET": notify, **settings(Path(unit["EnvironmentFile"]), instance)}
     service = subprocess.Popen(
         shlex.split(unit["ExecStart"]), cwd="/", env=variables, user=user.pw_uid, group=user.pw_gid, extra_groups=[]
