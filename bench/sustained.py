@@ -1,4 +1,5 @@
 """Loads that last until the message files reach the disk: a long stream beside its floor, and a steady load over a snapshot."""
+import json
 import os
 import subprocess
 import sys
@@ -149,12 +150,12 @@ def measure_snapshot(programs: str, partitions: int, options: Options) -> Result
             publish([streams.PROGRAM, broker, *streams.client_arguments("filler", "1024", total_bytes)])
 
         def log_bytes() -> int:
-            """About so much: the message files are as long as the records of their publishes."""
-            return sum(path.stat().st_size for path in Path(cluster.dir, "node0", "topics").iterdir())
+            """About so much: the stored messages are as long as the records of their publishes."""
+            return sum(json.loads(cluster.run("topic", "describe", topic, "-o", "json"))["bytes"] for topic in ("filler", "without"))
 
         cluster.start("-snapshot", f"{options.mib}M", doors=["-kafka"])
         broker = peers.loopback(cluster.door("-kafka"))
-        cluster.run("topic", "create", "filler", "-size", "none")
+        cluster.run("topic", "create", "filler", "-size", "none", *streams.compression_flags(programs))
         for topic in "without", "over":
             cluster.run("topic", "create", topic, "-partitions", partitions)
         without = steady.run_client(cluster, broker, ["without"], partitions, options.dur)
