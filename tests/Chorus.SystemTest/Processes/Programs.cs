@@ -1,7 +1,6 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Sockets;
 using Chorus.Common.Messaging;
+using Chorus.Tests.Fixtures;
 
 namespace Chorus.SystemTest;
 
@@ -13,7 +12,7 @@ internal sealed class Programs(Run run) : IDisposable
     private readonly List<Process> _started = [];
 
     // Below the ports of the other checks, which run at the same time.
-    private int _port = 3_000 + (Environment.ProcessId % 70 * 100);
+    private readonly PortBlocks _ports = new(3_000, 9_000);
 
     /// <summary>The library that moves the clock of a process; null if it is not installed.</summary>
     public static string? FakeTime => Directory.EnumerateDirectories("/usr/lib")
@@ -32,31 +31,10 @@ internal sealed class Programs(Run run) : IDisposable
 
     public string PathOf(string program) => Path.Combine(run.Root, "bin", program);
 
-    public string NewAddress()
-    {
-        while (true)
-        {
-            using var probe = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
-            try
-            {
-                int port = Interlocked.Increment(ref _port);
-                probe.Bind(new IPEndPoint(IPAddress.Loopback, port));
-                return $"127.0.0.1:{port}";
-            }
-            catch (SocketException)
-            {
-                // In use: try the next one.
-            }
-        }
-    }
+    public string NewAddress() => NewAddresses(1);
 
     /// <summary>The first of some consecutive ports.</summary>
-    public string NewAddresses(int count)
-    {
-        string first = NewAddress();
-        _port += count;
-        return first;
-    }
+    public string NewAddresses(int count) => $"127.0.0.1:{_ports.Take(count)}";
 
     public Process Start(string file, IEnumerable<string> arguments, long heapBytes = 0)
     {
@@ -142,6 +120,7 @@ internal sealed class Programs(Run run) : IDisposable
             foreach (Process process in _started)
                 process.WaitForExit(Run.Deadline);
         }
+        _ports.Dispose();
     }
 
     private static string Failure(Output output) => $"exit code {output.ExitCode}\n{output.Errors}{output.Text}";
