@@ -19,6 +19,7 @@ internal sealed record Arguments
 
           scenario        seeds above
           core                        0  one cluster with keys
+          health                800,000  lasting faults, which the findings must show
           slow                  900,000  a disk or a link that stays slow
           shards              1,000,000  a sharded store of three groups
           topics              2,000,000  a cluster with topics; above 2,200,000 each has work queues
