@@ -57,6 +57,10 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
     private static async Task<long> DoneAsync(KeyValueStore store) =>
         (await store.Topic(QueueJob.Done).DescribeAsync())?.Partitions[0].End ?? 0;
 
+    private static ValueTask<HashSet<string>> OpenJobsAsync(KeyValueStore store) =>
+        store.Topic(QueueJob.Topic).ListJobsAsync(QueueJob.Consumer).Where(job => job.Status != JobStatus.Dead)
+            .Select(job => $"{job.Partition}/{job.Offset}").ToHashSetAsync();
+
     private static Task<List<ReceivedMessage<int>>> ReadAsync(KeyValueStore store, string topic) =>
         store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
 
@@ -134,10 +138,15 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         await ConsumerAsync("pause", QueueJob.Topic);
         await run.UntilAsync(
             "no job runs", async () => (int)(await ConsumerAsync("list", QueueJob.Topic))["jobs"]!["running"]! == 0);
+        HashSet<string> open = await OpenJobsAsync(store);
         long before = await DoneAsync(store);
         await cluster.FailOverAsync();
         await cluster.HealthyAsync();
-        Run.Expect(await DoneAsync(store) == before, "a paused queue has done jobs");
+        long done = await DoneAsync(store) - before;
+        HashSet<string> stillOpen = await OpenJobsAsync(store);
+        Run.Expect(stillOpen.IsSubsetOf(open), "a paused queue has handed out new jobs");
+        // A job whose lease has ended does not count as running, but its worker may still acknowledge it.
+        Run.Expect(done <= open.Count - stillOpen.Count, "a paused queue has done new jobs");
         await ConsumerAsync("resume", QueueJob.Topic);
         await ProgressAsync(store);
     }
