@@ -57,6 +57,8 @@ internal sealed class Programs(Run run) : IDisposable
             start.Environment["LD_PRELOAD"] = FakeTime;
             start.Environment["FAKETIME"] = $"{(long)ClockAhead.TotalSeconds:+0;-0}";
             start.Environment["FAKETIME_DONT_FAKE_MONOTONIC"] = "1";
+            // With this workaround of libfaketime, every timed wait ends at once, and all idle threads spin.
+            start.Environment["FAKETIME_FORCE_MONOTONIC_FIX"] = "0";
         }
         lock (_started)
         {
