@@ -194,8 +194,7 @@ internal sealed class TransactionScenario(Run run, World world)
                 writer.Publish(new TopicPartition(Copies, one.Partition), one.Message.Value);
             IEnumerable<TopicPartitionOffset> ends = read.GroupBy(one => one.TopicPartition)
                 .Select(partition => new TopicPartitionOffset(partition.Key, partition.Last().Offset + 1));
-            writer.AddOffsets([.. ends], consumer.ConsumerGroupMetadata);
-            if (GivesUp(writer, random))
+            if (!writer.TryAddOffsets([.. ends], consumer.ConsumerGroupMetadata) || GivesUp(writer, random))
             {
                 consumer.Assign(Partitions);
                 continue;

@@ -8,6 +8,8 @@ namespace Chorus.SystemTest;
 /// </summary>
 internal sealed class TransactionalWriter(Run run, ClientConfig common, string id) : IDisposable
 {
+    private static readonly TimeSpan OffsetsTimeout = TimeSpan.FromSeconds(10);
+
     private IProducer<Null, string>? _producer;
 
     /// <summary>Begins a transaction, in a new producer if the last one has ended.</summary>
@@ -32,8 +34,25 @@ internal sealed class TransactionalWriter(Run run, ClientConfig common, string i
 
     public void Flush() => _producer!.Flush(Run.Deadline);
 
-    public void AddOffsets(TopicPartitionOffset[] offsets, IConsumerGroupMetadata group) =>
-        Repeat(() => _producer!.SendOffsetsToTransaction(offsets, group, Run.Deadline));
+    /// <summary>Returns false if it had to abandon the producer and its transaction.</summary>
+    /// <remarks>
+    /// librdkafka may wait for a coordinator that it has dropped from its brokers. It then sends nothing and ignores
+    /// the timeout (its issues 5511 and 5456). A call that does time out is repeated, so a slow server is not excused.
+    /// </remarks>
+    public bool TryAddOffsets(TopicPartitionOffset[] offsets, IConsumerGroupMetadata group)
+    {
+        IProducer<Null, string> producer = _producer!;
+        bool hasReturned = false;
+        Repeat(() => hasReturned = ReturnsWithin(
+            2 * OffsetsTimeout, () => producer.SendOffsetsToTransaction(offsets, group, OffsetsTimeout)));
+        if (!hasReturned)
+        {
+            run.Count("producers that hung in librdkafka");
+            // It cannot be disposed during a call.
+            _producer = null;
+        }
+        return hasReturned;
+    }
 
     public void Commit() => Repeat(() => _producer!.CommitTransaction(Run.Deadline));
 
@@ -44,6 +63,16 @@ internal sealed class TransactionalWriter(Run run, ClientConfig common, string i
     {
         _producer?.Dispose();
         _producer = null;
+    }
+
+    private static bool ReturnsWithin(TimeSpan limit, Action call)
+    {
+        Task calling = Task.Factory.StartNew(
+            call, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        if (Task.WaitAny([calling], limit) < 0)
+            return false;
+        calling.GetAwaiter().GetResult();
+        return true;
     }
 
     private void Repeat(Action call)
