@@ -25,7 +25,7 @@ public sealed class TimerClientTests : ConsumerTestBase
         await Store.TryCommitAsync(new KeyValueTransaction()
             .Set("order/7", "confirmed")
             .CancelTimer("reminders", "order/7")
-            .Schedule("surveys", 7, TimerSchedule.At(Cluster.Now.AddDays(30))));
+            .Schedule("surveys", 7, TimerSchedule.At(Cluster.Now.AddDays(30)), name: "survey/7"));
         Cluster.Advance(TimeSpan.FromDays(30));
 
         Assert.Equal([7], await ValuesAsync("surveys"));
