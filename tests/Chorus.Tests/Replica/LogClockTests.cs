@@ -241,6 +241,35 @@ public sealed class LogClockTests : IDisposable
         Assert.InRange(time.NowMicros - written, 5 * Second, 8 * Second);
     }
 
+    [Theory]
+    [InlineData(0, 0, false)]
+    [InlineData(0, 0, true)]
+    [InlineData(-Hour, 0, false)]
+    [InlineData(-Hour, 0, true)]
+    [InlineData(Hour, 0, true)]
+    [InlineData(0, -Hour, false)]
+    [InlineData(0, -Hour, true)]
+    [InlineData(0, Hour, true)]
+    public void A_leader_that_has_heard_only_two_clocks_foresees_what_the_time_will_gain(
+        long ownAhead, long otherAhead, bool hasHeardBeforeElection)
+    {
+        const long Travel = 40_000;
+        _clock.MonotonicMicros += Day;
+        _clock.WallAheadMicros = ownAhead;
+        LogClock time = Clock(voters: 3);
+        if (hasHeardBeforeElection)
+            Hear(time, otherAhead);
+        _log.Append(One, RecordKind.NoOp, _clock.MonotonicMicros - Travel, default);
+        time.Work(LogIndex.Zero, leads: false);
+        Hear(time, otherAhead);
+
+        long foreseen = Leading(time).BehindMicros;
+        Pass(time, 3 * Second, otherAhead, 0);
+
+        Assert.Equal(_clock.MonotonicMicros, time.NowMicros);
+        Assert.InRange(foreseen, Travel, Second);
+    }
+
     [Fact]
     public void Time_in_the_log_never_falls()
     {

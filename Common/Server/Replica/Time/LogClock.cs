@@ -91,9 +91,16 @@ internal sealed class LogClock
     {
         get
         {
-            // A leader with a wrong clock goes by the messages of the others. Its successor makes up for their travel.
-            long unseen = Math.Abs(WallAheadMicros) > AimToleranceMicros ? TravelMicrosMax : 0;
-            return _aim is { } aim ? Math.Max(0, _clock.MonotonicMicros + aim.From + unseen - NowMicros) : 0;
+            long now = _clock.MonotonicMicros;
+            // A node that was elected just after its start has heard the clocks, but has not looked at them yet.
+            if ((_aim ?? FindAim(now)) is not { } aim)
+                return 0;
+            long time = NowMicros;
+            // A wrong clock, here or at another voter, hides that messages are late by their travel. The time makes up
+            // for that under the next leader, or when a further clock is heard.
+            bool isClockWrong = Math.Max(Math.Abs(_clock.UnixMicros - time), aim.To - aim.From) > AimToleranceMicros;
+            long unseen = isClockWrong ? TravelMicrosMax : 0;
+            return Math.Max(0, Math.Clamp(time, now + aim.From, now + aim.To) + unseen - time);
         }
     }
 
@@ -197,15 +204,17 @@ internal sealed class LogClock
     {
         // What has passed so far is corrected by the former aim.
         _ = NowMicros;
+        _aim = FindAim(now);
+    }
+
+    private (long From, long To)? FindAim(long now)
+    {
         if (Voters.Agreed() is not { } agreed)
-        {
-            _aim = null;
-            return;
-        }
+            return null;
         long wall = _clock.UnixMicros;
         long from = OwnIfNear(wall, agreed.ReachedMicros, AimToleranceMicros);
         long to = OwnIfNear(wall, agreed.NotPassedMicros, AimToleranceMicros);
-        _aim = (from - now, Math.Max(from, to) - now);
+        return (from - now, Math.Max(from, to) - now);
     }
 
     private static long OwnIfNear(long wall, long agreed, long toleranceMicros) =>
