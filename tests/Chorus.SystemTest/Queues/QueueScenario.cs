@@ -57,9 +57,9 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
     private static async Task<long> DoneAsync(KeyValueStore store) =>
         (await store.Topic(QueueJob.Done).DescribeAsync())?.Partitions[0].End ?? 0;
 
-    private static ValueTask<HashSet<string>> OpenJobsAsync(KeyValueStore store) =>
+    private static ValueTask<Dictionary<string, long?>> AttemptsOfOpenJobsAsync(KeyValueStore store) =>
         store.Topic(QueueJob.Topic).ListJobsAsync(QueueJob.Consumer).Where(job => job.Status != JobStatus.Dead)
-            .Select(job => $"{job.Partition}/{job.Offset}").ToHashSetAsync();
+            .ToDictionaryAsync(job => $"{job.Partition}/{job.Offset}", job => job.Attempt);
 
     private static Task<List<ReceivedMessage<int>>> ReadAsync(KeyValueStore store, string topic) =>
         store.Topic(topic).ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync().AsTask();
@@ -138,13 +138,14 @@ internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
         await ConsumerAsync("pause", QueueJob.Topic);
         await run.UntilAsync(
             "no job runs", async () => (int)(await ConsumerAsync("list", QueueJob.Topic))["jobs"]!["running"]! == 0);
-        HashSet<string> open = await OpenJobsAsync(store);
+        Dictionary<string, long?> open = await AttemptsOfOpenJobsAsync(store);
         long before = await DoneAsync(store);
         await cluster.FailOverAsync();
         await cluster.HealthyAsync();
         long done = await DoneAsync(store) - before;
-        HashSet<string> stillOpen = await OpenJobsAsync(store);
-        Run.Expect(stillOpen.IsSubsetOf(open), "a paused queue has handed out new jobs");
+        Dictionary<string, long?> stillOpen = await AttemptsOfOpenJobsAsync(store);
+        foreach ((string job, long? attempt) in stillOpen)
+            Run.Expect(attempt <= open.GetValueOrDefault(job), $"a paused queue has handed out job {job}");
         // A job whose lease has ended does not count as running, but its worker may still acknowledge it.
         Run.Expect(done <= open.Count - stillOpen.Count, "a paused queue has done new jobs");
         await ConsumerAsync("resume", QueueJob.Topic);

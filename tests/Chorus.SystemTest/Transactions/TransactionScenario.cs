@@ -48,13 +48,17 @@ internal sealed class TransactionScenario(Run run, World world)
         Task[] writers = [.. Enumerable.Range(0, Writers).Select(number => Start($"writer{number}", Write))];
         Task copier = Start("copier", Copy);
         await run.AllAsync(CheckPlantedAnomaliesAsync(store), ProgressAsync());
+        int faults = 0;
         foreach ((string name, Func<Task> play) in Schedule())
         {
             run.Say(name);
             await play();
             await run.AllAsync(_cluster.HealthyAsync(), ProgressAsync());
             run.Count(name);
+            faults++;
         }
+        long hangs = run.Counts.GetValueOrDefault(TransactionalWriter.Hangs);
+        Run.Expect(hangs <= faults, $"{hangs} producers have hung, which {faults} faults do not explain");
         _isWriting = false;
         await run.AllAsync(writers);
         run.Say("verifying");

@@ -8,7 +8,9 @@ namespace Chorus.SystemTest;
 /// </summary>
 internal sealed class TransactionalWriter(Run run, ClientConfig common, string id) : IDisposable
 {
-    private static readonly TimeSpan OffsetsTimeout = TimeSpan.FromSeconds(10);
+    public const string Hangs = "producers that hung in librdkafka";
+
+    private static readonly TimeSpan HangTime = TimeSpan.FromSeconds(20);
 
     private IProducer<Null, string>? _producer;
 
@@ -37,17 +39,17 @@ internal sealed class TransactionalWriter(Run run, ClientConfig common, string i
     /// <summary>Returns false if it had to abandon the producer and its transaction.</summary>
     /// <remarks>
     /// librdkafka may wait for a coordinator that it has dropped from its brokers. It then sends nothing and ignores
-    /// the timeout (its issues 5511 and 5456). A call that does time out is repeated, so a slow server is not excused.
+    /// the timeout (its issues 5511 and 5456).
     /// </remarks>
     public bool TryAddOffsets(TopicPartitionOffset[] offsets, IConsumerGroupMetadata group)
     {
         IProducer<Null, string> producer = _producer!;
         bool hasReturned = false;
         Repeat(() => hasReturned = ReturnsWithin(
-            2 * OffsetsTimeout, () => producer.SendOffsetsToTransaction(offsets, group, OffsetsTimeout)));
+            HangTime, () => producer.SendOffsetsToTransaction(offsets, group, Run.Deadline)));
         if (!hasReturned)
         {
-            run.Count("producers that hung in librdkafka");
+            run.Count(Hangs);
             // It cannot be disposed during a call.
             _producer = null;
         }

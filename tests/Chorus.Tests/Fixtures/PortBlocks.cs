@@ -22,6 +22,7 @@ internal sealed class PortBlocks(int first, int end) : IDisposable
     /// <summary>Returns the first of some consecutive ports. Thread-safe.</summary>
     public int Take(int count)
     {
+        ArgumentOutOfRangeException.ThrowIfGreaterThan(count, BlockSize);
         lock (_claims)
         {
             for (; ; _next++)
