@@ -110,9 +110,13 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
     {
         foreach (SimulatedNode node in cluster.Nodes)
             node.Clock.JumpWall(Hour);
-        workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time.BehindMicros > Hour / 2
-            ? null
-            : "the leader does not see that the log lags");
+        // The leader may still go by a lag from the time of the faults, without having heard the present clocks.
+        workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time is { } time
+            && IsAboutAnHour(time.BehindMicros) && IsAboutAnHour(time.Voters.Agreed()?.ReachedMicros - time.NowMicros)
+                ? null
+                : "the leader does not see that the log lags");
+
+        static bool IsAboutAnHour(long? micros) => micros is > Hour / 2 and < 2 * Hour;
     }
 
     private void RemoveZone()

@@ -161,7 +161,12 @@ internal sealed class MessageFaults
         SimulatedStorage disk = node.Messages!;
         _context.Trace.Add(node.Name, "has no room for messages");
         disk.ShrinkTo(disk.CapacityBytes - disk.FreeBytes + _random.Between(-2_000, 2_000));
-        After(500_000, () => disk.CapacityBytes = SimulatedStorage.UsualCapacityBytes);
+        After(500_000, () =>
+        {
+            // Stop has made room already, and a trial may have filled the disk again on purpose.
+            if (!_isOver)
+                disk.CapacityBytes = SimulatedStorage.UsualCapacityBytes;
+        });
     }
 
     private void SlowDown(SimulatedNode node)

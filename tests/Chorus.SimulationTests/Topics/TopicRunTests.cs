@@ -104,6 +104,15 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.Null(Run(RunKind.Transactions, number).Failure);
 
     [Theory]
+    // The late end of an earlier fault gave room to the disk that a trial had filled.
+    [InlineData(996_149)]
+    [InlineData(996_844)]
+    // A trial took a lag that was left from the faults for the one that it had caused.
+    [InlineData(996_432)]
+    public void A_seed_with_timers_that_has_failed_stays_clean(int number) =>
+        Assert.Null(Run(RunKind.Timers, number).Failure);
+
+    [Theory]
     // A static classic member inherited a grant of a replaced topic, and read the new one beside its owner.
     [InlineData(302_525)]
     public void A_seed_with_both_group_protocols_that_has_failed_stays_clean(int number) =>
