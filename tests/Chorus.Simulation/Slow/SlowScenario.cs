@@ -115,6 +115,10 @@ internal sealed class SlowScenario
         AwaitWrite();
         // A sudden long round trip is a silence at first.
         int allowed = isAloneSlow || _condition.RoundTripMicros > 0 ? 1 : 0;
+        // The timeouts have not grown yet in that election. A candidate that loses it may therefore win the pre-votes
+        // for the next term before the first heartbeat reaches it. StaySteady checks that the elections then end.
+        if (_condition.IsEverywhere && _condition.RoundTripMicros > 2 * _context.Plan.ElectionMicros)
+            allowed++;
         Require(Elections - before <= allowed, "the leader stays", $"{Elections - before} new leaders");
     }
 

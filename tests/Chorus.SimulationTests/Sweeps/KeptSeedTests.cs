@@ -33,6 +33,8 @@ public sealed class KeptSeedTests
     [InlineData(976_996)]
     // The saves that record new segments counted as saves of the commit index.
     [InlineData(990_755)]
+    // The check did not allow for a second election while the timeouts adapt to a round trip of 2.3 seconds.
+    [InlineData(929_770)]
     // A consumer first joined after the run had waited for all consumers.
     [InlineData(2_200_237)]
     // A Logger waited 30 seconds for each damaged file of another one.
