@@ -16,18 +16,6 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     private const int HuntedSeeds = 1_500;
     private const int FirstWithLinks = 600_001;
 
-    // Few seeds find these, so the hunt begins with the one that did last time.
-    private static readonly Dictionary<string, int> LastFoundBy = new()
-    {
-        ["LargeExtentsTrimmed"] = 383,
-        ["DamagedBatchesServed"] = 600_008,
-        ["PlacesGoBeforeCopies"] = 600_001,
-        ["SegmentsInUseDeleted"] = 600_003,
-        ["SnapshotBeforePlaces"] = 600_001,
-        ["SparseSegmentsStay"] = 600_001,
-        ["UnreadListsIgnored"] = 600_001,
-    };
-
     private static readonly RunKind[] Kinds =
     [
         RunKind.Topics, RunKind.Compaction, RunKind.Timers, RunKind.ShardedTopics, RunKind.KafkaGroups,
@@ -159,12 +147,16 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         MutantSwitch.Set(mutant, true);
         try
         {
-            IEnumerable<int> numbers = Enumerable.Range(LastFoundBy.GetValueOrDefault(mutant, 1), HuntedSeeds);
-            SimulationResult? found =
-                numbers.Select(number => Run(kind, number)).FirstOrDefault(result => !result.IsClean);
+            foreach (int number in Enumerable.Range(HuntStarts.Of(mutant), HuntedSeeds))
+            {
+                SimulationResult result = Run(kind, number);
+                if (result.IsClean)
+                    continue;
+                output.WriteLine($"found by number {number}, which is seed {result.Seed}: {result.Failure}");
+                return;
+            }
 
-            Assert.True(found is not null, $"not found by {HuntedSeeds} seeds");
-            output.WriteLine($"seed {found.Seed}: {found.Failure}");
+            Assert.Fail($"not found by {HuntedSeeds} seeds");
         }
         finally
         {
