@@ -14,7 +14,8 @@ internal sealed record Arguments
           scripts/simulate --seeds 4711 -v           one seed, everything it does
           scripts/simulate --seeds 1..500 --mutant CommitOldTerms
                                                      until the mutant is found; exit code 4 when it is not
-          scripts/simulate --seeds 1..500 --mutant all
+          scripts/simulate --seeds 7000001..7000100 --mutant all
+                                                     the same for each mutant of that scenario
           scripts/simulate --history FILE            whether what 'Client history' has written is linearizable
 
           scenario        seeds above
