@@ -19,6 +19,8 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
     private ulong _done;
     private long _lastProgressMs;
 
+    private string Title => $"{Scenario.Of(seeds.Kind).Name} {seeds}";
+
     /// <summary>Runs the seeds; with a mutant only until it is found.</summary>
     public int Run()
     {
@@ -34,8 +36,7 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
         {
             if (arguments.Situations)
                 TellSituations();
-            string scenario = Scenario.Of(seeds.Kind).Name;
-            output.WriteLine($"{scenario} {seeds}: {_done} seeds, {_failed.Count} failed ({seconds} s)");
+            output.WriteLine($"{Title}: {_done} seeds, {_failed.Count} failed ({seconds} s)");
             return _failed.Count == 0 ? 0 : CheckFailed;
         }
         output.WriteLine(_failed.Count > 0
@@ -93,7 +94,7 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
         if (_watch.ElapsedMilliseconds - _lastProgressMs < ProgressMs)
             return;
         _lastProgressMs = _watch.ElapsedMilliseconds;
-        Console.Error.WriteLine($"{_done} of {seeds.Count} seeds, {_failed.Count} failed");
+        Console.Error.WriteLine($"{Title}: {_done} of {seeds.Count} seeds, {_failed.Count} failed");
     }
 
     private void Report(SimulationResult result)
