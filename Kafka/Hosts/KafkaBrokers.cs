@@ -8,10 +8,13 @@ using Chorus.Kafka.Port;
 namespace Chorus.Kafka.Hosts;
 
 /// <summary>Finds the Kafka ports of this cluster's members, which name them in their status. Thread-safe.</summary>
-internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusClient client)
+/// <param name="own">The Kafka port of this replica.</param>
+/// <param name="view">This replica.</param>
+/// <param name="askStatus">Gets the status at a client address, or null after so many milliseconds of silence.</param>
+/// <param name="time">Times the waits.</param>
+internal sealed class KafkaBrokers(
+    HostEndpoint own, ReplicaView view, Func<Endpoint, long, Task<Status?>> askStatus, TimeProvider time)
 {
-    private const long RefreshMs = 1_000;
-
     // After this silence a member is left out.
     private const long SilenceMs = 3_000;
 
@@ -19,6 +22,7 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
     private static readonly TimeSpan StatusWait = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan LeaderWait = TimeSpan.FromSeconds(5);
     private static readonly TimeSpan LeaderPause = TimeSpan.FromMilliseconds(20);
+    private static readonly TimeSpan RefreshInterval = TimeSpan.FromSeconds(1);
 
     private readonly KafkaBroker _own = new(own);
     private readonly Lock _lock = new();
@@ -34,13 +38,7 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
     /// <exception cref="TopicException">This replica is cut off. Clients would forget the other brokers.</exception>
     public async ValueTask<KafkaCluster> DescribeAsync(CancellationToken cancellation)
     {
-        Status? status;
-        for (TimeSpan waited = default; (status = StatusWithLeader) is null; waited += LeaderPause)
-        {
-            if (waited >= LeaderWait)
-                throw TopicException.Unavailable("this replica knows no leader");
-            await Task.Delay(LeaderPause, cancellation).ConfigureAwait(false);
-        }
+        Status status = await AwaitLeaderAsync(cancellation).ConfigureAwait(false);
         Dictionary<string, Peer> peers = Refresh(status);
         await Task.WhenAll(peers.Values.Select(peer => peer.Waited)).ConfigureAwait(false);
         KafkaBroker[] brokers = [.. peers.Values.Select(peer => peer.Broker).OfType<KafkaBroker>().Prepend(_own)
@@ -58,6 +56,21 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         };
     }
 
+    // Clients send nearly everything to the leader, and librdkafka fails the requests that are under way to a broker
+    // which a response leaves out. So the leader's first status is worth a longer wait than those of other members.
+    private async ValueTask<Status> AwaitLeaderAsync(CancellationToken cancellation)
+    {
+        for (TimeSpan waited = default; waited < LeaderWait; waited += LeaderPause)
+        {
+            if (StatusWithLeader is { } status
+                && (waited.TotalMilliseconds >= SilenceMs
+                    || !Refresh(status).Values.Any(peer => peer.IsUncheckedLeader(status))))
+                return status;
+            await Task.Delay(LeaderPause, time, cancellation).ConfigureAwait(false);
+        }
+        return StatusWithLeader ?? throw TopicException.Unavailable("this replica knows no leader");
+    }
+
     private Dictionary<string, Peer> Refresh(Status status)
     {
         lock (_lock)
@@ -69,14 +82,16 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
                 .ToDictionary(member => member.ClientAddress, PeerOf);
             foreach ((string address, Peer peer) in _peers)
             {
-                if (!peer.Asking.IsCompleted || Environment.TickCount64 < peer.NextMs)
+                if (!peer.Asking.IsCompleted || (IsRecent(peer) && !peer.IsUncheckedLeader(status)))
                     continue;
-                peer.Asking = AskAsync(address, peer);
-                peer.Waited = Task.WhenAny(peer.Asking, Task.Delay(StatusWait));
+                peer.Asking = AskAsync(address, peer, status.Term);
+                peer.Waited = Task.WhenAny(peer.Asking, Task.Delay(StatusWait, time));
             }
             return _peers;
         }
     }
+
+    private bool IsRecent(Peer peer) => peer.CheckedAt is { } at && time.GetElapsedTime(at) < RefreshInterval;
 
     private Peer PeerOf(Member member)
     {
@@ -87,9 +102,9 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
         return peer;
     }
 
-    private async Task AskAsync(string address, Peer peer)
+    private async Task AskAsync(string address, Peer peer, ulong term)
     {
-        Status? status = await client.StatusAsync(Endpoint.Parse(address), SilenceMs, default).ConfigureAwait(false);
+        Status? status = await askStatus(Endpoint.Parse(address), SilenceMs).ConfigureAwait(false);
         // The loopback address of another machine is of no use to the clients of this one. Clients that
         // come through a tunnel or a published port, in turn, reach no other address.
         peer.Broker = HostEndpoint.TryParse(status?.KafkaAddress, out HostEndpoint door, out _)
@@ -99,7 +114,8 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
                 : null;
         peer.LastBroker = peer.Broker ?? peer.LastBroker;
         peer.IsUp = status is not null;
-        peer.NextMs = Environment.TickCount64 + RefreshMs;
+        peer.CheckedInTerm = term;
+        peer.CheckedAt = time.GetTimestamp();
     }
 
     private sealed class Peer(string id, HostEndpoint clientAddress)
@@ -112,6 +128,9 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
 
         public bool IsUp { get; set; }
 
+        // The term in which the request began that has set IsUp.
+        public ulong CheckedInTerm { get; set; }
+
         public KafkaBroker? Broker { get; set; }
 
         public KafkaBroker? LastBroker { get; set; }
@@ -120,7 +139,10 @@ internal sealed class KafkaBrokers(HostEndpoint own, ReplicaView view, ChorusCli
 
         public Task Waited { get; set; } = Task.CompletedTask;
 
-        public long NextMs { get; set; }
+        public long? CheckedAt { get; set; }
+
+        // A silence from before its election says nothing about the leader.
+        public bool IsUncheckedLeader(Status status) => id == status.Leader && !IsUp && CheckedInTerm < status.Term;
 
         // It keeps its id while it is down, unless that is unknown here or belongs to a load balancer.
         public int OfflineId(KafkaBroker[] alive) =>

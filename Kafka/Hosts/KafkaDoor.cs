@@ -18,7 +18,9 @@ internal static class KafkaDoor
         KafkaOptions options, KvClient store, ReplicaSurroundings replica, ClusterPages pages)
     {
         var requests = new TopicRequests(store.Routed);
-        var brokers = new KafkaBrokers(options.Advertised, replica.View, store.Client);
+        var brokers = new KafkaBrokers(
+            options.Advertised, replica.View,
+            (address, timeoutMs) => store.Client.StatusAsync(address, timeoutMs, default), TimeProvider.System);
         var lookups = new ShardLookups(store.Routed);
         var cluster = new KafkaClusterStore(requests, brokers, options.Partitions, pages, lookups);
         var port = new KafkaPort(cluster, replica.Tokens, replica.Loggers)
