@@ -434,7 +434,9 @@ internal sealed class ReplicaLoop
     {
         if (message.Type == PeerMessageType.ProcessRefused)
         {
-            if (message.Correlation == _link.Process && IsMember(message.Envelope))
+            // The configuration of an old copy may be from before its leader joined or was replaced.
+            bool isFromPeer = IsMember(message.Envelope) || message.Envelope.From == _node.Leader;
+            if (message.Correlation == _link.Process && isFromPeer)
                 throw Stop(CopyErrors.Refused(_options.Id, message.Envelope.From, Encoding.UTF8.GetString(body)));
             return;
         }

@@ -29,6 +29,8 @@ public sealed class KeptSeedTests
     [InlineData(25_955)]
     // A paused node obeyed the leader of term 10 and dropped entries that others had committed in term 11.
     [InlineData(29_136)]
+    // An old copy ignored the refusal of a leader that had been replaced since, and fetched its snapshot for ever.
+    [InlineData(544_953)]
     // The check did not allow for the time that a state on a slow disk needs for its own reads.
     [InlineData(976_996)]
     // The saves that record new segments counted as saves of the commit index.
