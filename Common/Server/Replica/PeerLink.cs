@@ -27,7 +27,7 @@ internal sealed class PeerLink
     private readonly IPeerTransport _transport;
     private readonly ReplicaOptions _options;
     private readonly RecordLog _log;
-    private readonly Queue<(Message Message, long HardStates)> _held = new();
+    private readonly Queue<(Message Message, string? ReturnAddress, long HardStates)> _held = new();
     private readonly Dictionary<NodeId, Learned> _learned = [];
     private readonly byte[] _header = new byte[PeerCodec.HeaderBytesMax];
     private readonly byte[] _mark = new byte[ProcessFrame.BytesMax];
@@ -52,6 +52,9 @@ internal sealed class PeerLink
 
     /// <summary>The clock whose wall time the messages carry; null: they carry none.</summary>
     public IClock? Clock { get; init; }
+
+    /// <summary>Redirects the responses to a member's successor.</summary>
+    public ReturnAddresses Returns { get; } = new();
 
     /// <summary>Whether messages say that this node has lost entries.</summary>
     public bool HasLostEntries { get; set; }
@@ -82,15 +85,19 @@ internal sealed class PeerLink
     {
         _hardStatesDurable = hardStates;
         while (_held.Count > 0 && _held.Peek().HardStates <= hardStates)
-            SendNow(_held.Dequeue().Message);
+        {
+            (Message message, string? returnAddress, _) = _held.Dequeue();
+            SendNow(message, returnAddress);
+        }
     }
 
     /// <summary>Sends a message of the core, or holds it back until it may leave.</summary>
     public void Send(in Outgoing outgoing)
     {
+        string? returnAddress = Returns.Of(outgoing.Message);
         if (!outgoing.AfterHardState || _hardStatesQueued <= _hardStatesDurable)
         {
-            SendNow(outgoing.Message);
+            SendNow(outgoing.Message, returnAddress);
             return;
         }
         if (_held.Count == HeldMax)
@@ -98,7 +105,7 @@ internal sealed class PeerLink
             _held.Dequeue();
             _heldDropped++;
         }
-        _held.Enqueue((outgoing.Message, _hardStatesQueued));
+        _held.Enqueue((outgoing.Message, returnAddress, _hardStatesQueued));
     }
 
     /// <summary>
@@ -117,7 +124,7 @@ internal sealed class PeerLink
     {
         for (int i = _held.Count; i > 0; i--)
         {
-            (Message Message, long HardStates) held = _held.Dequeue();
+            (Message Message, string? ReturnAddress, long HardStates) held = _held.Dequeue();
             if (held.Message is not AppendRequest append || !isGone(append))
                 _held.Enqueue(held);
         }
@@ -204,10 +211,13 @@ internal sealed class PeerLink
     }
 
     /// <summary>Transfer address of a node as far as known; empty otherwise.</summary>
-    public string TransferAddressOf(NodeId id) =>
-        _configuration.Find(id) is { } member
+    public string TransferAddressOf(NodeId id)
+    {
+        string? successor = Returns.OfLeader(id);
+        return successor is null && _configuration.Find(id) is { } member
             ? MemberAddresses.TransferOf(Locate(member))
-            : MemberAddresses.TransferOf(new Member(id, 0, MemberKind.Learner, PeerAddressOf(id), ""));
+            : MemberAddresses.TransferOf(new Member(id, 0, MemberKind.Learner, successor ?? PeerAddressOf(id), ""));
+    }
 
     /// <summary>
     /// Another configuration is active: connections to its members are made now, because a follower first speaks to
@@ -228,6 +238,7 @@ internal sealed class PeerLink
             return;
         _transport.Retain([.. configuration.All
             .Where(m => m.Id != _options.Id && m.Kind != MemberKind.Observer).Select(m => m.PeerAddress)
+            .Union(Returns.InUse)
             .Union(_awaitingResponse.Select(PeerAddressOf).Where(address => address.Length > 0))]);
     }
 
@@ -253,9 +264,9 @@ internal sealed class PeerLink
         return member?.PeerAddress ?? "";
     }
 
-    private void SendNow(Message message)
+    private void SendNow(Message message, string? returnAddress)
     {
-        string address = PeerAddressOf(message.To);
+        string address = returnAddress ?? PeerAddressOf(message.To);
         if (address.Length == 0)
             return;
         ReadOnlySpan<byte> records = MarkFor(message);

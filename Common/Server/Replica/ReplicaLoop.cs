@@ -388,8 +388,10 @@ internal sealed class ReplicaLoop
             LogIndex before = _log.LastIndex;
             long begin = frame.Records.IsEmpty ? 0 : _telemetry.BeginAppend();
             Receive(message.Message, frame.Records);
+            _link.Returns.Begin(message.Envelope, message.Message, _node);
             _leaderConnection.Note(message.Message, frame.Traffic);
             ApplyEffects(frame.Records, (message.Message as AppendRequest)?.Entries);
+            _link.Returns.End();
             _telemetry.Appended(begin, before, _log.LastIndex, isLeader: false);
         }
         left = true;

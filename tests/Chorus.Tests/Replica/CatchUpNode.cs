@@ -59,9 +59,12 @@ internal sealed class CatchUpNode : IDisposable
 
     public ReplicaCounters Counters => Replica.Counters;
 
+    /// <summary>The process that speaks as <c>a</c>.</summary>
+    public (ulong Incarnation, string Host) Speaker { get; set; } = (1, "a");
+
     /// <summary>Highest index that it has acknowledged to its leader.</summary>
     public ulong Acknowledged =>
-        _peers.Sent.OfType<AppendAccepted>().Select(m => m.Match.Value).DefaultIfEmpty().Max();
+        SentTo(Speaker.Host).OfType<AppendAccepted>().Select(m => m.Match.Value).DefaultIfEmpty().Max();
 
     /// <summary>A log as the cluster has it, or another one of the same length.</summary>
     public static FakeLog Committed(int entries, string prefix = "value")
@@ -101,6 +104,16 @@ internal sealed class CatchUpNode : IDisposable
         Work();
     }
 
+    /// <summary>A message without entries arrives from <c>a</c>.</summary>
+    public void Hear(Message message)
+    {
+        Arrive(message, []);
+        Work();
+    }
+
+    public IEnumerable<Message> SentTo(string host) =>
+        _peers.Sent.Where(sent => sent.Address == $"{host}:12000").Select(sent => sent.Message);
+
     /// <summary>Time passes; the loop turns every millisecond and hears its leader every 20.</summary>
     public void Run(int milliseconds)
     {
@@ -128,8 +141,9 @@ internal sealed class CatchUpNode : IDisposable
 
     private void Arrive(Message message, byte[] records)
     {
-        var envelope = new PeerEnvelope(Records.ClusterId, Leader, 1, Self, "a:12000", "a:11000");
-        int length = PeerCodec.Encode(envelope, message, _header);
+        (ulong incarnation, string host) = Speaker;
+        var envelope = new PeerEnvelope(Records.ClusterId, Leader, incarnation, Self, $"{host}:12000", $"{host}:11000");
+        int length = PeerCodec.Encode(envelope, message with { FromIncarnation = incarnation }, _header);
         _peers.Arriving.Enqueue((_header[..length], records));
     }
 
@@ -139,7 +153,7 @@ internal sealed class CatchUpNode : IDisposable
 
         public Queue<(byte[] Header, byte[] Records)> Arriving { get; } = new();
 
-        public List<Message> Sent { get; } = [];
+        public List<(string Address, Message Message)> Sent { get; } = [];
 
         public long DroppedTotal => 0;
 
@@ -153,7 +167,7 @@ internal sealed class CatchUpNode : IDisposable
         public void Send(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> records)
         {
             Assert.True(PeerCodec.TryDecode(header, records, out PeerMessage message, out string? error), error);
-            Sent.Add(message.Message!);
+            Sent.Add((address, message.Message!));
         }
 
         public void Retain(IReadOnlyCollection<string> addresses)

@@ -134,9 +134,10 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
             if (address.Length > 0)
                 addresses.Add(address);
         }
-        // A node that has just joined knows its leader before any configuration that names it.
-        if (rank == LeaderRank && addresses.Count == 0 && LeaderAddress is { Length: > 0 } leader)
-            addresses.Add(leader);
+        // A node that has just joined knows its leader before any configuration that names it. And the leader may
+        // have moved, or have been replaced, in the entries that are missing here.
+        if (rank == LeaderRank && LeaderAddress is { Length: > 0 } leader && !addresses.Contains(leader))
+            addresses.Insert(0, leader);
         if (rank == 0 && node.Configuration.Members.Count == 0)
             addresses.AddRange(options.KnownSources.Where(address => address != LeaderAddress));
         return [.. addresses];
