@@ -5,11 +5,14 @@ using Chorus.Tests.Raft;
 namespace Chorus.Tests.Replica;
 
 /// <summary>Whose snapshot is fetched where nobody has the log any more.</summary>
-public sealed class CatchUpSourcesTests
+public sealed class CatchUpSourcesTests : IDisposable
 {
     private const long SilenceMicros = 2_000_000;
 
     private readonly CatchUpSources _sources = new(CatchUpNode.Options, node: null!, link: null!);
+    private readonly CatchUpNode _follower = new(entries: 1);
+
+    public void Dispose() => _follower.Dispose();
 
     [Fact]
     public void The_newest_of_the_snapshots_that_were_offered_is_taken_once()
@@ -100,7 +103,7 @@ public sealed class CatchUpSourcesTests
     }
 
     /// <summary>The sources of a follower in a cluster of three voters and some observers.</summary>
-    private static CatchUpSources Among(int observers, out string leader)
+    private CatchUpSources Among(int observers, out string leader)
     {
         var cluster = new TestCluster(3);
         Configuration members = cluster.Start;
@@ -112,6 +115,8 @@ public sealed class CatchUpSourcesTests
             new HeartbeatRequest(first.Id, TestCluster.Pin(0), node.Id, new Term(1), LogIndex.Zero, 1), []);
         Assert.Equal(first.Id, node.Node.Leader);
         leader = MemberAddresses.TransferOf(members.Find(first.Id)!);
-        return new CatchUpSources(CatchUpNode.Options with { Id = node.Id }, node.Node, link: null!);
+        PeerLink link = _follower.Replica.Context.Link;
+        link.Use(members);
+        return new CatchUpSources(CatchUpNode.Options with { Id = node.Id }, node.Node, link);
     }
 }
