@@ -23,6 +23,9 @@ internal sealed class HealthScenario
     private const long CalmMicros = 60 * Second;
     private const long StepMicros = 50_000;
 
+    // A fail-over ends the finding at once, while the callers must still find the new leader and wait for its disks.
+    private const long ResumeMicrosMax = 5 * Second;
+
     private readonly Cluster _cluster;
     private readonly SimulationContext _context;
     private readonly Operator _operator;
@@ -34,6 +37,7 @@ internal sealed class HealthScenario
     private int _acknowledged;
     private long _writtenAtMicros;
     private long _lookAtMicros;
+    private long _criticalAtMicros;
 
     public HealthScenario(Cluster cluster, Operator @operator, LoggerOperator loggers)
     {
@@ -76,11 +80,13 @@ internal sealed class HealthScenario
     {
         if (_context.History.Acknowledged != _acknowledged)
             (_acknowledged, _writtenAtMicros) = (_context.History.Acknowledged, Now);
-        if (Now < _lookAtMicros || Now - _writtenAtMicros < OutageMicrosMax)
+        if (Now < _lookAtMicros || Now - _writtenAtMicros < OutageMicrosMax - ResumeMicrosMax)
             return;
         _lookAtMicros = Now + Second;
         IReadOnlyList<Finding> findings = ClusterFindings.Of(Ask(), default);
-        if (findings.All(finding => finding.Severity != Severity.Critical))
+        if (findings.Any(finding => finding.Severity == Severity.Critical))
+            _criticalAtMicros = Now;
+        else if (Now - _writtenAtMicros >= OutageMicrosMax && Now - _criticalAtMicros > ResumeMicrosMax)
             Fail("failing writes are a critical finding", findings);
     }
 

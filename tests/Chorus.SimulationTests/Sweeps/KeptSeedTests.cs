@@ -61,5 +61,7 @@ public sealed class KeptSeedTests
     [InlineData(2_626_673_340)]
     // A piece of a snapshot was due while the applying thread waited for a hung disk, and the loop never slept.
     [InlineData(879_050)]
+    // The check first looked for a critical finding just after a fail-over had ended the outage.
+    [InlineData(897_031)]
     public void A_seed_that_has_failed_stays_clean(long seed) => Seeds.AssertClean(seed, seed);
 }
