@@ -174,9 +174,12 @@ public sealed class KvStateMachineTests
         var response = new ArrayBufferWriter<byte>();
         _machine.Apply(new LogIndex(1), 0, command, response);
         long before = GC.GetAllocatedBytesForCurrentThread();
-        for (ulong i = 2; i < 1000; i++)
+        for (ulong i = 2; i < 100_000; i++)
             _machine.Apply(new LogIndex(i), 0, command, response);
-        Assert.Equal(before, GC.GetAllocatedBytesForCurrentThread());
+
+        // A background collection can add the unused rest of this thread's allocation buffer, 8 KB, to the counter.
+        // One object for each command would add 2.4 MB.
+        Assert.InRange(GC.GetAllocatedBytesForCurrentThread() - before, 0, 100_000);
     }
 
     [Fact]
