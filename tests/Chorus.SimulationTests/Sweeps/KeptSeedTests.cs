@@ -1,6 +1,7 @@
 namespace Chorus.SimulationTests.Sweeps;
 
 /// <summary>Seeds that have failed, each with its story. They are kept because the sweeps do not reach them.</summary>
+[Trait("Run", "long")]
 public sealed class KeptSeedTests
 {
     // Four learners lack entries that only the leader has. For more than a minute they asked each other and three dead

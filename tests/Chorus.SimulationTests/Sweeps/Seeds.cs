@@ -10,12 +10,14 @@ public static class Seeds
 
     private static readonly ConcurrentDictionary<long, Lazy<SimulationResult>> Results = [];
 
-    public static TheoryData<int, int> First => Ranges(1, 50);
+    public static TheoryData<int, int> First => Ranges(1, 30);
 
-    public static TheoryData<int, int> Further => Ranges(51, 400);
+    public static TheoryData<int, int> Further => Ranges(31, 400);
 
     /// <summary>Seeds with all faults, more voters, batches that wait, quotas, sleep, restart snapshots.</summary>
-    public static TheoryData<int, int> Newest => Ranges(60_001, 60_025);
+    public static TheoryData<int, int> Newest => Ranges(60_001, 60_010);
+
+    public static TheoryData<int, int> FurtherNewest => Ranges(60_011, 60_025);
 
     /// <summary>Runs a seed once, however many tests look at it.</summary>
     internal static SimulationResult ResultOf(long seed) =>
@@ -37,7 +39,7 @@ public static class Seeds
     {
         TheoryData<int, int> data = [];
         for (int from = first; from <= last; from += PerTest)
-            data.Add(from, from + PerTest - 1);
+            data.Add(from, Math.Min(from + PerTest - 1, last));
         return data;
     }
 }

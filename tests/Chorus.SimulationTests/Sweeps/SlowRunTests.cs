@@ -11,11 +11,11 @@ public sealed class SlowRunTests
     public static TheoryData<string> Names => [.. MutantSwitch.NamesOf(RunKind.Slow)];
 
     [Fact]
-    public void A_slow_part_does_not_stop_the_cluster() => Seeds.AssertClean(First, First + 15);
+    public void A_slow_part_does_not_stop_the_cluster() => Seeds.AssertClean(First, First + 7);
 
     [Fact]
     [Trait("Run", "long")]
-    public void A_slow_part_does_not_stop_the_cluster_in_further_seeds() => Seeds.AssertClean(First + 16, First + 300);
+    public void A_slow_part_does_not_stop_the_cluster_in_further_seeds() => Seeds.AssertClean(First + 8, First + 300);
 
     [Theory]
     [Trait("Run", "long")]

@@ -53,6 +53,15 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.NotEqual(0, Sweep(RunKind.GroupProtocol, 15)[Situation.ClaimKept]);
 
     [Fact]
+    public void Kafka_clients_under_faults_keep_every_promise()
+    {
+        Situations seen = Sweep(RunKind.KafkaClients, 6);
+
+        Assert.Contains(Situations.Of(RunKind.KafkaClients), situation => seen[situation] > 0);
+    }
+
+    [Fact]
+    [Trait("Run", "long")]
     public void Kafka_clients_go_on_in_every_cell_of_the_table()
     {
         Situations seen = Sweep(RunKind.KafkaClients, 24);
@@ -63,6 +72,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     }
 
     [Theory]
+    [Trait("Run", "long")]
     // Log time stood still under a leader that had caught up with records from a clock that was ahead.
     [InlineData(1_714)]
     // A restarted leader had deleted files for a trim that it could not commit again without a member that needed them.
@@ -72,12 +82,14 @@ public sealed class TopicRunTests(ITestOutputHelper output)
     public void A_seed_that_has_failed_stays_clean(int number) => Assert.Null(Run(RunKind.Topics, number).Failure);
 
     [Theory]
+    [Trait("Run", "long")]
     // A few hashes that lay close together made the cleaner read a partition 512 times.
     [InlineData(82_246)]
     public void A_seed_of_compaction_that_has_failed_stays_clean(int number) =>
         Assert.Null(Run(RunKind.Compaction, number).Failure);
 
     [Theory]
+    [Trait("Run", "long")]
     // A delayed eviction removed the offsets of a group that had got members since.
     [InlineData(72_100_277)]
     // A simulated port went on repeating an append after its process had ended.
@@ -86,12 +98,14 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.Null(Run(RunKind.KafkaClients, number).Failure);
 
     [Theory]
+    [Trait("Run", "long")]
     // A fenced batch made its connection forget an earlier refusal, so the next batch was told to retry.
     [InlineData(201_701)]
     public void A_seed_with_transactions_that_has_failed_stays_clean(int number) =>
         Assert.Null(Run(RunKind.Transactions, number).Failure);
 
     [Theory]
+    [Trait("Run", "long")]
     // The late end of an earlier fault gave room to the disk that a trial had filled.
     [InlineData(996_149)]
     [InlineData(996_844)]
@@ -101,6 +115,7 @@ public sealed class TopicRunTests(ITestOutputHelper output)
         Assert.Null(Run(RunKind.Timers, number).Failure);
 
     [Theory]
+    [Trait("Run", "long")]
     // A static classic member inherited a grant of a replaced topic, and read the new one beside its owner.
     [InlineData(302_525)]
     public void A_seed_with_both_group_protocols_that_has_failed_stays_clean(int number) =>

@@ -4,14 +4,17 @@ namespace Chorus.Tests.History;
 
 public sealed class BruteForceTests
 {
-    private const int Histories = 10_000;
-
     [Fact]
-    public void The_checker_says_what_trying_every_order_says()
+    [Trait("Run", "long")]
+    public void The_checker_is_right_about_many_histories() => The_checker_says_what_trying_every_order_says(10_000);
+
+    [Theory]
+    [InlineData(1_500)]
+    public void The_checker_says_what_trying_every_order_says(int histories)
     {
         var random = new RandomHistory(1);
         int linearizable = 0;
-        for (int i = 0; i < Histories; i++)
+        for (int i = 0; i < histories; i++)
         {
             List<HistoryOperation> history = random.Short();
             bool expected = BruteForce.IsLinearizable(history);
@@ -24,7 +27,7 @@ public sealed class BruteForceTests
                 $"history {i}\n{Text(history)}\nis not refuted by\n{Text(verdict.Evidence)}");
             linearizable += expected ? 1 : 0;
         }
-        Assert.InRange(linearizable, Histories / 4, Histories * 3 / 4);
+        Assert.InRange(linearizable, histories / 4, histories * 3 / 4);
     }
 
     private static string Text(IEnumerable<HistoryOperation> history) => string.Join(

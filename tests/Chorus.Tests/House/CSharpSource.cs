@@ -14,13 +14,17 @@ internal readonly record struct DeclaredType(string Name, bool IsPublic);
 /// <param name="Code">Its text with comments and literals blanked. Positions and line breaks stay.</param>
 internal sealed record CSharpSource(string Namespace, DeclaredType[] Types, string Code)
 {
-    private static readonly ConcurrentDictionary<string, CSharpSource> Files = new();
+    private static readonly CSharpParseOptions PlainComments = new(documentationMode: DocumentationMode.None);
 
-    public static CSharpSource Of(string file) => Files.GetOrAdd(file, name => Parse(Repository.Read(name)));
+    // Lazy, because several tests ask for the same files at the same time.
+    private static readonly ConcurrentDictionary<string, Lazy<CSharpSource>> Files = new();
+
+    public static CSharpSource Of(string file) =>
+        Files.GetOrAdd(file, name => new(() => Parse(Repository.Read(name)))).Value;
 
     public static CSharpSource Parse(string text)
     {
-        SyntaxNode root = CSharpSyntaxTree.ParseText(text).GetRoot();
+        SyntaxNode root = CSharpSyntaxTree.ParseText(text, PlainComments).GetRoot();
         char[] code = [.. text.Select(letter => letter == '\n' ? '\n' : ' ')];
         foreach (SyntaxToken token in root.DescendantTokens(node => !IsText(node)))
             text.CopyTo(token.SpanStart, code, token.SpanStart, token.Span.Length);

@@ -37,7 +37,13 @@ public sealed class KvCommandViewTests
     }
 
     [Fact]
-    public void Agrees_with_the_protobuf_library_on_mutated_commands()
+    [Trait("Run", "long")]
+    public void Agrees_with_the_protobuf_library_on_many_mutated_commands() =>
+        Agrees_with_the_protobuf_library_on_mutated_commands(200_000);
+
+    [Theory]
+    [InlineData(20_000)]
+    public void Agrees_with_the_protobuf_library_on_mutated_commands(int commands)
     {
         var random = new Random(42);
         byte[] whole = new KvCommand
@@ -47,14 +53,14 @@ public sealed class KvCommandViewTests
             Value = ByteString.CopyFromUtf8("value"),
         }.ToByteArray();
         int accepted = 0;
-        for (int i = 0; i < 200_000; i++)
+        for (int i = 0; i < commands; i++)
         {
             byte[] bytes = [.. whole[..random.Next(whole.Length + 1)], .. Noise(random)];
             for (int changes = random.Next(3); changes > 0 && bytes.Length > 0; changes--)
                 bytes[random.Next(bytes.Length)] = (byte)random.Next(random.Next(2) == 0 ? 32 : 256);
             accepted += Compare(bytes) ? 1 : 0;
         }
-        Assert.True(accepted > 1000, $"{accepted} accepted");
+        Assert.True(accepted > commands / 200, $"{accepted} accepted");
     }
 
     [Fact]

@@ -4,9 +4,14 @@ namespace Chorus.Tests.Log;
 public sealed class CrashTests
 {
     [Theory]
+    [Trait("Run", "long")]
     [InlineData(0.0)]
-    [InlineData(0.5)]
     [InlineData(1.0)]
+    public void Loss_of_power_loses_nothing_that_was_durable_at_the_extreme_chances(double keepChance) =>
+        Loss_of_power_at_any_operation_loses_nothing_that_was_durable(keepChance);
+
+    [Theory]
+    [InlineData(0.5)]
     [InlineData(-1.0)]
     public void Loss_of_power_at_any_operation_loses_nothing_that_was_durable(double keepChance)
     {
