@@ -1,7 +1,7 @@
-using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Log;
+using Chorus.Tests.Replica;
 
 namespace Chorus.Tests.Hosting;
 
@@ -19,22 +19,19 @@ public sealed class StopTests
         };
         using var folder = new TemporaryDirectory();
         using var a = new RunningReplica("a", Path.Combine(folder.Path, "a"), change: Patient);
-        await using var client = new ChorusClient(new ChorusClientOptions
-        {
-            Servers = [a.ClientAddress],
-            UseSession = false,
-            Timeout = TimeSpan.FromSeconds(12),
-        });
-        var store = new KvClient(client);
         using (new RunningReplica("b", Path.Combine(folder.Path, "b"), a, change: Patient))
         {
             await a.UntilVotersAsync(2);
-            (await store.SetAsync("key", "before")).EnsureAnswered();
+            await a.SetAsync(0, 1);
         }
         // Of two requests, the second is refused at once, which shows that the transfer is under way.
         await Task.WhenAny(a.Caller.TransferLeadershipAsync().AsTask(), a.Caller.TransferLeadershipAsync().AsTask());
 
-        Task<ClientResult> held = store.SetAsync("key", "held").AsTask();
+        // The library would repeat the refused write, and could not know what became of one sent as the server ends.
+        using var client = new RawClient(a.ClientAddress);
+        client.Send(new Requests { Requests_ = { new Request { Id = 1, Write = SessionWorld.Set("key", "held") } } });
+        Assert.Equal(2ul, client.Ask(new Requests { Requests_ = { new Request { Id = 2, Status = new() } } }).Id);
+        Task<Response> held = Task.Run(() => client.Receive().First());
         a.Stop();
 
         Assert.Equal(Code.NotLeader, (await held).Code);
