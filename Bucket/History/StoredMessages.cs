@@ -184,7 +184,7 @@ internal sealed class StoredMessages(IBucket root, Guid clusterId) : IStoredOffs
     public void StoreStarts()
     {
         PartitionStarts starts = _starts;
-        if (starts != _storedStarts && !BucketMutants.StartsNotStored)
+        if (starts != _storedStarts)
             starts.Write(Folder, ObsoleteStarts);
         _storedStarts = starts;
     }

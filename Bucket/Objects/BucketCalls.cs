@@ -11,8 +11,6 @@ internal static class BucketCalls
     public static void PutVerified(this IBucket bucket, string key, ReadOnlyMemory<byte> bytes)
     {
         bucket.Put(key, bytes);
-        if (BucketMutants.PutsTrusted)
-            return;
         long? length = bucket.LengthOf(key);
         if (length != bytes.Length)
             throw BucketErrors.Corrupts(bucket.Location, $"{key} has {length ?? 0} bytes instead of {bytes.Length}");

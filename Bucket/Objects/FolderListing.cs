@@ -122,8 +122,6 @@ internal sealed class FolderListing
     {
         if (ExtentsOf(one) is not { } extents)
             return one.Key;
-        if (BucketMutants.IncompleteBasesCount)
-            return null;
         IEnumerable<string> parts = one.Parts.Where(part => !Parts.Contains(part)).Select(part => part.Key);
         IEnumerable<string> messages = extents.Where(extent => !Extents.Contains(extent)).Select(extent => extent.Key);
         return (withMessages ? parts.Concat(messages) : parts).FirstOrDefault();

@@ -55,6 +55,5 @@ internal sealed class MarkedFolder(IBucket folder) : IBucket
 
     public void Delete(string key) => folder.Delete(key);
 
-    private long Shown(string key, long bytes) =>
-        _marked.Contains(key) && !BucketMutants.DamagedObjectsCount ? ListedObject.Unreadable : bytes;
+    private long Shown(string key, long bytes) => _marked.Contains(key) ? ListedObject.Unreadable : bytes;
 }

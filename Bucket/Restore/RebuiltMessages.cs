@@ -56,7 +56,7 @@ internal sealed class RebuiltMessages(StoredMessages stored, TopicState restored
             return false;
         bool isWhole = stored.From(key, 2) is [var own, var next] && own.Object.Extent == key
             && own.Object.End == next.Object.Extent.First && own.Object.End <= partition.End;
-        return !isWhole && !BucketMutants.LogMessagesDropped;
+        return !isWhole;
     }
 
     private void UploadWaiting()

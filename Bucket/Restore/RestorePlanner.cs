@@ -94,7 +94,7 @@ internal sealed class RestorePlanner(string location, FolderListing listing, boo
         ulong reached = one.Index;
         for (int at = 0; at < all.Count && !(log.Count > 0 && isLast(log[^1]));)
         {
-            LogObject best = BucketMutants.HolesCrossed ? all[at++] : default;
+            LogObject best = default;
             for (; at < all.Count && all[at].First <= reached + 1; at++)
                 best = all[at].Last > best.Last ? all[at] : best;
             if (best.Last <= reached)

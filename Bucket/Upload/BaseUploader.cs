@@ -103,7 +103,7 @@ internal sealed class BaseUploader(
         UseSnapshot(logMicros, snapshot =>
         {
             var check = new HistoryCheck(folder, source, snapshot);
-            if (BucketMutants.MessagesNotCompared || !(check.Contradicts(objects) || check.Contradicts(local)))
+            if (!(check.Contradicts(objects) || check.Contradicts(local)))
                 return true;
             Discard(snapshot);
             throw log.StopAtOtherHistory(snapshot.Index.Value);
@@ -192,7 +192,7 @@ internal sealed class BaseUploader(
     private bool TryUpload(SnapshotInfo snapshot)
     {
         List<ExtentInfo> extents = SnapshotExtents.Read(source.Storage, snapshot.Name);
-        if (!TryUploadMessages(extents) && !BucketMutants.BasesWithoutMessages)
+        if (!TryUploadMessages(extents))
             return false;
         using IStorageFile file = source.Storage.Open(snapshot.Name, writable: false);
         byte[] buffer = new byte[Math.Min(options.ObjectBytes, file.Length)];

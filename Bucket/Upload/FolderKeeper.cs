@@ -52,8 +52,6 @@ internal sealed class FolderKeeper
         Bases = new BaseUploader(stored.Folder, source, log, Messages, stored, Claim, options, clock);
         ReadBack = new ReadBack(stored, log, Messages, source, options, clock);
         archive.Stored = stored;
-        if (BucketMutants.MessagesRemovedBeforeUpload)
-            archive.WaitsForUpload = false;
     }
 
     /// <summary>Writes the cluster's entry if the bucket lacks it.</summary>
@@ -128,7 +126,7 @@ internal sealed class FolderKeeper
         if (_audit is null && (_stored.TakeStale() | ReadBack.TakeNews()))
             _auditAtMicros = long.MinValue;
         bool isFull = now >= _fullAuditAtMicros;
-        bool isDue = (isFull || now >= _auditAtMicros) && now >= _retryAtMicros && !BucketMutants.NeverAudited;
+        bool isDue = (isFull || now >= _auditAtMicros) && now >= _retryAtMicros;
         if (_audit is null && !isDue && _stored.IsListed && gap <= _comparedGap)
             return true;
         try

@@ -51,9 +51,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private volatile ChorusException? _otherHistory;
 
     /// <summary>The first record that the Logger must keep: the bucket has all before it that it ever will.</summary>
-    public LogIndex FirstNeeded => new(BucketMutants.LogCutBeforeUpload
-        ? ulong.MaxValue
-        : (Run?.Last.Index ?? (IsBucketAhead ? Uploaded : 0)) + 1);
+    public LogIndex FirstNeeded => new((Run?.Last.Index ?? (IsBucketAhead ? Uploaded : 0)) + 1);
 
     /// <summary>The last index that needs no upload.</summary>
     public ulong Uploaded => Next - 1;
@@ -162,8 +160,8 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         foreach (LogObject records in log.Where(records => records.Last > _bucketEnd.Index))
             _bucketEnd = (records.Last, records.Chain);
         bool hasGap = bases.Count == 0 || reached + 1 < first;
-        Volatile.Write(ref _baseNeededFrom, hasGap && !BucketMutants.NoBaseAfterGap ? first - 1 : 0);
-        _oldestBase = BucketMutants.PrunedLogUploaded ? 0 : bases.FirstOrDefault().Index;
+        Volatile.Write(ref _baseNeededFrom, hasGap ? first - 1 : 0);
+        _oldestBase = bases.FirstOrDefault().Index;
         Volatile.Write(ref _listedUntil, FolderListing.Reach(log, new RestorePoint(first - 1, 0)).Index);
         _listed = new Queue<LogObject>(log);
         _isListed = true;
@@ -173,7 +171,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     private bool TryCompare(LogReader reader, LogExtent extent, long nowMicros)
     {
         RecordHeader limit = extent.Limit;
-        if (limit.Index.Value < _bucketEnd.Index && !BucketMutants.AheadMeansUploaded)
+        if (limit.Index.Value < _bucketEnd.Index)
         {
             if (nowMicros < _dueMicros)
                 return false;
@@ -201,7 +199,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         _dueMicros = nowMicros + options.EveryMicros;
         ulong index = limit.Index.Value;
         LogObject records = _listed.FirstOrDefault(one => one.First <= index && index <= one.Last);
-        if (records == default || records.Read(folder) is not { } bytes || BucketMutants.HistoriesNotCompared)
+        if (records == default || records.Read(folder) is not { } bytes)
             return;
         if (RecordCodec.Header(records.From(bytes, index)).Chain != limit.Chain)
             throw StopAtOtherHistory(index);
@@ -212,7 +210,7 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
         if (index == 0 || index + 1 < extent.First.Value || index > extent.Limit.Index.Value)
             return;
         RecordHeader own = reader.HeaderAt(extent, new LogIndex(index)) ?? throw Moved();
-        if (own.Chain != chain && !BucketMutants.HistoriesNotCompared)
+        if (own.Chain != chain)
             throw StopAtOtherHistory(index);
     }
 

@@ -157,7 +157,7 @@ internal sealed class MessageUploader(
     private bool IsStored(ExtentPrefix content)
     {
         ulong? start = stored.StartOf(content.Key.Files, content.Key.Partition);
-        if (content.Key.First < start && content.End <= start && !BucketMutants.PrunedMessagesUploaded)
+        if (content.Key.First < start && content.End <= start)
             return true;
         return stored.FindOwn(content.Key) is { } found && (found.Bytes > content.Bytes || found.Content == content);
     }
@@ -172,12 +172,12 @@ internal sealed class MessageUploader(
         // Of a file that no index has listed, only the length is known.
         if (content.End != content.Key.First && found.Content != content)
             return false;
-        if (IsContradicted(found, bytes) && !BucketMutants.UploadsNotCompared)
+        if (IsContradicted(found, bytes))
         {
             stored.Withhold();
             throw log.StopAtOtherHistory(log.Uploaded);
         }
-        if (!isExpired(found) || BucketMutants.PrunedMessagesUploaded)
+        if (!isExpired(found))
             Store(found, bytes);
         else
             stored.Raise([found.Extent with { First = found.End }]);

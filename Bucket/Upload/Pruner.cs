@@ -75,7 +75,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
 
     /// <summary>Whether the last plan lets all objects of an extent expire. Any thread.</summary>
     public bool IsExpired(ExtentObject whole) => _floor is { } floor
-        && (floor.HasTrimmed(whole) || BucketMutants.NeededMessagesPruned)
+        && floor.HasTrimmed(whole)
         && floor.IsBeforeHistory(whole);
 
     /// <summary>Deletes some objects.</summary>
@@ -106,9 +106,8 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
     private static IEnumerable<ExtentObject> AllExtents(FolderListing listing) =>
         listing.Extents.Concat(listing.WrongLengths.Select(ExtentObject.Parse).OfType<ExtentObject>());
 
-    private static bool IsOldPart(string key, Floor floor, FolderListing listing) =>
-        BaseObject.IndexOfPart(key) is { } index && (index < floor.Index
-            || (BucketMutants.UnlistedPartsPruned && !listing.Bases.Exists(one => one.Index == index)));
+    private static bool IsOldPart(string key, Floor floor) =>
+        BaseObject.IndexOfPart(key) is { } index && index < floor.Index;
 
     private Floor? FindFloor(FolderListing listing, long nowMicros)
     {
@@ -159,7 +158,7 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
     private IEnumerable<string> OldBases(FolderListing listing) => _floor is not { } floor ? [] :
     [
         .. listing.Bases.Where(one => one.Index < floor.Index).Select(one => one.Key),
-        .. listing.Parts.Select(part => part.Key).Where(key => IsOldPart(key, floor, listing)),
+        .. listing.Parts.Select(part => part.Key).Where(key => IsOldPart(key, floor)),
     ];
 
     private IEnumerable<string> OldMessages(FolderListing listing, HeirNeeds heirs) => AllExtents(listing)

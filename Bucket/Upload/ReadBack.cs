@@ -52,8 +52,7 @@ internal sealed class ReadBack(
     public void Plan(FolderListing listing, BaseObject newest, long pauseMicros)
     {
         long now = clock.MonotonicMicros;
-        if (options.ReadBackBytesPerDay == 0 || BucketMutants.NeverReadBack || _planned.Count > 0
-            || now < _planAtMicros)
+        if (options.ReadBackBytesPerDay == 0 || _planned.Count > 0 || now < _planAtMicros)
             return;
         _planAtMicros = now + (pauseMicros / 2);
         string[] damaged =

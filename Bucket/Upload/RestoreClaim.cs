@@ -38,7 +38,7 @@ internal sealed class RestoreClaim(LogUploader log)
             if (log.Run is not { } run)
                 return verified;
             bool continues = run.After <= verified?.Index && run.Last.Index > verified.Index;
-            return continues || BucketMutants.LogMeansRestorable ? run.Last : verified;
+            return continues ? run.Last : verified;
         }
     }
 
@@ -73,8 +73,8 @@ internal sealed class RestoreClaim(LogUploader log)
 
     private static bool HasHole(List<LogObject> listed, UploadedRun run, ulong after) =>
         Lacks(listed, Math.Max(after, run.After), run.Last.Index)
-        || (!BucketMutants.OldListingsTrusted && run.Ahead.Any(records =>
-            records.Last > run.Last.Index && Lacks(listed, Math.Max(after, records.First - 1), records.Last)));
+        || run.Ahead.Any(records =>
+            records.Last > run.Last.Index && Lacks(listed, Math.Max(after, records.First - 1), records.Last));
 
     private static bool Lacks(List<LogObject> listed, ulong after, ulong last) =>
         FolderListing.Reach(listed, new RestorePoint(after, 0)).Index < last;

@@ -7,10 +7,10 @@ namespace Chorus.Client.Work;
 internal sealed class ErrorTail
 {
     // Leaves room in a job's error for the words before it.
-    private const int TextBytesMax = JobErrors.BytesMax - 128;
+    private static readonly int TextBytesMax = JobErrors.BytesMax - 128;
 
     // More, because the output may end in blank lines.
-    private const int KeptBytesMax = 4 * TextBytesMax;
+    private static readonly int KeptBytesMax = 4 * TextBytesMax;
 
     private static readonly Stream StandardError = Console.OpenStandardError();
 

@@ -97,16 +97,7 @@ internal static class CommandVersions
     };
 
     /// <summary>The version that introduced a kind of step; null if it is unknown.</summary>
-    public static byte? Of(Kind kind) => kind switch
-    {
-        Kind.Append or Kind.NewProducer or Kind.Grow or Kind.CreateWithPartitioner
-            when TopicMutants.KafkaStepsInOldVersion => Topics,
-        Kind.Configure or Kind.CreateConfigured or Kind.Resume when TopicMutants.SettingsInOldVersion => Kafka,
-        Kind.Schedule when TimerMutants.TimersInOldVersion => Topics,
-        Kind.Settle when TopicMutants.JobStepsInOldVersion => Topics,
-        _ when TopicMutants.OperatorStepsInOldVersion && kind.IsControl() => Settings,
-        _ => kind.Row()?.Version,
-    };
+    public static byte? Of(Kind kind) => kind.Row()?.Version;
 
     /// <summary>What a cluster does worse before it has the newest version, with the cure; null if nothing.</summary>
     public static string? LossesAt(uint enabled)

@@ -21,8 +21,7 @@ internal sealed class BackOff(int baseTicks)
     /// <summary>Doubles the timeout.</summary>
     public void Raise()
     {
-        if (!SlowMutants.NoBackOff)
-            Factor = Math.Min(2 * Factor, FactorMax);
+        Factor = Math.Min(2 * Factor, FactorMax);
         _calmTicks = 0;
     }
 
@@ -40,7 +39,7 @@ internal sealed class BackOff(int baseTicks)
     public void TickCalm()
     {
         _calmTicks++;
-        if (_calmTicks < (long)CalmTimeouts * baseTicks || SlowMutants.BackOffNeverDecays)
+        if (_calmTicks < (long)CalmTimeouts * baseTicks)
             return;
         Factor = Math.Max(1, Factor / 2);
         _calmTicks = 0;

@@ -36,7 +36,7 @@ internal sealed class Ballot(NodeState state)
     {
         Configuration configuration = state.Configuration;
         VoteOutcome outcome = Tally(configuration, configuration.IsTargetVoter);
-        return configuration.Previous is not { } previous || Mutants.JointByNewMajority
+        return configuration.Previous is not { } previous
             ? outcome
             : Quorum.Both(outcome, Tally(previous, configuration.IsPreviousVoter));
     }
@@ -50,7 +50,7 @@ internal sealed class Ballot(NodeState state)
         int voters = half.Voters.Count;
         int granted = _granted.Count(counts);
         int refused = _refused.Count(counts);
-        int pinned = Mutants.UnpinnedVotesCount ? granted : _granted.Count(voter => counts(voter) && IsPinned(voter));
+        int pinned = _granted.Count(voter => counts(voter) && IsPinned(voter));
         return Quorum.Either(Quorum.Tally(voters, pinned, refused), Quorum.TallyAll(voters, granted, refused));
     }
 

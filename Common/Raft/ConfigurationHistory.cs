@@ -18,10 +18,9 @@ internal sealed class ConfigurationHistory
     /// </summary>
     public ConfigurationHistory(RecoveredState recovered)
     {
-        bool isDropped = Mutants.SnapshotKeepsConfiguration && recovered.Log.Configurations.Count > 0;
         // One that stands in the log comes with it.
         if (recovered.Snapshot?.Configuration is { } older && older.Index > LogIndex.Zero
-            && older.Index < recovered.Log.From && !isDropped)
+            && older.Index < recovered.Log.From)
             Append(older.Index, older.Configuration);
         foreach (ConfigurationEntry entry in recovered.Log.Configurations)
             Append(entry.Index, entry.Configuration);
@@ -33,9 +32,7 @@ internal sealed class ConfigurationHistory
     /// <summary>Puts a configuration in force.</summary>
     public void Append(LogIndex index, Configuration configuration)
     {
-        Check.That(
-            index > Active.Index || Mutants.ConfigurationNotRolledBack,
-            "configurations stand in the order of the log");
+        Check.That(index > Active.Index, "configurations stand in the order of the log");
         _entries.Add(new ConfigurationEntry(index, configuration));
     }
 
@@ -53,8 +50,6 @@ internal sealed class ConfigurationHistory
     /// <returns>Whether another configuration is in force now.</returns>
     public bool TruncateFrom(LogIndex from)
     {
-        if (Mutants.ConfigurationNotRolledBack)
-            return false;
         int before = _entries.Count;
         while (_entries[^1].Index >= from && _entries.Count > 1)
             _entries.RemoveAt(_entries.Count - 1);

@@ -22,13 +22,14 @@ internal sealed class ElectionTimer(
     /// <summary>Most election timeouts that priority adds.</summary>
     public const int RanksMax = 3;
 
-    private int _inheritedTicks =
-        inheritedTicks > electionTimeoutTicks && !Mutants.LongerPromiseLostAtRestart ? inheritedTicks : 0;
+    private int _inheritedTicks = inheritedTicks > electionTimeoutTicks ? inheritedTicks : 0;
 
     private long _elapsed;
     private int _rankTicks;
     private int _timeout = electionTimeoutTicks + random.Below(electionTimeoutTicks);
-    private int _sinceHeard = mayHaveHeard && !Mutants.PromiseLostAtRestart ? 0 : electionTimeoutTicks;
+
+    // A voter may have promised a lease just before it restarted, so it begins as if it had just heard a leader.
+    private int _sinceHeard = mayHaveHeard ? 0 : electionTimeoutTicks;
 
     /// <summary>
     /// Whether the minimum election timeout has not passed since a leader was heard, in this life or an earlier one.

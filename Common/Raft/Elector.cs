@@ -32,7 +32,7 @@ internal sealed class Elector(NodeState state)
         if (m.Term > state.Term && !isLoyal)
             state.BecomeFollower(m.Term, NodeId.None);
         // Loyal in the same term, too: an answer of the candidate may have brought the term here before its request.
-        bool granted = m.Term == state.Term && IsWhole && (!isLoyal || Mutants.PromiseLostWithTerm)
+        bool granted = m.Term == state.Term && IsWhole && !isLoyal
             && (state.VotedFor == m.From || (state.VotedFor.IsNone && state.Leader.IsNone))
             && state.Log.IsMatchedBy(m.LastTerm, m.LastIndex);
         if (granted)
@@ -42,7 +42,7 @@ internal sealed class Elector(NodeState state)
         }
         state.Send(
             new VoteResponse(state.Self, state.Incarnation, m.From, state.Term, granted),
-            afterHardState: !Mutants.VoteBeforeDurable);
+            afterHardState: true);
     }
 
     /// <summary>

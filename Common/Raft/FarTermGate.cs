@@ -26,7 +26,7 @@ internal sealed class FarTermGate(NodeState state)
     public bool Admits(Message message)
     {
         if (message.Term <= state.Term || message.Term.Value - state.Term.Value <= AheadMax
-            || state.Log.Last == LogIndex.Zero || Mutants.FarTermsBelieved)
+            || state.Log.Last == LogIndex.Zero)
             return true;
         state.Refused++;
         if (_reportedAt is { } last && state.Now - last < ReportTicks)

@@ -20,8 +20,6 @@ internal sealed class Follower(NodeState state, Campaign campaign)
     {
         get
         {
-            if (Mutants.FollowerAcksBeforeDurable)
-                return state.Verified;
             LogIndex match = LogIndex.Min(state.Durable, state.Verified);
             return state.HasLostEntries ? LogIndex.Min(match, state.Commit) : match;
         }
@@ -87,13 +85,12 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         if (isBeforeBase)
             matched = LogIndex.Max(matched, state.Log.Base);
         state.AdvanceVerified(matched);
-        LogIndex proven = Mutants.CommitBeyondMatch ? state.Log.Last : matched;
-        state.AdvanceCommit(LogIndex.Min(m.Commit, proven));
+        state.AdvanceCommit(LogIndex.Min(m.Commit, matched));
         // A probe is told no more than it has asked, so the leader sends entries next. If it was elected without what
         // is committed here, they show that; the usual acknowledgement would hide it.
         if (m.Entries.Count == 0 && !isBeforeBase && matched < LogIndex.Min(state.Commit, state.Durable))
             Acknowledge(matched);
-        else if (state.Durable >= matched || Mutants.FollowerAcksBeforeDurable)
+        else if (state.Durable >= matched)
             _ackDue = true;
     }
 
@@ -272,8 +269,6 @@ internal sealed class Follower(NodeState state, Campaign campaign)
         }
         if (contradicts)
             state.TruncateFrom(difference);
-        else if (Mutants.TruncateAlways && entries.Until <= state.Log.Last)
-            state.TruncateFrom(entries.Until);
         if (difference < entries.Until)
             state.AppendReceived(entries, difference);
         return true;

@@ -71,11 +71,10 @@ internal sealed class FollowerReads(NodeState state, ulong firstTicket)
         if (m.Ticket <= question.Granted || m.Ticket > question.Asked)
             return;
         // What came behind the question is not covered by its answer.
-        ulong until = Mutants.FollowerReadByOldAnswer ? question.Given : m.Ticket;
+        ulong until = m.Ticket;
         question.Granted = until;
         question.Asked = Math.Max(question.Asked, until);
-        LogIndex index = Mutants.FollowerReadBeforeApplied ? LogIndex.Zero : m.Index;
-        state.Effects.Reads.Add(new ReadGrant(m.Kind, until, index));
+        state.Effects.Reads.Add(new ReadGrant(m.Kind, until, m.Index));
         // The log equals that of this very leader up to Verified: so the answer spares the wait for its next message.
         state.NoteLeaderCommit(m.Index);
         state.AdvanceCommit(LogIndex.Min(m.Index, state.Verified));

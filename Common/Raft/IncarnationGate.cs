@@ -35,7 +35,7 @@ internal sealed class IncarnationGate(NodeState state)
             state.Refused++;
             return false;
         }
-        if (isSame || Mutants.IncarnationIgnored)
+        if (isSame)
             return true;
         bool mayBeNewer = message switch
         {

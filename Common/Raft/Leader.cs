@@ -69,8 +69,6 @@ internal sealed class Leader
         _state.Effects.OwnEntries.Add(new OwnEntry(_replication.TermStart, null));
         _membership.Start();
         _transfer.Reset();
-        if (Mutants.LeaderCountsItselfEarly)
-            CountMatches();
     }
 
     /// <summary>Lays the leadership down.</summary>
@@ -92,8 +90,7 @@ internal sealed class Leader
     /// <summary>One tick has passed.</summary>
     public void Tick()
     {
-        bool isSlow = SlowMutants.StepDownIgnoresPeers ? _state.Disk.IsStalled(_state.Now) : _pace.IsOwnDiskSlow;
-        if (isSlow && !SlowMutants.SlowLeaderStays)
+        if (_pace.IsOwnDiskSlow)
         {
             _state.Disk.TakeReport(_state.Now);
             _transfer.NameSuccessor();
@@ -113,20 +110,14 @@ internal sealed class Leader
     }
 
     /// <summary>Takes in commands.</summary>
-    public LogIndex Propose(int count)
-    {
-        LogIndex first = _state.AppendOwn((ulong)count);
-        if (Mutants.LeaderCountsItselfEarly)
-            CountMatches();
-        return first;
-    }
+    public LogIndex Propose(int count) => _state.AppendOwn((ulong)count);
 
     /// <inheritdoc cref="Membership.Propose"/>
     public ConfigurationProposal ProposeConfiguration(Configuration next) =>
         _transfer.IsUnderWay ? ConfigurationProposal.TransferUnderWay : _membership.Propose(next);
 
     /// <summary>Takes in a read.</summary>
-    public ulong Read(ReadKind kind) => _reads.Register(kind, _round);
+    public ulong Read(ReadKind kind) => _reads.Register(kind);
 
     /// <summary>The clock was read, behind all that was taken in so far.</summary>
     public void ClockRead() => _reads.ClockRead();
@@ -140,7 +131,7 @@ internal sealed class Leader
         if (_replication.Find(m.From) is not { } peer)
             return;
         if (peer.Incarnation == 0 || peer.Incarnation == m.FromIncarnation)
-            _reads.Register(m, _round);
+            _reads.Register(m);
         else
             _gate.Report(m.From);
     }
@@ -155,7 +146,7 @@ internal sealed class Leader
         if (peer is null)
             return;
         bool isOther = peer.Incarnation != 0 && peer.Incarnation != message.FromIncarnation;
-        if (isOther && !Mutants.IncarnationIgnored)
+        if (isOther)
         {
             _gate.Report(message.From);
             return;
@@ -184,7 +175,7 @@ internal sealed class Leader
                 break;
             case HeartbeatResponse { Round: > 0 } m:
                 _replication.OnHeartbeatResponse(peer, m);
-                peer.PromiseEndMicros = Math.Max(peer.PromiseEndMicros, _lease.EndOf(m, _state.NowMicros));
+                peer.PromiseEndMicros = Math.Max(peer.PromiseEndMicros, _lease.EndOf(m));
                 _watch.Answered(AnsweredRound(), _state.Now);
                 break;
         }
@@ -244,13 +235,10 @@ internal sealed class Leader
     /// </summary>
     private long LeaseEnd()
     {
-        if (_transfer.HasBegun && !Mutants.LeaseSurvivesTransfer)
+        if (_transfer.HasBegun)
             return 0;
         ulong own = (ulong)_lease.OwnEndMicros;
-        long end = (long)_replication.ReachedByQuorum(own, static p => (ulong)p.PromiseEndMicros);
-        if (end > 0 && SlowMutants.LeaseUsesRaisedTimeout)
-            end += (_state.Timeouts.Longer.Factor - 1) * _state.Options.LeaseMicros;
-        return end;
+        return (long)_replication.ReachedByQuorum(own, static p => (ulong)p.PromiseEndMicros);
     }
 
     /// <summary>Newest heartbeat round that a quorum has answered; 0 when none was.</summary>
@@ -277,25 +265,8 @@ internal sealed class Leader
     /// </remarks>
     private void CountMatches()
     {
-        LogIndex own = Mutants.LeaderCountsItselfEarly ? _state.Log.Last : _state.Durable;
-        var reached = new LogIndex(Mutants.LearnersCounted || Mutants.ObserversCounted
-            ? ReachedByTooMany(own.Value)
-            : _replication.ReachedByQuorum(own.Value, static p => p.Match.Value));
-        if (reached > _state.Commit && (_state.Log.TermAt(reached) == _state.Term || Mutants.CommitOldTerms))
+        var reached = new LogIndex(_replication.ReachedByQuorum(_state.Durable.Value, static p => p.Match.Value));
+        if (reached > _state.Commit && _state.Log.TermAt(reached) == _state.Term)
             _state.AdvanceCommit(reached);
-    }
-
-    // What the mutants reach that count learners or observers.
-    private ulong ReachedByTooMany(ulong own)
-    {
-        Span<ulong> matches = stackalloc ulong[2 * Configuration.MembersMax];
-        int counted = _replication.CollectMembers(
-            matches, own, static p => p.Match.Value, withLearners: Mutants.LearnersCounted);
-        foreach (Member member in _state.Configuration.Members)
-        {
-            if (Mutants.ObserversCounted && member.Kind == MemberKind.Observer)
-                matches[counted++] = own;
-        }
-        return Quorum.ReachedBy(matches[..counted], Quorum.Majority(_state.Configuration.Voters.Count));
     }
 }

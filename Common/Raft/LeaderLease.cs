@@ -35,14 +35,8 @@ internal sealed class LeaderLease(long leaseMicros)
 
     /// <summary>When the promise in a response ends, by the leader's clock; 0 when it makes none.</summary>
     /// <param name="response">The response to a round.</param>
-    /// <param name="nowMicros">The clock as it was read last.</param>
-    public long EndOf(HeartbeatResponse response, long nowMicros)
-    {
-        if (Mutants.LeaseFromReceipt)
-            _sentAtMicros[response.Round % RoundsKept] = nowMicros;
-        long promisedMicros = Mutants.LeaseByLeadersTimeout ? leaseMicros : response.LeaseMicros;
-        return EndMicros(response.Round, Math.Min(leaseMicros, promisedMicros));
-    }
+    public long EndOf(HeartbeatResponse response) =>
+        EndMicros(response.Round, Math.Min(leaseMicros, response.LeaseMicros));
 
     private long EndMicros(ulong round, long lengthMicros)
     {

@@ -20,16 +20,15 @@ internal sealed class LeaderReads(NodeState state)
 
     /// <summary>Takes in a read.</summary>
     /// <param name="kind">How it is to be answered for.</param>
-    /// <param name="round">The newest round so far.</param>
-    public ulong Register(ReadKind kind, ulong round) => kind switch
+    public ulong Register(ReadKind kind) => kind switch
     {
-        ReadKind.Index => _index.Register(round, state.Commit),
-        ReadKind.Lease => _lease.Register(round, state.Commit),
+        ReadKind.Index => _index.Register(),
+        ReadKind.Lease => _lease.Register(),
         _ => _log.Register(),
     };
 
     /// <summary>A member asks for what its own clients read.</summary>
-    public void Register(ReadIndexRequest m, ulong round)
+    public void Register(ReadIndexRequest m)
     {
         int at = _asked.FindIndex(a => a.From == m.From && a.Kind == m.Kind);
         // Asked again because an answer seems lost, while the question waits: it keeps its place.
@@ -37,7 +36,7 @@ internal sealed class LeaderReads(NodeState state)
             return;
         if (at >= 0)
             _asked.RemoveAt(at);
-        _asked.Add(new Asked(m.From, m.Kind, m.Ticket, Register(m.Kind, round)));
+        _asked.Add(new Asked(m.From, m.Kind, m.Ticket, Register(m.Kind)));
     }
 
     /// <summary>The clock was read.</summary>
@@ -125,18 +124,8 @@ internal sealed class ReadQueue(ReadKind kind)
     /// <summary>Whether any read waits.</summary>
     public bool HasWaiting => _given > _granted;
 
-    /// <summary>Takes in a read.</summary>
-    /// <param name="round">
-    /// The newest round so far; it was begun before the read, so it cannot serve it.
-    /// </param>
-    /// <param name="commit">Commit index now.</param>
-    public ulong Register(ulong round, LogIndex commit)
-    {
-        _given++;
-        if (Mutants.ReadByOldRound && round > 0)
-            RoundBegun(round, commit);
-        return _given;
-    }
+    /// <summary>Takes in a read. A round that was begun before the read cannot serve it.</summary>
+    public ulong Register() => ++_given;
 
     /// <summary>The clock was read: behind the reads taken in so far, so a lease that holds then is theirs.</summary>
     public void ClockRead() => _timed = _given;
@@ -159,13 +148,12 @@ internal sealed class ReadQueue(ReadKind kind)
     {
         grant = default;
         // A new leader does not know how far its predecessor committed before an entry of its own term is.
-        if (commit < termStart && !Mutants.ReadBeforeTermCommit)
+        if (commit < termStart)
             return false;
         bool any = false;
         while (_rounds.TryPeek(out var head) && head.Round <= answered)
         {
-            LogIndex least = Mutants.ReadBeforeTermCommit ? LogIndex.Zero : termStart;
-            grant = new ReadGrant(kind, head.Ticket, LogIndex.Max(head.Commit, least));
+            grant = new ReadGrant(kind, head.Ticket, LogIndex.Max(head.Commit, termStart));
             any = true;
             _granted = head.Ticket;
             _rounds.Dequeue();
@@ -179,7 +167,7 @@ internal sealed class ReadQueue(ReadKind kind)
     /// <param name="grant">Covers everything up to its ticket.</param>
     public bool TryGrantByLease(LogIndex termStart, LogIndex commit, out ReadGrant grant)
     {
-        ulong until = Mutants.LeaseNotCheckedAgain ? _given : _timed;
+        ulong until = _timed;
         grant = new ReadGrant(kind, until, commit);
         if (until <= _granted || commit < termStart)
             return false;

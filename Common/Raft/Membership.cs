@@ -22,7 +22,7 @@ internal sealed class Membership(NodeState state, Replication replication)
     {
         Check.That(!next.IsJoint, "joint configurations are made here");
         Configuration current = state.Configuration;
-        if ((!IsSettled || current.IsJoint) && !Mutants.OverlappingChanges)
+        if (!IsSettled || current.IsJoint)
             return ConfigurationProposal.ChangeInFlight;
         if (!IsAllowed(next))
             return ConfigurationProposal.NotAllowed;
@@ -42,7 +42,7 @@ internal sealed class Membership(NodeState state, Replication replication)
     /// </returns>
     public bool Advance()
     {
-        if (!_unsettled || (!IsSettled && !Mutants.JointLeftEarly))
+        if (!_unsettled || !IsSettled)
             return false;
         if (state.Configuration.IsJoint)
         {
@@ -121,8 +121,7 @@ internal sealed class Membership(NodeState state, Replication replication)
         if (peer.CatchUp.IsSteady && peer.CatchUp.IsWithin(steadyTicksMax, state.Now))
             return true;
         bool isQuick = peer.CatchUp.IsWithin((ulong)state.Options.ElectionTimeoutTicks, state.Now);
-        return (isQuick || SlowMutants.PromotionByCount)
-            && state.Log.Last - peer.Match <= state.Options.PromotionLagEntries;
+        return isQuick && state.Log.Last - peer.Match <= state.Options.PromotionLagEntries;
     }
 
     private void Activate(Configuration next)

@@ -45,7 +45,7 @@ internal sealed class NodeState
         // Of a log that lost a file, what is left may have been overwritten there: a leader says what is committed.
         LogIndex commit = found.HasLostEntries ? LogIndex.Zero : LogIndex.Min(found.Commit, Log.Last);
         Commit = LogIndex.Max(snapshot, commit);
-        HasLostEntries = recovered.HasLostEntries && !Mutants.LossIgnored;
+        HasLostEntries = recovered.HasLostEntries;
         if (HasLostEntries && !found.HasLostEntries)
             found = found.AfterLoss();
         Term = RecoveredTerm(recovered, found);
@@ -152,7 +152,7 @@ internal sealed class NodeState
     public bool HasTimedOut => Timer.HasExpired(CurrentTimeout);
 
     /// <summary>Whether an election waits for this node's disk. Another one would only queue more flushes.</summary>
-    public bool IsSavingVote => Saves.IsSavingVote && !SlowMutants.TimerRunsDuringSave;
+    public bool IsSavingVote => Saves.IsSavingVote;
 
     public void AdvanceTime()
     {
@@ -170,8 +170,6 @@ internal sealed class NodeState
         Check.That(term >= Term, "the term never falls");
         if (term > Term)
             EnterTerm(term, NodeId.None);
-        else if (Mutants.VoteClearedInSameTerm && (Role != Role.Follower || leader != Leader))
-            VotedFor = NodeId.None;
         bool redraw = Role != Role.Follower || leader != Leader;
         bool changed = Role != Role.Follower;
         Role = Role.Follower;
@@ -356,7 +354,7 @@ internal sealed class NodeState
         _saved = new HardState(Term, VotedFor, commit, HasLostEntries);
         Saves.Begin(isCommitOnly, Now);
         Effects.HardState = _saved;
-        Effects.SavesOnlyCommit = isCommitOnly && !SlowMutants.CommitSavesHoldResponses;
+        Effects.SavesOnlyCommit = isCommitOnly;
     }
 
     /// <summary>The hard states of a term are durable.</summary>

@@ -28,17 +28,12 @@ internal static class Quorum
     /// </summary>
     /// <param name="values">One value for each voter; sorted in place.</param>
     /// <remarks>Raft figure 2, rules for leaders: "a majority of matchIndex[i] ≥ N".</remarks>
-    public static ulong ReachedByMajority(Span<ulong> values) => ReachedBy(values, Majority(values.Length));
-
-    /// <summary>
-    /// Largest v such that <paramref name="count"/> values are ≥ v; 0 when there are fewer values.
-    /// </summary>
-    public static ulong ReachedBy(Span<ulong> values, int count)
+    public static ulong ReachedByMajority(Span<ulong> values)
     {
-        if (values.Length < count || values.Length == 0)
+        if (values.Length == 0)
             return 0;
         values.Sort();
-        return values[^count];
+        return values[^Majority(values.Length)];
     }
 
     /// <summary>How an election stands that has to be won in both halves of a joint configuration.</summary>

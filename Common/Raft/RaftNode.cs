@@ -493,7 +493,7 @@ public sealed class RaftNode
                 break;
             default:
                 // An acknowledgement of another term speaks of entries that may have been overwritten since.
-                if (_state.Role == Role.Leader && (message.Term == _state.Term || Mutants.StaleAcksCounted))
+                if (_state.Role == Role.Leader && message.Term == _state.Term)
                     _leader.OnAnswer(message);
                 break;
         }

@@ -96,7 +96,7 @@ internal sealed class Replication(NodeState state)
         values = values[..configuration.Voters.Count];
         Collect(values, configuration.IsTargetVoter(state.Self), own, static peer => peer.IsVoter, valueOf);
         ulong reached = Quorum.ReachedByMajority(values);
-        if (configuration.Previous is not { } previous || Mutants.JointByNewMajority)
+        if (configuration.Previous is not { } previous)
             return reached;
         Span<ulong> others = stackalloc ulong[Configuration.MembersMax];
         others = others[..previous.Voters.Count];
@@ -117,19 +117,6 @@ internal sealed class Replication(NodeState state)
             if (counts(peer))
                 values[count++] = valueOf(peer);
         }
-    }
-
-    /// <summary>Collects one value for each voter, and for each learner if those are wanted.</summary>
-    public int CollectMembers(Span<ulong> values, ulong own, Func<Progress, ulong> valueOf, bool withLearners)
-    {
-        int count = 0;
-        values[count++] = own;
-        foreach (Progress peer in _peers)
-        {
-            if (peer.IsVoter || withLearners)
-                values[count++] = valueOf(peer);
-        }
-        return count;
     }
 
     /// <summary>Has those told of the commit index who have not heard of it with entries.</summary>
@@ -179,7 +166,7 @@ internal sealed class Replication(NodeState state)
             place += other.Round >= m.Round ? 1 : 0;
         if (!peer.NoteRound(m.Round, place, m.LastIndex, state.Now))
             return;
-        LogIndex? expected = SlowMutants.ResendsWhatIsUnderWay ? peer.Next.Previous : peer.TakeExpected(m.Round);
+        LogIndex? expected = peer.TakeExpected(m.Round);
         if (expected is null || state.Now - peer.AdvancedAt < ResendTicks)
             return;
         if (peer.State == ProgressState.Probe)
@@ -234,8 +221,7 @@ internal sealed class Replication(NodeState state)
     private void SendHeartbeat(Progress peer, ulong round)
     {
         // Beyond Match the member's log may differ.
-        LogIndex proven = Mutants.CommitBeyondMatch ? state.Commit : peer.Match;
-        LogIndex commit = LogIndex.Min(state.Commit, proven);
+        LogIndex commit = LogIndex.Min(state.Commit, peer.Match);
         peer.CommitTold = LogIndex.Max(peer.CommitTold, commit);
         peer.SentHeartbeat(round);
         state.Send(
@@ -300,7 +286,7 @@ internal sealed class Replication(NodeState state)
             long room = isAtHand ? state.Options.WindowBytes - peer.Window.Bytes : DiskRoom(peer, readBytes);
             if (room <= 0)
                 break;
-            if (!isAtHand && !SlowMutants.LoopReadsOldLog && !state.Sizes.TryLoad(peer.Next))
+            if (!isAtHand && !state.Sizes.TryLoad(peer.Next))
                 break;
             long bytesMax = Math.Min(room, state.Options.MessageBytes);
             LogIndex until = state.Sizes.Fit(peer.Next, end, bytesMax, out long bytes);

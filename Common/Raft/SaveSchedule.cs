@@ -22,9 +22,7 @@ internal sealed class SaveSchedule(SplitMix random)
     public ulong IntervalTicks { get; private set; } = IntervalTicksMin;
 
     /// <summary>Whether a commit index that has moved is to be saved now.</summary>
-    public bool IsCommitDue(ulong now) => SlowMutants.CommitSavedEverySecond
-        ? now % IntervalTicksMin == 0
-        : !_isSaving && now - _endedAt >= IntervalTicks;
+    public bool IsCommitDue(ulong now) => !_isSaving && now - _endedAt >= IntervalTicks;
 
     /// <summary>A hard state goes to the disk.</summary>
     public void Begin(bool isCommitOnly, ulong now)

@@ -17,7 +17,7 @@ public sealed record SnapshotMark(LogIndex Index, Term Term, ConfigurationEntry 
     /// <summary>The same, of a snapshot of which only the term of the last entry is at hand.</summary>
     /// <param name="term">That term.</param>
     /// <param name="there">Term of the log's entry there.</param>
-    internal static bool IsContinuedBy(Term term, Term? there) => there == term || Mutants.SnapshotKeepsSuffix;
+    internal static bool IsContinuedBy(Term term, Term? there) => there == term;
 }
 
 /// <summary>What a snapshot that was fetched is worth to a node.</summary>

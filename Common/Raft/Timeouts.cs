@@ -43,7 +43,7 @@ internal sealed class Timeouts(RaftOptions options)
         if (ticks < Contact.Ticks)
             return;
         ulong stallTicks = StallTimeouts * (ulong)options.ElectionTimeoutTicks;
-        if (ticks < stallTicks + TravelTicksMax(bytes) || SlowMutants.OutagesRaiseTimeouts)
+        if (ticks < stallTicks + TravelTicksMax(bytes))
             Contact.Raise();
     }
 
@@ -58,7 +58,7 @@ internal sealed class Timeouts(RaftOptions options)
     /// <param name="bytes">Size of the largest message that it has under way.</param>
     public void QuorumLost(long bytes)
     {
-        if (Contact.Factor == 1 || TravelTicksMax(bytes) > Contact.Ticks || SlowMutants.OutagesRaiseTimeouts)
+        if (Contact.Factor == 1 || TravelTicksMax(bytes) > Contact.Ticks)
             Contact.Raise();
     }
 

@@ -187,14 +187,13 @@ internal sealed class GroupConnection(
     }
 
     // Reading stops at a commit that waits behind a heartbeat, so the end of the stream may be read much later.
-    private bool HasClientClosed() =>
-        closed.IsCancellationRequested || (IsSocketClosed() && !KafkaClientMutants.UnreadRequestsHideCloses);
+    private bool HasClientClosed() => closed.IsCancellationRequested || IsSocketClosed();
 
     // A fence is a position in the log. If the log were idle, a client's new connection would get the same one as its
     // last, whose late commits could then set an offset back. So it first writes a step that removes nobody.
     private async ValueTask<bool> TryPassEarlierFencesAsync(KafkaSession session)
     {
-        if (session.HasWritten || KafkaClientMutants.IdleLogsRepeatFences)
+        if (session.HasWritten)
             return true;
         KafkaGroupReply reply = await _membership.LeaveAsync(session.Group, [], stop).ConfigureAwait(false);
         session.HasWritten = reply.Error != Error.CoordinatorNotAvailable;
@@ -268,8 +267,7 @@ internal sealed class GroupConnection(
         }
         // A client may close its connection without waiting for its last commit.
         await _commits.CommitAsync(session, partitions, stop).ConfigureAwait(false);
-        IsBroken = !KafkaClientMutants.ConnectionsOutliveFailures
-            && partitions.Any(one => one.Error is Error.CoordinatorNotAvailable or Error.CoordinatorLoadInProgress);
+        IsBroken = partitions.Any(one => one.Error is Error.CoordinatorNotAvailable or Error.CoordinatorLoadInProgress);
     }
 
     private sealed record WaitingCommit(

@@ -44,17 +44,15 @@ internal static class HeartbeatRules
         };
         bool isSame = stored is not null && asked.Names.Equals(stored.Names) && asked.Pattern == stored.Pattern
             && asked.Assignor == stored.Assignor;
-        return isSame && !GroupProtocolMutants.FullHeartbeatsWrite ? null : asked;
+        return isSame ? null : asked;
     }
 
     /// <summary>The revoked partitions that a request no longer lists; null if there are none.</summary>
     public static KafkaAssignment? ReleasedBy(ConsumerGroupHeartbeatRequest request, KafkaAssignment? revoked)
     {
-        if (revoked is not { Topics.Count: > 0 }
-            || (request.TopicPartitions is null && !GroupProtocolMutants.MissingListsRelease))
+        if (revoked is not { Topics.Count: > 0 } || request.TopicPartitions is null)
             return null;
-        ILookup<Guid, int[]> listed =
-            (request.TopicPartitions ?? []).ToLookup(one => one.TopicId, one => one.Partitions);
+        ILookup<Guid, int[]> listed = request.TopicPartitions.ToLookup(one => one.TopicId, one => one.Partitions);
         var released = new KafkaAssignment();
         foreach (KafkaPartitionSet set in revoked.Topics)
         {

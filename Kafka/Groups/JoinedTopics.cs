@@ -97,7 +97,7 @@ internal sealed class JoinedTopics
 
     /// <summary>Whether the name of a topic meant another one at the join.</summary>
     public bool IsReplacedBy(TopicInfo? topic) =>
-        topic is not null && EntryOf(topic.Name).Files != 0 && !Has(topic) && !KafkaClientMutants.MembersOutliveTopics;
+        topic is not null && EntryOf(topic.Name).Files != 0 && !Has(topic);
 
     /// <summary>Whether the member has joined with exactly this topic.</summary>
     public bool Has(TopicInfo topic) =>

@@ -85,12 +85,12 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
                 Caller = session.Caller,
                 Fence = fence,
             };
-            ulong groupFence = KafkaGroupMutants.FencesNotRaised ? 0 : Math.Min(reply.Groups[0].Fence, fence);
+            ulong groupFence = Math.Min(reply.Groups[0].Fence, fence);
             ulong leastFence = Math.Max(groupFence, session.FirstFence);
             bool isChecked =
                 await ForEachTopicAsync(partitions, one => StoreAsync(commit, leastFence, session, one, cancellation))
                     .ConfigureAwait(false);
-            if (isChecked || KafkaGroupMutants.RemoteCommitsCheckedOnce)
+            if (isChecked)
                 return;
             (reply, _) = await store.AskAsync(check, cancellation).ConfigureAwait(false);
         }
@@ -147,7 +147,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     // An offset is written once more after the group's fence has risen, and on a new connection. Otherwise a delayed
     // commit of its former owner or connection could replace it.
     private bool IsStored(KafkaCommit commit, ConsumerInfo? consumer, ulong leastFence) =>
-        consumer is not null && _idleGroups.IsFresh(consumer) && !KafkaGroupMutants.UnchangedCommitsWritten
+        consumer is not null && _idleGroups.IsFresh(consumer)
         && commit.Offsets.All(offset => consumer.Positions[(int)offset.Partition] is var position
             && !position.Held && position.Kafka?.Fence >= leastFence && OffsetOf(position).Equals(offset));
 
@@ -207,6 +207,5 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     }
 
     private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>
-        store.FindTopicAsync(
-            topic, group, KafkaGroupMutants.StaleOffsetsRead ? ReadMode.Stale : ReadMode.Index, cancellation);
+        store.FindTopicAsync(topic, group, ReadMode.Index, cancellation);
 }

@@ -17,7 +17,7 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Func<bool>?
     public bool IsMember => caller.Id.Length > 0;
 
     /// <summary>Whether the client has gone, and may have sent later commits elsewhere.</summary>
-    public bool IsAbandoned => hasClosed?.Invoke() == true && !KafkaClientMutants.AbandonedCommitsStored;
+    public bool IsAbandoned => hasClosed?.Invoke() == true;
 
     /// <summary>Whether this connection has written to the log for the caller, as a join does.</summary>
     public bool HasWritten { get; set; }
@@ -54,14 +54,14 @@ internal sealed class KafkaSession(string group, KafkaCaller caller, Func<bool>?
     public ulong? FenceAt(ulong version)
     {
         NoteCheck(version);
-        return !IsMember || KafkaClientMutants.FencesFollowChecks ? version : _fence ?? JoinFence;
+        return IsMember ? _fence ?? JoinFence : version;
     }
 
     /// <summary>The state at a version has accepted the caller.</summary>
     public void NoteCheck(ulong version)
     {
         // If the client has gone, its next connection may have been checked already.
-        if (_fence is null && (!IsAbandoned || KafkaClientMutants.AbandonedFencesRise))
+        if (_fence is null && !IsAbandoned)
             _fence = version;
     }
 }

@@ -144,7 +144,7 @@ internal sealed class MemberHeartbeats(
     private bool NeedsBeat(Request request)
     {
         // A delayed BEAT for an earlier try of this request must fail once the member has learned its epoch.
-        bool hasMissedEpoch = request.MemberEpoch != _member!.Epoch && !GroupProtocolMutants.MissedEpochsWriteNothing;
+        bool hasMissedEpoch = request.MemberEpoch != _member!.Epoch;
         bool hasNewTimeout = request.RebalanceTimeoutMs >= 0 && request.RebalanceTimeoutMs != _member.RebalanceMs;
         return hasMissedEpoch || hasNewTimeout || _assignment!.HasFreeTarget;
     }
@@ -188,7 +188,7 @@ internal sealed class MemberHeartbeats(
         int epoch = KafkaGroupRequests.ReplyOf(result).Generation;
         KafkaAssignment revoked = _assignment?.Revoked ?? new KafkaAssignment();
         outcome = await AskAsync(new KafkaCaller(step.Caller) { Generation = epoch }).ConfigureAwait(false);
-        if (outcome.Error != KafkaError.None || GroupProtocolMutants.RevokedGrantsKept)
+        if (outcome.Error != KafkaError.None)
             return outcome;
         // A plan may have revoked a partition that the client does not have, and would therefore never report.
         return _assignment!.Revoked.Flatten().Except(revoked.Flatten()).Any() ? Overtaken : default;

@@ -15,9 +15,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
     {
         if (group.ProtocolType != ConsumerSubscription.ProtocolType)
             return null;
-        HashSet<string> subscribed = GroupProtocolMutants.SubscribedOffsetsDeleted
-            ? []
-            : [.. group.Subscriptions.SelectMany(subscription => subscription.Topics).Select(topic => topic.Name)];
+        HashSet<string> subscribed =
+            [.. group.Subscriptions.SelectMany(subscription => subscription.Topics).Select(topic => topic.Name)];
         foreach (KafkaProtocol protocol in group.Members.SelectMany(member => member.Protocols))
         {
             if (ConsumerSubscription.TopicsOf(protocol.Metadata.Memory) is not { } names)

@@ -108,9 +108,8 @@ internal sealed class SubscriptionResolver(
     private async Task<Resolution> LookUpAsync(
         KafkaSubscription subscription, JoinedTopics before, HashSet<string> names, bool isRequest)
     {
-        ReadMode reads = GroupProtocolMutants.StaleTopicsCount ? ReadMode.Stale : ReadMode.Index;
         (Dictionary<string, TopicInfo> present, bool isComplete) =
-            await store.FindTopicsAsync(names, group, reads, stop).ConfigureAwait(false);
+            await store.FindTopicsAsync(names, group, ReadMode.Index, stop).ConfigureAwait(false);
         HashSet<string> named = [.. subscription.Names];
         foreach (TopicInfo taken in present.Values.Where(topic => SubscribedTopics.IsTaken(topic, group)).ToArray())
         {

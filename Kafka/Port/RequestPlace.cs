@@ -8,6 +8,5 @@ namespace Chorus.Kafka.Port;
 internal readonly record struct RequestPlace(long Number, long Answered)
 {
     /// <summary>Whether the client may have had the response to an earlier request when it sent this one.</summary>
-    public bool FollowsResponseTo(RequestPlace earlier) =>
-        Answered >= earlier.Number || TransactionMutants.CopiesCountAsRetries;
+    public bool FollowsResponseTo(RequestPlace earlier) => Answered >= earlier.Number;
 }

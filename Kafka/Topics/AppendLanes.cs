@@ -13,13 +13,9 @@ namespace Chorus.Kafka.Topics;
 internal sealed class AppendLanes
 {
     // Less than a client has in flight, so that it has the next command's batches ready when one ends.
-#if CHORUS_SIMULATION
-    private const int SharedBytesMax = 64;
-#else
-    private const int SharedBytesMax = 1 << 20;
-#endif
+    private static int SharedBytesMax => ScaledLimits.Current.SharedAppendBytesMax;
 
-    private const int BacklogBytesMin = SharedBytesMax / 2;
+    private static int BacklogBytesMin => SharedBytesMax / 2;
 
     // The commands of more lanes overlap anyway, and each window takes an entry in the table of producers.
     private const int WindowLanesMax = 2;
@@ -41,8 +37,7 @@ internal sealed class AppendLanes
 
     // Not "out of order": librdkafka would begin a new epoch, and repeat in it batches that may be stored already.
     private static Appended Behind => new(new(
-        KafkaClientMutants.FollowersOutOfOrder ? KafkaError.OutOfOrderSequenceNumber : KafkaError.NotEnoughReplicas,
-        "an earlier batch has failed, and must be sent again first"));
+        KafkaError.NotEnoughReplicas, "an earlier batch has failed, and must be sent again first"));
 
     /// <summary>Queues a batch, and disposes of its messages when they are no longer needed.</summary>
     public Task<Appended> AppendAsync(AppendStore store, Lane lane, ProducedBatch batch)
@@ -175,11 +170,11 @@ internal sealed class AppendLanes
         if (!isLost && check.Verdict != Verdict.Appended)
             return AppendStore.ResultOf(check);
         // Java's producer may still have an earlier batch under way to another broker, but retries only its oldest.
-        if (isLost && !_order.IsRetry(lane, batch.Header) && !KafkaClientMutants.FirstAttemptsResume)
+        if (isLost && !_order.IsRetry(lane, batch.Header))
             return Unconfirmed;
         Appended[] results = await store.AppendAsync(Kind.Append, lane, [batch], isLost).ConfigureAwait(false);
         // Tried second, because it needs command version 5.
-        if (isLost && IsOutOfOrder(results[0]) && !KafkaClientMutants.ProducersNeverResume)
+        if (isLost && IsOutOfOrder(results[0]))
             results = await store.AppendAsync(Kind.Resume, lane, [batch], keepsMessages: false).ConfigureAwait(false);
         if (!IsOutOfOrder(results[0]))
             return results[0];

@@ -1,4 +1,5 @@
 using Chorus.Common.Client;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Kafka.Topics;
 
@@ -12,18 +13,10 @@ namespace Chorus.Kafka.Topics;
 internal sealed class AppendRounds(ICommandClient store, TimeProvider time) : ICommandClient
 {
     /// <summary>So many bytes wait for no other round, since the disks should write while more is sent.</summary>
-#if CHORUS_SIMULATION
-    public const int RoundBytes = 256;
-#else
-    public const int RoundBytes = 256 << 10;
-#endif
+    public static int RoundBytes => ScaledLimits.Current.AppendRoundBytes;
 
     /// <summary>A command of this length joins no round: its producer fills its batches, so it has a backlog.</summary>
-#if CHORUS_SIMULATION
-    public const int LargeBytes = 192;
-#else
-    public const int LargeBytes = 12 << 10;
-#endif
+    public static int LargeBytes => ScaledLimits.Current.LargeAppendBytes;
 
     /// <summary>How long commands and results wait for a round, whose replicas may be distant or down.</summary>
     public static readonly TimeSpan WaitMax = TimeSpan.FromMilliseconds(10);

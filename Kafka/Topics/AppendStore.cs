@@ -28,8 +28,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
 
     // Clients report the batch as failed, and go on in a new epoch. UNKNOWN_PRODUCER_ID would stop librdkafka for good
     // if it has retried the batch, and Java's producer would repeat the batch unnoticed.
-    private static KafkaError CannotGoOn =>
-        KafkaClientMutants.RefusalsStopProducers ? KafkaError.UnknownProducerId : KafkaError.InvalidProducerEpoch;
+    private static KafkaError CannotGoOn => KafkaError.InvalidProducerEpoch;
 
     /// <summary>Whether there is memory to keep batches beside the commands that copy them.</summary>
     public bool HasSpareMemory => budget.UsedBytes <= budget.BytesMax / 2;
@@ -183,8 +182,6 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
 
     private bool MayBeLateRetry(ProducedBatch batch)
     {
-        if (KafkaClientMutants.YoungBatchesRefused || KafkaClientMutants.LateRetriesResume)
-            return KafkaClientMutants.YoungBatchesRefused;
         long nowMs = time.GetUtcNow().ToUnixTimeMilliseconds();
         long newestMs = 0;
         foreach (ReadOnlyMemory<byte> part in batch.Expand())

@@ -85,7 +85,7 @@ internal sealed class AppendWindow(AppendStore store, Lane lane, KafkaBatch? own
 
     private ProducedBatch WithProducer(WaitingBatch waiting)
     {
-        if (own is null || TopicMutants.AppendsOvertake)
+        if (own is null)
             return waiting.Batch;
         var header = new KafkaBatch(own) { Count = waiting.Header.Count, Sequence = _ownSequence };
         _ownSequence = ProducerOrder.SequenceAfter(header);

@@ -162,7 +162,7 @@ internal sealed class BatchStager(StageStore store)
 
     private bool IsBehindRefusal(BatchArrival arrival, TransactionReply? reply)
     {
-        if (_refusal is null || TransactionMutants.FollowersOfRefusalsRetried)
+        if (_refusal is null)
             return false;
         if (!ProducerOrder.ShareEpoch(_refusal.Arrival.Batch, arrival.Batch))
             return false;

@@ -31,7 +31,7 @@ internal sealed class FetchPositions
     /// <summary>Whether a client must learn the topic's epoch first. It then asks where its own has ended.</summary>
     public bool IsFenced(TopicInfo topic, int epoch, long nowMs)
     {
-        if (!KafkaEpochs.IsEarlier(epoch, topic) || KafkaClientMutants.EarlierEpochsServed)
+        if (!KafkaEpochs.IsEarlier(epoch, topic))
             return false;
         if (_refusals.Count >= EntriesMax)
             _refusals.Clear();

@@ -27,10 +27,10 @@ internal static class KafkaEpochs
     /// <summary>The time in the log from which on a client of an earlier epoch has read no message.</summary>
     public static long EndMicrosOf(int epoch, TopicInfo topic)
     {
-        if (epoch < At(topic.Files) && !KafkaClientMutants.EpochsOutliveTopics)
+        if (epoch < At(topic.Files))
             return 0;
         // More partitions may have given the topic yet another id since.
-        if (epoch < At((ulong)topic.RestoredMicros) && !KafkaClientMutants.GrowthHidesRestores)
+        if (epoch < At((ulong)topic.RestoredMicros))
             return topic.RestoredMicros;
         return (long)topic.Id;
     }

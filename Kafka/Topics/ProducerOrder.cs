@@ -33,10 +33,10 @@ internal sealed class ProducerOrder
     /// <summary>Whether no earlier batch can be missing, so that the store need not be asked first.</summary>
     public bool IsNext(Lane lane, KafkaBatch batch)
     {
-        if (batch.Producer == 0 || KafkaClientMutants.BatchesUnchecked)
+        if (batch.Producer == 0)
             return true;
         if (batch.Sequence == 0)
-            return !IsRetry(lane, batch) || KafkaClientMutants.FirstBatchesUnchecked;
+            return !IsRetry(lane, batch);
         return Find(lane, batch).Stored is { } stored && AreAdjacent(stored, batch);
     }
 
@@ -55,8 +55,6 @@ internal sealed class ProducerOrder
     public void Note(Lane lane, KafkaBatch batch, bool isStored)
     {
         if (batch.Producer == 0)
-            return;
-        if (KafkaClientMutants.FailuresAwaitedForEver && !isStored && IsBehindFailure(lane, batch))
             return;
         lock (_progress)
         {

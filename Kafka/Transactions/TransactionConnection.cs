@@ -144,7 +144,8 @@ internal sealed class TransactionConnection(
             Answer found = await ReadAsync(id, new TransactionQuery()).ConfigureAwait(false);
             if (found.Reply is not { Verdict: Verdict.Ok, Producer: var present })
                 return found;
-            if (hasClientClosed() && !TransactionMutants.AbandonedInitsFence)
+            // A client that has given up may have got its epoch elsewhere by now, and this request would fence it.
+            if (hasClientClosed())
                 return new(new KafkaOutcome(KafkaError.CoordinatorNotAvailable));
             var step = new KafkaTransactionStep { Kind = Kind.Init, Producer = present, TimeoutMs = timeoutMs };
             Answer answer = await WriteAsync(id, step).ConfigureAwait(false);
@@ -157,7 +158,7 @@ internal sealed class TransactionConnection(
     // or has lost it and retried with success.
     private async ValueTask<KafkaOutcome> CheckWholeAsync(TransactionalProducer producer)
     {
-        if (stager.TransactionAtLimit == 0 || TransactionMutants.RefusedTransactionsCommit)
+        if (stager.TransactionAtLimit == 0)
             return default;
         Answer found = await FindAsync(producer).ConfigureAwait(false);
         if (found.Outcome.Error != KafkaError.None)

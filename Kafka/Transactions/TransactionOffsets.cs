@@ -29,7 +29,7 @@ internal sealed class TransactionOffsets(IKafkaGroupStore store)
         if (!isComplete)
             return Error.CoordinatorNotAvailable;
         JoinedTopics joined = _session.Topics ?? JoinedTopics.None;
-        if (topics.Values.Any(joined.IsReplacedBy) && !TransactionMutants.OffsetsReachSuccessors)
+        if (topics.Values.Any(joined.IsReplacedBy))
         {
             Error error = await _subscribed.RestartAsync(_session, CancellationToken.None).ConfigureAwait(false);
             return error == Error.StaleMemberEpoch ? Error.IllegalGeneration : error;

@@ -25,12 +25,6 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
     /// <summary>How feeds are treated.</summary>
     public FeedRules Feed { get; set; } = new();
 
-    /// <summary>
-    /// Whether who dials again is somebody else to the one who is dialled, as over ZeroMQ. In the runs of old seeds it
-    /// is not.
-    /// </summary>
-    public bool RenamesConnections { get; init; }
-
     /// <summary>Messages given to the network.</summary>
     public long Sent { get; private set; }
 

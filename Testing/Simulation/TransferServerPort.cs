@@ -35,7 +35,7 @@ internal sealed class TransferServerPort(SimulatedNetwork network, SeededRandom 
         long number = BinaryPrimitives.ReadInt64LittleEndian(connection.Identity);
         if (!_receivers.TryGetValue(number, out (Connection Connection, ClientConnection Name) receiver)
             || receiver.Connection.CountBack >= OnTheWayMax
-            || (network.RenamesConnections && receiver.Name != connection))
+            || receiver.Name != connection)
         {
             return false;
         }

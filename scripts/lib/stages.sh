@@ -8,6 +8,15 @@ export DOTNET_TieredPGO=${DOTNET_TieredPGO:-0} DOTNET_gcServer=${DOTNET_gcServer
 logs=$root/artifacts/logs
 mkdir -p "$logs"
 
+# Methods are optimized only after 100 ms in which no new one was called, which a busy compiler or test runner rarely
+# has. These settings count calls from the start, and optimize fewer methods (the numbers are hexadecimal).
+jit_settings=(DOTNET_TC_CallCountingDelayMs=0 DOTNET_TC_CallCountThreshold=400)
+compiler_settings=("${jit_settings[@]}" DOTNET_GCgen0size=10000000 DOTNET_gcConcurrent=0 DOTNET_EnableWriteXorExecute=0)
+
+# build_project PROJECT [ARGUMENT...]: prints only warnings and errors. All scripts build with the same settings, because
+# the first build starts the compiler's server for the later ones.
+build_project() { env "${compiler_settings[@]}" dotnet build "$@" -c Release -v quiet -consoleLoggerParameters:NoSummary; }
+
 # now_ms: milliseconds, for differences only.
 now_ms() { date +%s%3N 2>/dev/null | grep -E '^[0-9]+$' || echo "$(date +%s)000"; }
 

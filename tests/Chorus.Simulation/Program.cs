@@ -1,4 +1,5 @@
 using Chorus.Simulation.Commands;
+using Chorus.Simulation.Mutation;
 
 if (Arguments.Parse(args, out string error) is not { } arguments)
 {
@@ -7,5 +8,7 @@ if (Arguments.Parse(args, out string error) is not { } arguments)
 }
 if (arguments.History is { } history)
     return HistoryCheck.Run(history, Console.Out);
-return arguments.ChooseSeeds().Max(seeds =>
-    arguments.Mutant == "all" ? MutantHunt.Run(arguments, seeds) : new Sweep(arguments, seeds, Console.Out).Run());
+if (arguments.Mutants is not null)
+    return MutantHunt.Run(arguments, Console.Out);
+SeedRange seeds = arguments.ChooseSeeds();
+return arguments.ChooseScenarios().Max(scenario => new Sweep(arguments, scenario, seeds, Console.Out).Run());

@@ -23,7 +23,6 @@ internal sealed class SimulatedRun
     // Longer than a member waits for a dead leader's answer to what it has passed on.
     private const long ServiceMicros = 15_000_000;
 
-    private readonly ulong _seed;
     private readonly SimulationContext _context;
     private readonly Cluster _cluster;
     private readonly Operator _operator;
@@ -39,60 +38,56 @@ internal sealed class SimulatedRun
     private readonly ArchiveWorkload? _archives;
     private readonly TimerWorkload? _timers;
 
-    private SimulatedRun(ulong seed, SimulationOptions options)
+    private SimulatedRun(RunId id, SimulationOptions options)
     {
-        _seed = seed;
-        _context = new SimulationContext(seed, options.Live);
+        _context = new SimulationContext(id, options.Live);
         _cluster = new Cluster(_context);
         _operator = new Operator(_cluster);
         _loggerOperator = new LoggerOperator(_cluster);
-        if (Plan.KindOf(seed) == RunKind.Slow)
+        if (id.Kind == RunKind.Slow)
         {
             _slow = new SlowScenario(_cluster, _operator, _loggerOperator);
             return;
         }
-        if (Plan.KindOf(seed) == RunKind.Health)
+        if (id.Kind == RunKind.Health)
         {
             _health = new HealthScenario(_cluster, _operator, _loggerOperator);
             return;
         }
-        _mix = new FaultMix(
-            _context.Random.Fork(), _context.Plan.ElectionMicros, options.BitFlips, _cluster.Observers.Count > 0);
+        _mix = new FaultMix(id, _context.Plan.ElectionMicros, options.BitFlips, _cluster.Observers.Count > 0);
         _nemesis = new Nemesis(_cluster, _operator, _loggerOperator, _mix);
-        if (seed > Plan.LastOldSeed)
-            _links = new LinkFaults(_cluster, _operator, seed);
+        _links = new LinkFaults(_cluster, _operator);
         if (_context.Plan.HasLateVoter)
-            _lateVoter = new LateVoter(_cluster, _operator, seed);
-        if (seed % Plan.LastUnshardedSeed > Plan.LastSeedWithoutOddStarts)
-            _oddStarts = new OddStarts(_cluster, seed);
+            _lateVoter = new LateVoter(_cluster, _operator);
+        _oddStarts = new OddStarts(_cluster);
         if (_context.Topics is not null)
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
-        if (_context.Topics is not null && seed % 2 == 1)
+        if (_context.Topics is not null && id.Has("archives", 0.5))
             _archives = new ArchiveWorkload(_cluster);
-        if (Plan.KindOf(seed) == RunKind.Timers)
+        if (id.Kind == RunKind.Timers)
             _timers = new TimerWorkload(_cluster, _operator, TidyAndPass);
     }
 
     /// <summary>Runs a seed.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
-        if (Plan.KindOf(seed) is RunKind.Bucket or RunKind.History)
-            return Buckets.BucketScenario.Run(seed, options);
-        if (Plan.KindOf(seed) == RunKind.KafkaClients)
-            return KafkaClients.KafkaClientRun.Run(seed, options);
-        if (Plan.KindOf(seed) == RunKind.Transactions)
-            return Transactions.TransactionRun.Run(seed, options);
-        if (Plan.KindOf(seed) == RunKind.GroupProtocol)
-            return GroupProtocol.GroupProtocolRun.Run(seed, options);
-        if (Plan.KindOf(seed) is not (
+        if (id.Kind is RunKind.Bucket or RunKind.History)
+            return Buckets.BucketScenario.Run(id, options);
+        if (id.Kind == RunKind.KafkaClients)
+            return KafkaClients.KafkaClientRun.Run(id, options);
+        if (id.Kind == RunKind.Transactions)
+            return Transactions.TransactionRun.Run(id, options);
+        if (id.Kind == RunKind.GroupProtocol)
+            return GroupProtocol.GroupProtocolRun.Run(id, options);
+        if (id.Kind is not (
             RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction
             or RunKind.Timers))
-            return Shards.ShardedRun.Run(seed, options);
-        SimulatedRun simulation = new(seed, options);
+            return Shards.ShardedRun.Run(id, options);
+        SimulatedRun simulation = new(id, options);
         string? failure = null;
         try
         {
-            options.Live?.WriteLine($"seed {seed}: {simulation.Setting}");
+            options.Live?.WriteLine($"seed {id.Seed}: {simulation.Setting}");
             simulation.RunAll();
         }
         catch (Violation violation)
@@ -260,7 +255,7 @@ internal sealed class SimulatedRun
     }
 
     private SimulationResult Result(string? failure) => new(
-        _seed,
+        _context.Run,
         failure,
         _context.Trace.Hash,
         new RunSummary(

@@ -1,17 +1,18 @@
 using System.Globalization;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
 
 namespace Chorus.Simulation;
 
 /// <summary>How a seed ended.</summary>
-/// <param name="Seed">The seed.</param>
+/// <param name="Run">The scenario and the seed.</param>
 /// <param name="Failure">Null, or the violated invariant and how.</param>
 /// <param name="TraceHash">Hash over everything that happened: the same for every run of the seed.</param>
 /// <param name="Summary">What the run was like.</param>
 /// <param name="Tail">The last lines before a failure.</param>
 /// <param name="Situations">What has occurred.</param>
 internal sealed record SimulationResult(
-    ulong Seed, string? Failure, ulong TraceHash, RunSummary Summary, IReadOnlyList<string> Tail,
+    RunId Run, string? Failure, ulong TraceHash, RunSummary Summary, IReadOnlyList<string> Tail,
     Situations Situations)
 {
     public bool IsClean => Failure is null;

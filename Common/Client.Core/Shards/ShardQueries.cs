@@ -96,7 +96,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
     private static KvEntries? FirstWith(List<KvEntries> pages, int slot) => pages.Find(page => Covers(page, slot));
 
     private static bool AreComplete(List<KvEntries> pages, int[] slots) =>
-        ShardMutants.ListingsUnchecked || slots.All(slot => FirstWith(pages, slot) is not null);
+        slots.All(slot => FirstWith(pages, slot) is not null);
 
     private async ValueTask<ClientResult> ReadManyAsync(KvCommand query, ShardCall call)
     {

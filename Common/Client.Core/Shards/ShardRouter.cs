@@ -120,7 +120,7 @@ internal sealed class ShardRouter
         if (route is null)
             return result.NeedsRoute ? Next.Later : Next.End;
         // Not applied: the group was not reached, perhaps because it has left.
-        if (result.Code == Code.NotLeader || (ShardMutants.UnansweredWritesRerouted && result.IsOutcomeUnknown))
+        if (result.Code == Code.NotLeader)
             return Next.Later;
         // The group may have been restored under another cluster id.
         if (result.Code is Code.Refused or Code.OutcomeUnknown or Code.Overloaded

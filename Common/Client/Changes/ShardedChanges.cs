@@ -116,7 +116,7 @@ internal sealed class ShardedChanges(FeedCursor start)
     private bool MustWait(in Arrival arrival)
     {
         if (arrival.Layout is null || arrival.Record.Step is not { Kind: Kind.Serve, Release: { } release }
-            || Layout!.Find(release.ClusterId) is null || ShardMutants.WatchesDoNotWait)
+            || Layout!.Find(release.ClusterId) is null)
             return false;
         return !(Find(new Guid(release.ClusterId.Span))?.Taken.Index.Value >= release.Index);
     }

@@ -119,7 +119,7 @@ internal static class ReplicaFindings
                 $"writes are refused: {cause}",
                 "Make room on the disk, or enlarge it; writes resume without a restart");
         }
-        if (status.CommitsHang && !HealthMutants.HangingCommitsUnreported)
+        if (status.CommitsHang)
         {
             yield return FindingCatalogue.CommitsHang.Of(
                 "writes wait, and none has been committed for over 10 s",
@@ -220,8 +220,6 @@ internal static class ReplicaFindings
         const string Caution = "Restart no other voter meanwhile";
         string id = member.Member.Id;
         FindingKind kind = FindingCatalogue.VoterNotReplicating;
-        if (HealthMutants.SilentVotersUnreported)
-            return null;
         if (progress.UnheardMicros >= UnheardMicrosMax)
         {
             return kind.At(

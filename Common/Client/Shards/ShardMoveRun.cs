@@ -81,8 +81,6 @@ internal sealed class ShardMoveRun(ShardCalls calls, ShardMoverOptions options, 
         (ulong pieces, ulong changedBytes, long checkedMs) = (0, 0, calls.NowMs);
         while (true)
         {
-            if (release is not null && query.Cursor is not null && ShardMutants.ServedBeforeLastChanges)
-                return release;
             long beganMs = calls.NowMs;
             ShardPiece piece = await calls.ExportAsync(_source, query).ConfigureAwait(false);
             query.Cursor = piece.Next;

@@ -86,7 +86,7 @@ internal sealed partial class ShardMover(IShardNetwork network, ShardMoverOption
                 if (planner.Map.Move is not { } current || current.Number != move.Number
                     || (current.Decided && planner.Map.Obstacle == obstacle))
                     return false;
-                if (current.Decided && !ShardMutants.DecidedMovesGivenUp)
+                if (current.Decided)
                     planner.Map.Obstacle = obstacle;
                 else
                     planner.GiveUp(obstacle);

@@ -98,14 +98,13 @@ public sealed class FeedPublisher
     public bool Work(RecordLog log, LogIndex commit, Term term, FeedRole role, long nowMicros)
     {
         bool worked = TakeSubscriptions();
-        LogIndex end = Mutants.FeedPublishesOnAppend ? log.LastIndex : commit;
         bool isHeartbeatDue = nowMicros >= _heartbeatMicros;
         if (_subscriptions.WantsNoDelay)
             _paceMicros = nowMicros;
         // Whoever hears a heartbeat may count on everything that the one before it knew having been published.
         if (nowMicros >= _paceMicros || isHeartbeatDue)
         {
-            worked |= Publish(log, end, commit, term, role, nowMicros);
+            worked |= Publish(log, commit, term, role, nowMicros);
             _keys.Work(log, _position, commit, term, role, nowMicros);
         }
         if (isHeartbeatDue)
@@ -113,7 +112,7 @@ public sealed class FeedPublisher
             _heartbeatMicros = nowMicros + HeartbeatMicros;
             Beat(log, commit, term, role);
         }
-        bool isWaiting = _position < end && _subscriptions.WantsAny;
+        bool isWaiting = _position < commit && _subscriptions.WantsAny;
         NextWorkMicros = isWaiting ? Math.Min(_paceMicros, _heartbeatMicros) : _heartbeatMicros;
         if (_keys.IsWaiting)
             NextWorkMicros = Math.Min(NextWorkMicros, nowMicros + PaceMicros);
@@ -127,8 +126,9 @@ public sealed class FeedPublisher
         // leaves.
         if (IsKnown(log, commit))
         {
-            LogIndex told = Mutants.HeartbeatWithoutCommit ? LogIndex.Zero : commit;
-            Encode(FeedMessageKind.Heartbeat, role, term, told.Next, 0, told, ChainOf(log, told), TimeOf(log, told));
+            Encode(
+                FeedMessageKind.Heartbeat, role, term, commit.Next, 0, commit,
+                ChainOf(log, commit), TimeOf(log, commit));
             // First, so that a watcher which has received a heartbeat knows the other groups.
             if (_subscriptions.WantsAny && Groups?.Invoke() is { } groups)
                 _outlet.Send(FeedTopics.Shards, _header, groups);
@@ -147,36 +147,34 @@ public sealed class FeedPublisher
         return true;
     }
 
-    private bool Publish(
-        RecordLog log, LogIndex end, LogIndex commit, Term term, FeedRole role, long nowMicros)
+    private bool Publish(RecordLog log, LogIndex commit, Term term, FeedRole role, long nowMicros)
     {
         HasMore = false;
-        if (end <= _position)
+        if (commit <= _position)
             return false;
         if (!_subscriptions.WantsAny)
         {
-            MoveTo(end);
+            MoveTo(commit);
             return false;
         }
         if (!log.IsAtHand(_position.Next) || !(_isChainKnown || IsKnown(log, _position)))
         {
-            Skipped += (long)(end.Value - _position.Value);
-            MoveTo(end);
+            Skipped += (long)(commit.Value - _position.Value);
+            MoveTo(commit);
             return false;
         }
         if (!_isChainKnown)
             (_chain, _isChainKnown) = (ChainOf(log, _position), true);
-        LogIndex known = LogIndex.Max(commit, end);
         long sent = 0;
-        while (_position < end && sent < BytesPerRound)
+        while (_position < commit && sent < BytesPerRound)
         {
             LogIndex from = _position.Next;
-            LogIndex until = log.Fit(from, end.Next, BatchBytesMax, out _);
+            LogIndex until = log.Fit(from, commit.Next, BatchBytesMax, out _);
             ReadOnlySpan<byte> records = log.Read(from, until, out _);
             if (_subscriptions.WantsLog)
             {
                 uint count = (uint)(until.Value - from.Value);
-                Encode(FeedMessageKind.Batch, role, term, from, count, known, _chain, TimeOf(log, known));
+                Encode(FeedMessageKind.Batch, role, term, from, count, commit, _chain, TimeOf(log, commit));
                 _outlet.Send(FeedTopics.Log, _header, records);
                 Batches++;
             }
@@ -184,7 +182,7 @@ public sealed class FeedPublisher
             MoveTo(until.Previous);
             (_chain, _isChainKnown) = (ChainOf(log, _position), true);
         }
-        HasMore = _position < end;
+        HasMore = _position < commit;
         _paceMicros = HasMore ? nowMicros : nowMicros + Math.Clamp(sent / PaceBytesPerMicro, PaceMicros, PaceMicrosMax);
         return true;
     }

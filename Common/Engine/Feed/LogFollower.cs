@@ -199,7 +199,7 @@ public sealed class LogFollower
             return;
         }
         // A name or an address may belong to somebody else by now.
-        if (header.ClusterId != _options.ClusterId && !Mutants.FeedClusterIgnored)
+        if (header.ClusterId != _options.ClusterId)
         {
             Counters.MessagesForeign++;
             if (!isAvoided)
@@ -232,7 +232,7 @@ public sealed class LogFollower
     private void TakeBatch(FeedSource source, in FeedHeader header, ReadOnlySpan<byte> records, long now)
     {
         LogIndex next = _position.Index.Next;
-        if (header.First + header.Count <= next && !Mutants.SubscriberRewinds)
+        if (header.First + header.Count <= next)
         {
             Counters.BatchesOld++;
             return;
@@ -243,7 +243,7 @@ public sealed class LogFollower
             _sources.Avoid(source, SourceTrouble.Malformed, wrong, now);
             return;
         }
-        bool isNext = header.First <= next || Mutants.GapAccepted;
+        bool isNext = header.First <= next;
         if (isNext && _sink.HasRoom(records.Length))
         {
             _isLive = TryJoin(source, header.First, header.PreviousChain, records, last, now);
@@ -275,16 +275,15 @@ public sealed class LogFollower
     {
         string? wrong = null;
         if (first <= _position.Index)
-            wrong = Mutants.SubscriberRewinds ? null : FeedBatch.Trim(first, _position, _isChainKnown, ref records);
+            wrong = FeedBatch.Trim(first, _position, _isChainKnown, ref records);
         else if (_isChainKnown && previousChain != _position.Chain)
             wrong = $"its record {_position.Index} differs: the hash chains do not match";
-        if (wrong is not null && !Mutants.GapAccepted)
+        if (wrong is not null)
         {
             SetWrongChain(source, wrong, now);
             return false;
         }
-        if (_isChainKnown && FeedBatch.Continues(records, _position) is { } broken
-            && !Mutants.GapAccepted && !Mutants.SubscriberRewinds)
+        if (_isChainKnown && FeedBatch.Continues(records, _position) is { } broken)
         {
             Counters.MessagesMalformed++;
             _sources.Avoid(source, SourceTrouble.Malformed, broken, now);

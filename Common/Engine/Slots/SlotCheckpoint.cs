@@ -39,10 +39,7 @@ internal sealed class SlotCheckpoint(
     /// <inheritdoc/>
     public void Write()
     {
-        file.WriteJournal(
-            superblock,
-            Mutants.AppliedBeforeData ? new SlotChanges() : changes,
-            Mutants.SlotsWithoutSessions ? default : sessions.Span);
+        file.WriteJournal(superblock, changes, sessions.Span);
         _hasJournal = true;
     }
 

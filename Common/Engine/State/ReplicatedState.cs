@@ -109,7 +109,7 @@ internal sealed class ReplicatedState(IStateMachine machine, IClock? clock, Rest
     {
         if (!SessionEnvelope.TryDecode(payload, out SessionEnvelope envelope, out ReadOnlySpan<byte> command))
             return new Outcome(Code.BadRequest, header.Index, default, true);
-        SessionVerdict verdict = Sessions.Begin(envelope, header.Index, TimeOf(header), out KeptAnswer kept);
+        SessionVerdict verdict = Sessions.Begin(envelope, header.Index, header.TimeMicros, out KeptAnswer kept);
         if (verdict == SessionVerdict.Repeated)
         {
             answers.Write(kept.Payload);
@@ -130,7 +130,7 @@ internal sealed class ReplicatedState(IStateMachine machine, IClock? clock, Rest
     {
         if (!SessionRecord.TryDecode(payload, out SessionRecord record))
             return Code.BadRequest;
-        long time = TimeOf(header);
+        long time = header.TimeMicros;
         switch (record.Action)
         {
             case SessionAction.Open:
@@ -151,7 +151,4 @@ internal sealed class ReplicatedState(IStateMachine machine, IClock? clock, Rest
 
     private static bool IsRelative(ReadOnlySpan<byte> command) =>
         KvCommandView.TryRead(command, out KvCommandView view) && view.IsRelative;
-
-    private long TimeOf(in RecordHeader header) =>
-        Mutants.SessionsExpireByClock && clock is not null ? clock.UnixMicros : header.TimeMicros;
 }

@@ -148,7 +148,7 @@ public sealed class SessionTable
     /// <exception cref="LogCorruptionException">It is none.</exception>
     public static SessionTable Of(SnapshotRestore snapshot)
     {
-        if (snapshot.Sessions.IsEmpty || Mutants.SessionsOutsideSnapshot)
+        if (snapshot.Sessions.IsEmpty)
             return new SessionTable();
         try
         {
@@ -188,7 +188,7 @@ public sealed class SessionTable
         if (envelope.Sequence < session.AcknowledgedBelow)
             return SessionVerdict.Acknowledged;
         place = session.Find(envelope.Sequence);
-        if (place >= 0 && !Mutants.RepeatsApplied)
+        if (place >= 0)
         {
             kept = session.At(place);
             return SessionVerdict.Repeated;

@@ -253,7 +253,7 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     private long Growth(in StoreCommand command, bool looksUp)
     {
         long bytes = PartOf(command.Part)?.GrowthBytes(command, looksUp) ?? 0;
-        if (command.IsTransaction && !TimerMutants.TransactionsEvadeQuota)
+        if (command.IsTransaction)
             bytes += _topics.GrowthBytes(command, looksUp);
         return bytes;
     }

@@ -40,7 +40,8 @@ internal sealed class LogRetention(
         LogIndex wanted = Budget(Math.Min(keepBytes, room), limit);
         if (wanted <= log.FirstIndex)
             return false;
-        if (!Mutants.PinsIgnored && Lowest(members, nowMicros, needed) is var lowest && lowest < wanted)
+        LogIndex lowest = Lowest(members, nowMicros, needed);
+        if (lowest < wanted)
         {
             long neededBytesMax = OverridesNeeds ? Math.Min(2 * keepBytes, room) : 2 * keepBytes;
             wanted = LogIndex.Max(lowest, Budget(neededBytesMax, limit));

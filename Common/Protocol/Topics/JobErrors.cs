@@ -10,20 +10,14 @@ namespace Chorus.Common.Protocol;
 /// </summary>
 internal static class JobErrors
 {
-#if CHORUS_SIMULATION
-    public const int BytesMax = 24;
-    public const int AllBytesMax = 60;
-    public const int ShortBytesMax = 4;
-#else
     /// <summary>The most that a job keeps.</summary>
-    public const int BytesMax = 1_024;
+    public static int BytesMax => ScaledLimits.Current.JobErrorBytesMax;
 
     /// <summary>While all errors together have this size, new ones are cut to <see cref="ShortBytesMax"/>.</summary>
-    public const int AllBytesMax = 16 << 20;
+    public static int AllBytesMax => ScaledLimits.Current.AllJobErrorsBytesMax;
 
     /// <summary>So an outage that fails all queues cannot take the memory that keys need.</summary>
-    public const int ShortBytesMax = 64;
-#endif
+    public static int ShortBytesMax => ScaledLimits.Current.ShortJobErrorBytesMax;
 
     /// <summary>Most jobs whose errors one query returns.</summary>
     public const int QueriedMax = 256;

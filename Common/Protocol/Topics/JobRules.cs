@@ -12,11 +12,7 @@ internal static class JobRules
     public const int CountMax = 1024;
 
     /// <summary>Most jobs of a consumer that are taken and not finished. At that, it hands out only retries.</summary>
-#if CHORUS_SIMULATION
-    public const int OpenJobsMax = 12;
-#else
-    public const int OpenJobsMax = 16_384;
-#endif
+    public static int OpenJobsMax => ScaledLimits.Current.OpenJobsMax;
 
     /// <summary>The same for a cluster.</summary>
     public const int AllOpenJobsMax = 262_144;

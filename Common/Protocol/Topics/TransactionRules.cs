@@ -9,25 +9,17 @@ namespace Chorus.Common.Protocol;
 /// <summary>The limits of Kafka's transactions, and the encoding of their commands.</summary>
 internal static class TransactionRules
 {
-#if CHORUS_SIMULATION
-    // The simulator must reach the limits.
-    public const int BytesMax = 16 * EntryBytes;
-    public const int IdsMax = 5;
-    public const int SequencesMax = 8;
-    public const int EpochMax = 4;
-#else
     /// <summary>Largest transaction. One round of a replica's loop appends all of it.</summary>
-    public const int BytesMax = 64 << 20;
+    public static int BytesMax => ScaledLimits.Current.TransactionBytesMax;
 
     /// <summary>Most transactional ids. A new one displaces the one that has been idle for longest.</summary>
-    public const int IdsMax = 65_536;
+    public static int IdsMax => ScaledLimits.Current.TransactionalIdsMax;
 
     /// <summary>Most pairs of an id and a partition whose sequence is remembered.</summary>
-    public const int SequencesMax = 65_536;
+    public static int SequencesMax => ScaledLimits.Current.TransactionSequencesMax;
 
     /// <summary>The highest epoch that a producer gets. Kafka's have 15 bits, and a timeout adds one.</summary>
-    public const int EpochMax = short.MaxValue - 1;
-#endif
+    public static int EpochMax => ScaledLimits.Current.TransactionEpochMax;
 
     /// <summary>What a batch or an offset counts beside its bytes, for the objects that hold it.</summary>
     public const int EntryBytes = 256;

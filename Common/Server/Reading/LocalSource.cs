@@ -26,8 +26,6 @@ internal sealed class LocalSource(TopicReads reads, string topic, SemaphoreSlim 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         var own = new TopicFetch(fetch) { TakesCompressed = true };
-        if (TopicMutants.LocalReadsIgnoreIds)
-            own.TopicId = 0;
         var answered = new TaskCompletionSource<byte[]?>();
         if (reads.Take(topic, own, later => Post(() => answered.SetResult(later))) is { } payload)
             return ReadResult.Of(fetch, new FetchedPage(payload));

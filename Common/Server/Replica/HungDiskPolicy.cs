@@ -59,7 +59,7 @@ internal sealed partial class HungDiskPolicy(ReplicaContext replica, LeadershipT
 
         if (Hung is null || _node.Role != Role.Leader)
             (_transferAtMicros, _successorNeeds) = (nowMicros + ReportsMicros, _node.Commit);
-        else if (nowMicros >= _transferAtMicros && !transfers.IsUnderWay && !SlowMutants.LeaderWithHungFileStays)
+        else if (nowMicros >= _transferAtMicros && !transfers.IsUnderWay)
             HandOver(nowMicros);
     }
 

@@ -33,7 +33,7 @@ internal sealed class LeaderConnection(RaftNode node)
     /// <summary>Called once a round, before its ticks.</summary>
     public void Work()
     {
-        if (_traffic is null || _traffic.PartsReceived == _parts || SlowMutants.PartialMessagesIgnored)
+        if (_traffic is null || _traffic.PartsReceived == _parts)
             return;
         _parts = _traffic.PartsReceived;
         node.ReceivePartial(_term);

@@ -56,7 +56,7 @@ internal sealed class ProgressWatch(ReplicaContext replica)
         Look(now);
         if (request.NotHeard)
             _unheardReports = (_unheardReports?.FirstMicros ?? now, now);
-        else if (!HealthMutants.UnheardForEver)
+        else
             _unheardReports = null;
     }
 
@@ -93,7 +93,7 @@ internal sealed class ProgressWatch(ReplicaContext replica)
         if (!_node.Leader.IsNone)
             _leaderlessSinceMicros = now;
         bool isReportOld = _node.Leader.IsNone || now - _unheardReports?.LastMicros > UnheardValidMicros;
-        if (isReportOld && !HealthMutants.UnheardForEver)
+        if (isReportOld)
             _unheardReports = null;
         LookAtApplying(now);
         LookAtQuota(now);

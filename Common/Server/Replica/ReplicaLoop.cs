@@ -540,8 +540,7 @@ internal sealed class ReplicaLoop
     /// </summary>
     private void CarryInTime()
     {
-        if (!Mutants.LeaseNotCheckedAgain)
-            _node.ClockRead(_clock.MonotonicMicros);
+        _node.ClockRead(_clock.MonotonicMicros);
         ApplyEffects(default);
     }
 
@@ -631,7 +630,7 @@ internal sealed class ReplicaLoop
         if (_ports.View is not { } view)
             return;
         view.IsLeaderless = _node.Leader.IsNone;
-        LogExtent extent = _log.ExtentUpTo(Mutants.TransferBeforeCommit ? _log.LastIndex : _node.Commit);
+        LogExtent extent = _log.ExtentUpTo(_node.Commit);
         if (!ReferenceEquals(extent, view.Extent))
             view.Show(extent);
     }

@@ -118,8 +118,7 @@ internal sealed class StoreExtension : IReplicaExtension
             command = Topics.Timers.Admission.Complete(command, version);
         if (target.Text is not null && _gate is not null)
             command = _gate.WithRoute(command);
-        return !ShardMutants.GateBeforeSessions || _gate is not { IsOpen: true }
-            || _gate.Admits(target, command, version, recordBytes: 0);
+        return true;
     }
 
     public bool TryServe(in ReplyTarget target, int field, ReadOnlySpan<byte> body)
@@ -132,11 +131,6 @@ internal sealed class StoreExtension : IReplicaExtension
         if (Topics is null)
             return false;
         KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
-        if (operation == KvCommand.Types.Operation.TopicQuery && TopicMutants.LaggingReplicasDescribe)
-        {
-            _replica.Applier.Reads.AddStale(target, body);
-            return true;
-        }
         if (operation != KvCommand.Types.Operation.TopicFetch)
         {
             return operation == KvCommand.Types.Operation.KafkaHeartbeat

@@ -46,7 +46,7 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
             Code code = replica.Survey.Check(version, out string message, out string cure, needsAllAnswers: true);
             return code == Code.Ok || Refuse(target, code, message, cure);
         }
-        if (TopicMutants.VersionsSlipIn || IsAppended(version))
+        if (IsAppended(version))
             return true;
         // In the clusters of 0.5.0 and 0.6.0, the command itself switches its version on when it is applied.
         if (version <= _foundingVersion && _foundingVersion < CommandVersions.SingleSwitch)

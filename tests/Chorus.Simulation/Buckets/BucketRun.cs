@@ -1,6 +1,7 @@
 using Chorus.Bucket;
 using Chorus.Common.Replica;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Buckets;
@@ -43,7 +44,7 @@ internal sealed class BucketRun : IClock
             ObjectBytes = _random.Pick([600, 4_000]),
             CallsMax = 1,
             // Damage keeps the claims from being checked until it is found, so most seeds go without.
-            ReadBackBytesPerDay = seed % 3 == 0 ? 1 << 30 : 0,
+            ReadBackBytesPerDay = new RunId(RunKind.Bucket, seed).Has("read-back", 0.33) ? 1 << 30 : 0,
         };
         _faultRate = _random.Pick([0.005, 0.05]);
         _losesObjects = _random.Chance(0.5);

@@ -6,20 +6,19 @@ namespace Chorus.Simulation.Buckets;
 /// <summary>Runs a <see cref="BucketRun"/> for a sweep.</summary>
 internal static class BucketScenario
 {
-    /// <summary>Runs a seed of the bucket or of the history. Tests name it by its number within its range.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    /// <summary>Runs a seed of the bucket or of the history.</summary>
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
-        bool hasReader = Plan.KindOf(seed) == RunKind.History;
-        var run = new BucketRun(seed - (hasReader ? Plan.LastSeedWithoutHistory : Plan.LastSeedWithoutBucket))
-        {
-            Live = options.Live,
-        };
-        options.Live?.WriteLine($"seed {seed}: {run.Options}");
+        bool hasReader = id.Kind == RunKind.History;
+        var run = new BucketRun(id.Seed) { Live = options.Live };
+        options.Live?.WriteLine($"seed {id.Seed}: {run.Options}");
         string? failure = null;
         try
         {
             if (hasReader)
                 run.RunWithReader();
+            else if (id.Has("abandoned files", 0.05))
+                run.RunWithAbandonedFiles();
             else
                 run.Run();
         }
@@ -33,6 +32,6 @@ internal static class BucketScenario
             Committed = run.Cluster.Last.Index.Value,
             Restored = run.Watch.Counts.GetValueOrDefault("restore"),
         };
-        return new SimulationResult(seed, failure, (ulong)run.MonotonicMicros, summary, [], new Situations());
+        return new SimulationResult(id, failure, (ulong)run.MonotonicMicros, summary, [], new Situations());
     }
 }

@@ -28,7 +28,7 @@ internal sealed class Invariants(LeasePromises leases)
     public Promises Promises { get; } = new(leases);
 
     /// <summary>What has occurred.</summary>
-    public Situations Situations { get; } = new();
+    public Situations Situations { get; init; } = new();
 
     /// <summary>Whether the operator has told a leader to trust the clocks.</summary>
     public bool MayTimeJump { get; set; }

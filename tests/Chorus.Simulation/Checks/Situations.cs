@@ -31,6 +31,7 @@ internal enum Situation : byte
     RestartSnapshotRestored,
     SegmentsSkipped,
     SkippedSegmentDamaged,
+    FileHung,
 
     // In sharded runs.
     SlotsServedByTarget,
@@ -222,7 +223,13 @@ internal sealed class Situations
     public long this[Situation situation] => _counts[(int)situation];
 
     /// <summary>The situations that a kind of run is meant to produce.</summary>
-    public static IEnumerable<Situation> Of(RunKind kind) => Enum.GetValues<Situation>().Where(one => kind == one switch
+    public static IEnumerable<Situation> Of(RunKind kind) => Enum.GetValues<Situation>().Where(one =>
+        one == Situation.RestartSnapshotRestored ? TakesRestartSnapshots(kind) : kind == KindOf(one));
+
+    private static bool TakesRestartSnapshots(RunKind kind) =>
+        kind is not (RunKind.Health or RunKind.Slow or RunKind.Bucket or RunKind.History);
+
+    private static RunKind KindOf(Situation situation) => situation switch
     {
         < Situation.SlotsServedByTarget => RunKind.Cluster,
         < Situation.BatchAcknowledged => RunKind.Sharded,
@@ -234,7 +241,7 @@ internal sealed class Situations
         < Situation.TimerFired => RunKind.GroupProtocol,
         < Situation.PassEnded => RunKind.Timers,
         _ => RunKind.Compaction,
-    });
+    };
 
     /// <summary>It occurs.</summary>
     public void Note(Situation situation) => _counts[(int)situation]++;

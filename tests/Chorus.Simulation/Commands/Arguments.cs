@@ -10,12 +10,14 @@ internal sealed record Arguments
 
           scripts/simulate --new 300                 new seeds of every scenario; exit code 4 when a seed fails
           scripts/simulate --scenario slow,bucket    new seeds of these
-          scripts/simulate --seeds 1..300            these seeds; their number chooses the scenario
-          scripts/simulate --seeds 4711 -v           one seed, everything it does
-          scripts/simulate --seeds 1..500 --mutant CommitOldTerms
-                                                     until the mutant is found; exit code 4 when it is not
-          scripts/simulate --seeds 7000001..7000100 --mutant all
-                                                     the same for each mutant of that scenario
+          scripts/simulate --scenario topics --seeds 1..100
+                                                     these seeds
+          scripts/simulate --scenario core --seeds 4711 -v
+                                                     one seed, everything it does
+          scripts/simulate --mutant CommitOldTerms   until a seed finds the mutant; exit code 4 when none does
+          scripts/simulate --mutant all              the same for each mutant, or for those of --scenario
+          scripts/simulate --edit-mutants            prepare artifacts/mutants, a copy of the sources with all mutants
+          scripts/simulate --save-mutants            write your edits of that copy to tests/Mutants
           scripts/simulate --history FILE            whether what 'Client history' has written is linearizable
 
           scenario        seeds above
@@ -23,22 +25,25 @@ internal sealed record Arguments
           health                800,000  lasting faults, which the findings must show
           slow                  900,000  a disk or a link that stays slow
           shards              1,000,000  a sharded store of three groups
-          topics              2,000,000  a cluster with topics; above 2,200,000 each has work queues
+          topics              2,000,000  a cluster with topics and work queues
           compaction          2,800,000  a cluster with compacted topics
           sharded-topics      3,000,000  a sharded store with topics
           kafka-groups        4,000,000  Kafka's consumer groups in a sharded store
           kafka-clients       5,000,000  Kafka's clients over deletions and restores
           transactions        6,000,000  Kafka's transactions, with late requests
-          timers              7,000,000  a cluster with timers, up to 8,000,000
+          timers              7,000,000  a cluster with timers
           group-protocol      8,000,000  a group with members of both of Kafka's protocols
           bucket          1,000,000,000  Loggers that upload to a bucket which fails and loses objects
           history         2,000,000,000  a reader of what those Loggers and their bucket have
 
-          --seeds A..B | N   seeds to run, both ends included; default 1..100
-          --new N            instead, so many seeds from a random place in each scenario; default 100
-          --scenario A,B     the scenarios for --new; default all
-          --mutant NAME      break a rule on purpose (all: one after the other)
-          --jobs N           runs at the same time; default 2
+          --seeds A..B | N   seeds to run, both ends included; default 1..100. Any seed can draw any fault of its
+                             scenario. Without --scenario, the first one chooses the scenario by the table above
+          --new N            instead, so many seeds from a random place; default 100 with --scenario
+          --scenario A,B     the scenarios, or all; default all with --new
+          --mutant A,B       break these rules on purpose, or all. Without --seeds or --new, the hunt tries the seed
+                             in tests/Mutants/seeds.tsv, and then 1..1500
+          --save-seeds       with --mutant: write the seeds that find them to that file
+          --jobs N           runs at the same time; default: the number of cores
           --bit-flips        bits flip on disks, too
           --history FILE     no simulation; exit code 4 when no order explains the answers, 5 when it is no such file,
                              6 when it cannot be decided
@@ -47,19 +52,21 @@ internal sealed record Arguments
           -v                 print every event; with one seed only
         """;
 
-    private const ulong DefaultSeeds = 100;
+    private const uint DefaultSeeds = 100;
 
     public SeedRange? Seeds { get; private init; }
 
-    public ulong? NewSeeds { get; private init; }
+    public uint? NewSeeds { get; private init; }
 
     public IReadOnlyList<Scenario>? Scenarios { get; private init; }
 
-    public string? Mutant { get; private init; }
+    public IReadOnlyList<string>? Mutants { get; private init; }
+
+    public bool SavesSeeds { get; private init; }
 
     public string? History { get; private init; }
 
-    public int Jobs { get; private init; } = 2;
+    public int Jobs { get; private init; } = Environment.ProcessorCount;
 
     public bool BitFlips { get; private init; }
 
@@ -68,8 +75,6 @@ internal sealed record Arguments
     public bool Hash { get; private init; }
 
     public bool Verbose { get; private init; }
-
-    private bool DrawsSeeds => NewSeeds is not null || Scenarios is not null;
 
     /// <summary>Reads the command line; null and an error when it makes no sense.</summary>
     public static Arguments? Parse(string[] args, out string error)
@@ -85,12 +90,12 @@ internal sealed record Arguments
                     parsed = parsed with { Seeds = new SeedRange(first, last) };
                     i++;
                     break;
-                case "--new" when ulong.TryParse(value, out ulong count) && count > 0 && count <= Scenario.CountMax:
+                case "--new" when uint.TryParse(value, out uint count) && count > 0:
                     parsed = parsed with { NewSeeds = count };
                     i++;
                     break;
                 case "--new":
-                    error = $"--new needs a number from 1 to {Scenario.CountMax}";
+                    error = "--new needs the number of seeds, as in --new 300";
                     return null;
                 case "--scenario" when FindScenarios(value) is { } scenarios:
                     parsed = parsed with { Scenarios = scenarios };
@@ -99,12 +104,15 @@ internal sealed record Arguments
                 case "--scenario":
                     error = $"no scenario {value}; the table below names them";
                     return null;
-                case "--mutant" when value == "all" || MutantSwitch.AllNames.Contains(value):
-                    parsed = parsed with { Mutant = value };
+                case "--mutant" when value.Length > 0:
+                    parsed = parsed with { Mutants = [.. value.Split(',').Distinct()] };
                     i++;
                     break;
-                case "--mutant":
-                    error = $"no mutant {value}; there are: all, {string.Join(", ", MutantSwitch.AllNames)}";
+                case "--save-seeds":
+                    parsed = parsed with { SavesSeeds = true };
+                    break;
+                case "--edit-mutants" or "--save-mutants":
+                    error = $"{args[i]} takes no other arguments";
                     return null;
                 case "--jobs" when int.TryParse(value, out int jobs) && jobs > 0:
                     parsed = parsed with { Jobs = jobs };
@@ -131,9 +139,14 @@ internal sealed record Arguments
                     return null;
             }
         }
-        if (parsed.Seeds is not null && parsed.DrawsSeeds)
+        if (parsed.Seeds is not null && parsed.NewSeeds is not null)
         {
-            error = "--seeds chooses the scenario by itself; leave out either it, or --new and --scenario";
+            error = "--seeds and --new both choose the seeds; leave out one of them";
+            return null;
+        }
+        if (parsed.SavesSeeds && parsed.Mutants is null)
+        {
+            error = "--save-seeds needs a hunt: --mutant all --save-seeds";
             return null;
         }
         if (parsed.Verbose && parsed.Seeds?.Count != 1)
@@ -144,13 +157,23 @@ internal sealed record Arguments
         return parsed;
     }
 
-    /// <summary>The seeds to run, in a range for each sweep.</summary>
-    public SeedRange[] ChooseSeeds() => DrawsSeeds
-        ? [.. (Scenarios ?? Scenario.All).Select(scenario => scenario.Draw(NewSeeds ?? DefaultSeeds))]
-        : [Seeds ?? new SeedRange(1, DefaultSeeds)];
+    /// <summary>The scenarios to sweep.</summary>
+    public IReadOnlyList<Scenario> ChooseScenarios() =>
+        Scenarios ?? (NewSeeds is null ? [Scenario.ImpliedBy(Seeds?.First ?? 1)] : Scenario.All);
+
+    /// <summary>The seeds of a sweep.</summary>
+    public SeedRange ChooseSeeds()
+    {
+        if (Seeds is { } seeds)
+            return seeds;
+        bool drawsSeeds = NewSeeds is not null || Scenarios is not null;
+        return drawsSeeds ? SeedRange.Draw(NewSeeds ?? DefaultSeeds) : new SeedRange(1, DefaultSeeds);
+    }
 
     private static Scenario[]? FindScenarios(string text)
     {
+        if (text == "all")
+            return [.. Scenario.All];
         string[] names = [.. text.Split(',').Distinct()];
         Scenario[] found = [.. Scenario.All.Where(scenario => names.Contains(scenario.Name))];
         return found.Length == names.Length ? found : null;

@@ -4,42 +4,55 @@ namespace Chorus.Simulation.Commands;
 
 /// <summary>A kind of run under its name on the command line.</summary>
 /// <param name="Name">The value of <c>--scenario</c>.</param>
-/// <param name="Seeds">Those of its seeds that have all features. Lower ones keep the runs that tests name.</param>
-internal sealed record Scenario(string Name, SeedRange Seeds)
+/// <param name="Kind">What it runs.</param>
+internal sealed record Scenario(string Name, RunKind Kind)
 {
-    private const ulong LastPartial = Plan.LastSeedWithoutRestartSnapshots;
-
     public static IReadOnlyList<Scenario> All { get; } =
     [
-        Between("core", Plan.LastSeedWithoutNonVoters, Plan.LastSeedWithoutHealth),
-        Between("health", Plan.LastSeedWithoutHealth, Plan.LastSeedWithoutSlowParts),
-        Between("slow", Plan.LastSeedWithoutSlowParts, Plan.LastUnshardedSeed),
-        Between("shards", Plan.LastUnshardedSeed + LastPartial, Plan.LastSeedWithoutTopics),
-        Between("topics", Plan.LastTopicSeedWithoutQueues, Plan.LastSeedWithoutCompaction),
-        Between("compaction", Plan.LastSeedWithoutCompaction, Plan.LastUnshardedTopicSeed),
-        Between("sharded-topics", Plan.LastUnshardedTopicSeed + LastPartial, Plan.LastSeedWithoutKafkaGroups),
-        Between("kafka-groups", Plan.LastSeedWithoutKafkaGroups + LastPartial, Plan.LastSeedWithoutKafkaClients),
-        Between("kafka-clients", Plan.LastSeedWithoutKafkaClients + LastPartial, Plan.LastSeedWithoutTransactions),
-        Between("transactions", Plan.LastSeedWithoutTransactions + LastPartial, Plan.LastSeedWithoutTimers),
-        Between("timers", Plan.LastSeedWithoutTimers, Plan.LastTimerSeed),
-        Between("group-protocol", Plan.LastTimerSeed + LastPartial, Plan.LastGroupProtocolSeed),
-        Between("bucket", Plan.LastSeedWithoutBucket, Plan.LastSeedWithoutHistory),
-        Between("history", Plan.LastSeedWithoutHistory, Plan.LastSeedWithoutHistory + Plan.LastSeedWithoutBucket),
+        new("core", RunKind.Cluster),
+        new("health", RunKind.Health),
+        new("slow", RunKind.Slow),
+        new("shards", RunKind.Sharded),
+        new("topics", RunKind.Topics),
+        new("compaction", RunKind.Compaction),
+        new("sharded-topics", RunKind.ShardedTopics),
+        new("kafka-groups", RunKind.KafkaGroups),
+        new("kafka-clients", RunKind.KafkaClients),
+        new("transactions", RunKind.Transactions),
+        new("timers", RunKind.Timers),
+        new("group-protocol", RunKind.GroupProtocol),
+        new("bucket", RunKind.Bucket),
+        new("history", RunKind.History),
     ];
 
-    /// <summary>The most seeds that every scenario has.</summary>
-    public static ulong CountMax => All.Min(scenario => scenario.Seeds.Count);
+    public static Scenario Of(RunKind kind) => All.Single(scenario => scenario.Kind == kind);
 
-    public static Scenario Of(RunKind kind) => All.Single(scenario => Plan.KindOf(scenario.Seeds.First) == kind);
+    public static Scenario? Find(string name) => All.SingleOrDefault(scenario => scenario.Name == name);
 
-    /// <summary>Consecutive seeds from a random place.</summary>
-    public SeedRange Draw(ulong count)
+    /// <summary>The scenario that <c>--seeds</c> means without <c>--scenario</c>. New ones need no range.</summary>
+    public static Scenario ImpliedBy(ulong seed) => Of(seed switch
     {
-        ulong first = Seeds.First + (ulong)Random.Shared.NextInt64((long)(Seeds.Count - count) + 1);
-        return new SeedRange(first, first + count - 1);
-    }
+        <= 800_000 => RunKind.Cluster,
+        <= 900_000 => RunKind.Health,
+        <= 1_000_000 => RunKind.Slow,
+        <= 2_000_000 => RunKind.Sharded,
+        <= 2_800_000 => RunKind.Topics,
+        <= 3_000_000 => RunKind.Compaction,
+        <= 4_000_000 => RunKind.ShardedTopics,
+        <= 5_000_000 => RunKind.KafkaGroups,
+        <= 6_000_000 => RunKind.KafkaClients,
+        <= 7_000_000 => RunKind.Transactions,
+        <= 8_000_000 => RunKind.Timers,
+        < 9_000_000 => RunKind.GroupProtocol,
+        <= 1_000_000_000 => RunKind.KafkaClients,
+        <= 2_000_000_000 => RunKind.Bucket,
+        _ => RunKind.History,
+    });
 
-    private static Scenario Between(string name, ulong after, ulong last) => new(name, new SeedRange(after + 1, last));
+    /// <summary>The command that runs a seed again and prints its events.</summary>
+    public static string ReplayOf(RunId run) => $"scripts/simulate --scenario {Of(run.Kind)} --seeds {run.Seed} -v";
+
+    public override string ToString() => Name;
 }
 
 /// <summary>Seeds, with both ends included as on the command line.</summary>
@@ -47,8 +60,19 @@ internal readonly record struct SeedRange(ulong First, ulong Last)
 {
     public ulong Count => Last - First + 1;
 
-    /// <summary>What the first seed runs.</summary>
-    public RunKind Kind => Plan.KindOf(First);
+    /// <summary>Consecutive seeds from a random place.</summary>
+    public static SeedRange Draw(uint count)
+    {
+        ulong first = (ulong)Random.Shared.Next();
+        return new SeedRange(first, first + count - 1);
+    }
+
+    public IEnumerable<ulong> Each()
+    {
+        for (ulong seed = First; seed < Last; seed++)
+            yield return seed;
+        yield return Last;
+    }
 
     public override string ToString() => $"{First}..{Last}";
 }

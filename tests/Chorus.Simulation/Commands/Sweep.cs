@@ -1,11 +1,12 @@
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
 
 namespace Chorus.Simulation.Commands;
 
-/// <summary>Runs a range of seeds on several threads; runs share nothing but the mutant.</summary>
-internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter output)
+/// <summary>Runs a range of seeds on several threads; runs share nothing.</summary>
+internal sealed class Sweep(Arguments arguments, Scenario scenario, SeedRange seeds, TextWriter output)
 {
     /// <summary>A check has failed.</summary>
     public const int CheckFailed = 4;
@@ -15,39 +16,30 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly List<ulong> _failed = [];
     private readonly Situations _situations = new();
-    private ulong _next = seeds.First;
+    private readonly IEnumerator<ulong> _seeds = seeds.Each().GetEnumerator();
     private ulong _done;
     private long _lastProgressMs;
 
-    private string Title => $"{Scenario.Of(seeds.Kind).Name} {seeds}";
+    private string Title => $"{scenario} {seeds}";
 
-    /// <summary>Runs the seeds; with a mutant only until it is found.</summary>
+    /// <summary>Runs the seeds.</summary>
     public int Run()
     {
-        if (arguments.Mutant is { } mutant)
-            MutantSwitch.Set(mutant, true);
         Thread[] workers = [.. Enumerable.Range(0, arguments.Jobs).Select(_ => new Thread(Work))];
         foreach (Thread worker in workers)
             worker.Start();
         foreach (Thread worker in workers)
             worker.Join();
         string seconds = _watch.Elapsed.TotalSeconds.ToString("F1", CultureInfo.InvariantCulture);
-        if (arguments.Mutant is null)
-        {
-            if (arguments.Situations)
-                TellSituations();
-            output.WriteLine($"{Title}: {_done} seeds, {_failed.Count} failed ({seconds} s)");
-            return _failed.Count == 0 ? 0 : CheckFailed;
-        }
-        output.WriteLine(_failed.Count > 0
-            ? $"mutant {arguments.Mutant}: found by seed {_failed.Min()} after {_done} seeds ({seconds} s)"
-            : $"mutant {arguments.Mutant}: NOT FOUND by {_done} seeds ({seconds} s)");
-        return _failed.Count > 0 ? 0 : CheckFailed;
+        if (arguments.Situations)
+            TellSituations();
+        output.WriteLine($"{Title}: {_done} seeds, {_failed.Count} failed ({seconds} s)");
+        return _failed.Count == 0 ? 0 : CheckFailed;
     }
 
     private void TellSituations()
     {
-        Situation[] wanted = [.. Situations.Of(seeds.Kind)];
+        Situation[] wanted = [.. Situations.Of(scenario.Kind)];
         foreach (Situation situation in wanted)
             output.WriteLine($"{_situations[situation],10}  {Situations.Words(situation)}");
         string missing = string.Join(", ", wanted.Where(one => _situations[one] == 0).Select(Situations.Words));
@@ -59,7 +51,7 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
         SimulationOptions options = new(arguments.Verbose ? output : null, arguments.BitFlips);
         while (TryTake(out ulong seed))
         {
-            SimulationResult result = SimulatedRun.Run(seed, options);
+            SimulationResult result = SimulatedRun.Run(new RunId(scenario.Kind, seed), options);
             lock (_lock)
                 Note(result);
         }
@@ -69,12 +61,9 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
     {
         lock (_lock)
         {
-            bool enough = arguments.Mutant is not null && _failed.Count > 0;
-            seed = _next;
-            if (enough || _next > seeds.Last)
-                return false;
-            _next++;
-            return true;
+            bool hasNext = _seeds.MoveNext();
+            seed = _seeds.Current;
+            return hasNext;
         }
     }
 
@@ -84,13 +73,13 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
         _situations.Add(result.Situations);
         if (!result.IsClean)
         {
-            _failed.Add(result.Seed);
+            _failed.Add(result.Run.Seed);
             Report(result);
         }
         if (arguments.Hash)
-            output.WriteLine($"{result.Seed} {result.TraceHash:x16} {result.Summary}");
+            output.WriteLine($"{result.Run.Seed} {result.TraceHash:x16} {result.Summary}");
         else if (arguments.Verbose)
-            output.WriteLine($"seed {result.Seed}: {result.Summary}");
+            output.WriteLine($"seed {result.Run.Seed}: {result.Summary}");
         if (_watch.ElapsedMilliseconds - _lastProgressMs < ProgressMs)
             return;
         _lastProgressMs = _watch.ElapsedMilliseconds;
@@ -99,15 +88,14 @@ internal sealed class Sweep(Arguments arguments, SeedRange seeds, TextWriter out
 
     private void Report(SimulationResult result)
     {
-        string mutant = arguments.Mutant is null ? "" : $" --mutant {arguments.Mutant}";
         string flips = arguments.BitFlips ? " --bit-flips" : "";
-        output.WriteLine($"seed {result.Seed} FAILED: {result.Failure}");
-        if (!arguments.Verbose && arguments.Mutant is null)
+        output.WriteLine($"seed {result.Run.Seed} FAILED: {result.Failure}");
+        if (!arguments.Verbose)
         {
             foreach (string line in result.Tail)
                 output.WriteLine($"    {line}");
         }
         output.WriteLine($"  {result.Summary}");
-        output.WriteLine($"  replay: scripts/simulate --seeds {result.Seed}{mutant}{flips} -v");
+        output.WriteLine($"  replay: {Scenario.ReplayOf(result.Run)}{flips}");
     }
 }

@@ -20,7 +20,7 @@ internal sealed class CompactionLedger(SimulationContext context)
     // The most that a writer has sent and the leader has not applied.
     private const int ComingBytesMax = 4_000;
 
-    private readonly CompactionOptions _options = CompactionWorkload.OptionsOf(context.Seed);
+    private readonly CompactionOptions _options = CompactionWorkload.OptionsOf(context.Run);
     private readonly Dictionary<ModelPartition, Passes> _passes = [];
     private readonly HashSet<ModelTopic> _alwaysCompacted = [];
 

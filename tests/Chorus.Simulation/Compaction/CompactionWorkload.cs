@@ -3,6 +3,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Store;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Faults;
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -23,9 +24,9 @@ internal sealed class CompactionWorkload
         _cluster = cluster;
         var admin = new TableOperator(new(cluster, "admin"));
         admin.Begin();
-        if (cluster.Context.Seed % 3 == 0)
+        if (cluster.Context.Run.Has("interrupted passes", 0.33))
             admin.Interrupt();
-        if (cluster.Context.Seed % 3 == 1)
+        if (cluster.Context.Run.Has("handovers in passes", 0.33))
             HandOverInPasses(new(cluster, "mover"), new(cluster, cluster.Context.Random.Fork(), FirstRequest));
         foreach ((int number, string topic) in TableOperator.Names.Index())
             new TableWriter(new(cluster, $"w{number}"), topic, number).Think();
@@ -37,9 +38,9 @@ internal sealed class CompactionWorkload
     }
 
     /// <summary>Sizes and times with which a run has many passes, each of several blocks and rounds.</summary>
-    public static CompactionOptions OptionsOf(ulong seed)
+    public static CompactionOptions OptionsOf(RunId run)
     {
-        var random = new SeededRandom(seed);
+        SeededRandom random = run.Random("compaction");
         return new CompactionOptions
         {
             BlockBytes = random.Pick([100, 250, 900]),

@@ -49,11 +49,9 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
             frame =>
             {
                 reply = JoinReply.Parser.ParseFrom(frame);
-                // A late request of an earlier life may have made a member of a data directory that is gone. The runs
-                // of old seeds stay as they are.
-                bool mayBeThere = _context.Network.RenamesConnections || _context.Plan.FoundersMeet;
+                // A late request of an earlier life may have made a member of a data directory that is gone.
                 // A slow cluster refuses for a long time, and none of its directories is lost.
-                mayBeThere &= Plan.KindOf(_context.Seed) != RunKind.Slow;
+                bool mayBeThere = _context.Run.Kind != RunKind.Slow;
                 if (reply.Code != Code.Ok && ++refusals == RefusalsMax && mayBeThere)
                     Remove(node, () => { });
                 return reply.Code == Code.Ok;

@@ -17,10 +17,10 @@ internal sealed class DiskFaults(SimulationContext context, SeededRandom random,
             case FaultKind.SlowDisk:
                 victim.Pace.SyncMicros = random.Pick([5_000.0, 50_000, context.Plan.ElectionMicros]);
                 victim.Pace.WriteMicros = random.Pick([50.0, 5_000]);
-                if (context.Seed > Plan.LastSeedWithoutHungFiles)
+                if (context.Run.Has("slow reads", 0.7))
                     victim.Pace.ReadMicros = random.Pick([0, 5_000, context.Plan.ElectionMicros]);
                 break;
-            case FaultKind.HungDisk when context.Seed > Plan.LastSeedWithoutHungFiles && random.Chance(0.5):
+            case FaultKind.HungDisk when context.Run.Has("hung files", 0.8) && random.Chance(0.5):
                 victim.HungFiles = (HungFiles)(1 + random.Next((int)HungFiles.All));
                 micros += context.Plan.FileHangMicros + context.Plan.ElectionMicros;
                 break;

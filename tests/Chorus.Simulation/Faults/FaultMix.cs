@@ -1,3 +1,4 @@
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Faults;
@@ -12,16 +13,17 @@ internal sealed class FaultMix
     private readonly SortedDictionary<FaultKind, double> _meanMicros = [];
 
     /// <summary>Draws a mix.</summary>
-    /// <param name="random">Chance.</param>
+    /// <param name="run">The scenario and the seed.</param>
     /// <param name="electionMicros">What a cluster needs to recover: the measure of how often faults strike.</param>
     /// <param name="withBitFlips">Whether bits flip on disks.</param>
     /// <param name="isFollowed">Whether somebody follows the log.</param>
-    public FaultMix(SeededRandom random, long electionMicros, bool withBitFlips, bool isFollowed)
+    public FaultMix(RunId run, long electionMicros, bool withBitFlips, bool isFollowed)
     {
-        double share = random.Pick([0.15, 0.3, 0.5, 0.7]);
-        double pace = random.Pick([0.5, 1.0, 1.0, 2.0]) * electionMicros;
+        double share = run.Pick("share of faults", [0.15, 0.3, 0.5, 0.7]);
+        double pace = run.Pick("pace of faults", [0.5, 1.0, 1.0, 2.0]) * electionMicros;
         foreach (FaultKind kind in Enum.GetValues<FaultKind>())
         {
+            SeededRandom random = run.Random($"fault {kind}");
             bool ofFollowers = kind is >= FaultKind.FeedLoss and <= FaultKind.ObserverMembership;
             bool isOn = random.Chance(ofFollowers ? Math.Max(share, OfFollowersShareMin) : share);
             double mean = random.Pick([15.0, 40, 120]) * (ofFollowers ? OfFollowersPaceMicros : pace);

@@ -25,10 +25,10 @@ internal sealed class LateVoter
     private readonly List<SimulatedNode> _isolated = [];
     private bool _isOver;
 
-    public LateVoter(Cluster cluster, Operator @operator, ulong seed)
+    public LateVoter(Cluster cluster, Operator @operator)
     {
         (_cluster, _operator, _context) = (cluster, @operator, cluster.Context);
-        _random = new SeededRandom(~seed * 3);
+        _random = _context.Run.Random("strikes of the late voter");
         Schedule();
     }
 

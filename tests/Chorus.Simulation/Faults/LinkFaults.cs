@@ -18,14 +18,17 @@ internal sealed class LinkFaults
     private readonly SeededRandom _random;
     private bool _isOver;
 
-    public LinkFaults(Cluster cluster, Operator @operator, ulong seed)
+    public LinkFaults(Cluster cluster, Operator @operator)
     {
         (_cluster, _operator, _context) = (cluster, @operator, cluster.Context);
-        _random = new SeededRandom(~seed);
+        _random = _context.Run.Random("link faults");
         double mean = _random.Pick([10.0, 30]) * _context.Plan.ElectionMicros;
-        Schedule(mean, Flap);
-        Schedule(mean, Deafen);
-        Schedule(mean, ChangeUnderLoss);
+        if (_context.Run.Has("flapping links", 0.5))
+            Schedule(mean, Flap);
+        if (_context.Run.Has("deaf observers", 0.5))
+            Schedule(mean, Deafen);
+        if (_context.Run.Has("member changes under loss", 0.5))
+            Schedule(mean, ChangeUnderLoss);
     }
 
     /// <summary>Nothing more goes wrong; the network is healed by the caller.</summary>

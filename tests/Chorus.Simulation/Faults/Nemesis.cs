@@ -35,7 +35,7 @@ internal sealed class Nemesis
         _observers = new ObserverFaults(_cluster, _random.Fork(), _disks, () => _isOver);
         _copies = new CopyFaults(_cluster, @operator, _random, () => _isOver);
         foreach ((FaultKind kind, double mean) in mix.All)
-            Schedule(kind, mean);
+            Schedule(kind, mean, _context.Run.Random($"times of {kind}"));
     }
 
     /// <summary>Faults that struck.</summary>
@@ -59,14 +59,15 @@ internal sealed class Nemesis
         }
     }
 
-    private void Schedule(FaultKind kind, double mean) => _context.Events.After(_random.Exponential(mean), () =>
-    {
-        if (_isOver)
-            return;
-        Strikes++;
-        Strike(kind);
-        Schedule(kind, mean);
-    });
+    private void Schedule(FaultKind kind, double mean, SeededRandom times) =>
+        _context.Events.After(times.Exponential(mean), () =>
+        {
+            if (_isOver)
+                return;
+            Strikes++;
+            Strike(kind);
+            Schedule(kind, mean, times);
+        });
 
     private void Strike(FaultKind kind)
     {

@@ -23,17 +23,17 @@ internal sealed class OddStarts
     private long _errorMicros;
     private bool _isOver;
 
-    public OddStarts(Cluster cluster, ulong seed)
+    public OddStarts(Cluster cluster)
     {
         (_cluster, _context) = (cluster, cluster.Context);
-        _random = new SeededRandom(~seed * 7);
+        _random = _context.Run.Random("odd starts");
         _withWrongClock = cluster.Nodes[_random.Next(_context.Plan.Voters)];
-        if (_random.Chance(0.3))
+        if (_context.Run.Has("starts with a wrong clock", 0.3))
         {
             Repeat(StartWithAnotherClock);
             CheckLogTime();
         }
-        if (_random.Chance(0.2) && Plan.KindOf(seed) == RunKind.Cluster)
+        if (_context.Run.Kind == RunKind.Cluster && _context.Run.Has("lowered election timeouts", 0.2))
             Repeat(LowerElectionTimeout);
     }
 

@@ -1,6 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaClients;
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
 
@@ -23,9 +24,9 @@ internal sealed class GroupProtocolRun
     private readonly NodeFaults _faults;
     private readonly double _classicShare;
 
-    private GroupProtocolRun(ulong seed, SimulationOptions options)
+    private GroupProtocolRun(RunId id, SimulationOptions options)
     {
-        _world = new KafkaWorld(seed, options.Live) { HasLateGroupSteps = true };
+        _world = new KafkaWorld(id, options.Live) { HasLateGroupSteps = true };
         _random = _world.Store.World.Random.Fork();
         _ledger = new OwnershipLedger(_world);
         _faults = new NodeFaults(_world, _random);
@@ -35,12 +36,12 @@ internal sealed class GroupProtocolRun
     private SimulatedStore Store => _world.Store;
 
     /// <summary>Runs a seed.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
         SimulationResult? result = null;
         SimulatedStore.OnOwnThread(() =>
         {
-            var run = new GroupProtocolRun(seed, options);
+            var run = new GroupProtocolRun(id, options);
             result = run._world.ResultOf(
                 run.RunAll, () => new() { Writes = run._ledger.Steps, Strikes = run._faults.Strikes });
         });

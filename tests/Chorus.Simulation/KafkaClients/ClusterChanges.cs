@@ -175,7 +175,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     {
         await SwitchOffAsync();
         world.Messages.Contents = new([]);
-        Start(backup: null, Plan.FoundingVersionOf(world.Store.World.Seed));
+        Start(backup: null, world.Store.World.Features.FoundingVersion);
         world.Changed?.Invoke(Change.EmptyRestart, null);
         await CreateAsync();
     }

@@ -18,9 +18,9 @@ internal sealed class KafkaClientRun
     private readonly List<Connections> _connections;
     private int _strikes;
 
-    private KafkaClientRun(ulong seed, SimulationOptions options)
+    private KafkaClientRun(RunId id, SimulationOptions options)
     {
-        _world = new KafkaWorld(seed, options.Live);
+        _world = new KafkaWorld(id, options.Live);
         _random = _world.Store.World.Random.Fork();
         _producers =
         [
@@ -33,12 +33,12 @@ internal sealed class KafkaClientRun
     private SimulatedStore Store => _world.Store;
 
     /// <summary>Runs a seed.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
         SimulationResult? result = null;
         SimulatedStore.OnOwnThread(() =>
         {
-            KafkaClientRun run = new(seed, options);
+            KafkaClientRun run = new(id, options);
             result = run._world.ResultOf(
                 run.RunAll, () => new() { Writes = run._world.Messages.Delivered, Strikes = run._strikes });
         });

@@ -3,6 +3,7 @@ using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
+using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.KafkaClients;
@@ -20,16 +21,18 @@ internal sealed class KafkaWorld
     private readonly long _startMicros;
     private long _skippedMicros;
 
-    public KafkaWorld(ulong seed, TextWriter? live)
+    public KafkaWorld(RunId run, TextWriter? live)
     {
         // Every second cluster was founded by an older release, and needs the operator's switch.
-        byte version = seed % 2 == 0 ? CommandVersions.AlwaysEnabled : Plan.FoundingVersionOf(seed);
-        Store = new SimulatedStore(seed, live, world => new(world, "a", voters: 3, foundingVersion: version));
+        byte version = run.Has("upgraded cluster", 0.5)
+            ? CommandVersions.AlwaysEnabled
+            : new TopicFeatures(run).FoundingVersion;
+        Store = new SimulatedStore(run, live, world => new(world, "a", voters: 3, foundingVersion: version));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
-        BeginsWithVersion6 = version != CommandVersions.AlwaysEnabled && seed / 16 % 2 == 1;
-        HasRounds = seed / 8 % 2 == 1;
-        HasEpochs = seed / 2 % 2 == 0;
-        HasRaces = seed / 4 % 2 == 0;
+        BeginsWithVersion6 = version != CommandVersions.AlwaysEnabled && run.Has("early switch", 0.5);
+        HasRounds = run.Has("append rounds", 0.5);
+        HasEpochs = run.Has("leader epochs", 0.5);
+        HasRaces = run.Has("races", 0.5);
         Messages = new MessageLedger(this);
     }
 
@@ -106,7 +109,7 @@ internal sealed class KafkaWorld
         }
         RunSummary summary = summarize() with { SimulatedSeconds = Events.Now / 1e6, Events = Events.Executed };
         return new SimulationResult(
-            Store.World.Seed, failure, Trace.Hash, summary, failure is null ? [] : [.. Trace.Tail()], Seen);
+            Store.World.Run, failure, Trace.Hash, summary, failure is null ? [] : [.. Trace.Tail()], Seen);
     }
 
     /// <summary>Waits in simulated time.</summary>

@@ -41,7 +41,7 @@ internal sealed class LoggerProcess : IMachineProcess
         _context = context;
         _machine = machine;
         _random = random;
-        _following = Plan.KindOf(context.Seed) == RunKind.Health ? new FollowingView() : null;
+        _following = context.Run.Kind == RunKind.Health ? new FollowingView() : null;
         _published = new FeedWatch(machine.Name, context.ClusterId);
         _loop = new SimulatedThread(context, machine, random, lagMicros: 100) { Work = () => Guard(Work) };
         Disk = new SimulatedDisk(context.Events, random.Fork(), machine.Pace, _loop.Wake)

@@ -5,7 +5,6 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Clients;
-using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -17,104 +16,11 @@ namespace Chorus.Simulation.Nodes;
 /// </summary>
 internal sealed class Plan
 {
-    /// <summary>Seeds up to this one keep their runs, because tests and mutants name them.</summary>
-    public const ulong LastMutantSeed = 1_500;
-
-    /// <summary>Seeds behind this one have more voters, and the faults of <see cref="Faults.LinkFaults"/>.</summary>
-    public const ulong LastOldSeed = 10_000;
-
-    /// <summary>Seeds behind this one may have <see cref="Faults.LateVoter"/>, too.</summary>
-    public const ulong LastSeedWithoutLateVoter = 11_000;
-
-    /// <summary>In seeds behind this one most leaders let writes wait for each other.</summary>
-    public const ulong LastSeedWithoutBatchWait = 12_000;
-
-    /// <summary>In seeds behind this one segments are filled with zeros in several steps.</summary>
-    public const ulong LastSeedWithoutFillSteps = 30_000;
-
-    /// <summary>Seeds after this one have memory quotas, and replicas that act on full disks.</summary>
-    public const ulong LastSeedWithoutQuota = 40_000;
-
-    /// <summary>In seeds this far into their million, idle replicas sleep through ticks.</summary>
-    public const ulong LastSeedWithoutSleep = 50_000;
-
-    /// <summary>In most seeds this far into their million, replicas take restart snapshots.</summary>
-    public const ulong LastSeedWithoutRestartSnapshots = 60_000;
-
-    /// <summary>Above it, nodes that join a cluster of three or more voters are non-voters.</summary>
-    public const ulong LastSeedWithoutNonVoters = 70_000;
-
-    /// <summary>In seeds after this one, reads can be slow, and other files can hang while the log works.</summary>
-    public const ulong LastSeedWithoutHungFiles = 80_000;
-
-    /// <summary>Seeds this far into their million may have <see cref="Faults.OddStarts"/>.</summary>
-    public const ulong LastSeedWithoutOddStarts = 70_000;
-
-    /// <summary>Seeds after this one compare findings with lasting faults: see <see cref="Health.HealthScenario"/>.
-    /// </summary>
-    public const ulong LastSeedWithoutHealth = 800_000;
-
-    /// <summary>Seeds after this one have a lasting slow disk or link: see <see cref="Slow.SlowScenario"/>.</summary>
-    public const ulong LastSeedWithoutSlowParts = 900_000;
-
-    /// <summary>Seeds after this one are runs of a sharded store: see <see cref="Shards.ShardedRun"/>.</summary>
-    public const ulong LastUnshardedSeed = 1_000_000;
-
-    /// <summary>
-    /// Seeds after this one are runs of a single cluster with topics: see <see cref="TopicWorkload"/>.
-    /// </summary>
-    public const ulong LastSeedWithoutTopics = 2_000_000;
-
-    /// <summary>Up to this one, every fourth seed with topics has Kafka's producers; after it, each has.</summary>
-    public const ulong LastTopicSeedWithoutKafka = 2_100_000;
-
-    /// <summary>Up to this one, every eighth seed with topics has work queues; after it, each has.</summary>
-    public const ulong LastTopicSeedWithoutQueues = 2_200_000;
-
-    /// <summary>After this one, clusters with topics are founded at the newest command version.</summary>
-    public const ulong LastTopicSeedWithOldVersions = 2_600_000;
-
-    /// <summary>The same for those with compacted topics.</summary>
-    public const ulong LastCompactionSeedWithOldVersions = 2_970_000;
-
-    /// <summary>Seeds after this one have only compacted topics: see <see cref="CompactionWorkload"/>.</summary>
-    public const ulong LastSeedWithoutCompaction = 2_800_000;
-
-    /// <summary>Seeds after this one are runs of a sharded store with topics.</summary>
-    public const ulong LastUnshardedTopicSeed = 3_000_000;
-
-    /// <summary>Higher seeds run Kafka's consumer groups in a sharded store.</summary>
-    public const ulong LastSeedWithoutKafkaGroups = 4_000_000;
-
-    /// <summary>Higher seeds run Kafka's clients while their topic and their cluster are replaced.</summary>
-    public const ulong LastSeedWithoutKafkaClients = 5_000_000;
-
-    /// <summary>The million after this seed runs Kafka's transactions.</summary>
-    public const ulong LastSeedWithoutTransactions = 6_000_000;
-
-    /// <summary>The million after this one runs a cluster with timers: see <see cref="Timers.TimerWorkload"/>.
-    /// </summary>
-    public const ulong LastSeedWithoutTimers = 7_000_000;
-
-    /// <summary>The million after this one runs groups with both of Kafka's protocols.</summary>
-    public const ulong LastTimerSeed = 8_000_000;
-
-    /// <summary>Higher seeds run Kafka's clients again, because tests name some.</summary>
-    public const ulong LastGroupProtocolSeed = 8_999_999;
-
-    /// <summary>Higher seeds run Loggers that upload to a bucket: see <see cref="Buckets.BucketRun"/>.</summary>
-    public const ulong LastSeedWithoutBucket = 1_000_000_000;
-
-    /// <summary>Higher seeds add a reader of the history that the Loggers and their bucket have.</summary>
-    public const ulong LastSeedWithoutHistory = 2_000_000_000;
-
-    public Plan(SeededRandom random, ulong seed)
+    private Plan(RunId run, SeededRandom random)
     {
-        Topics = seed > LastSeedWithoutTopics ? new TopicPlan(random) : null;
-        AdoptsRulesLate = seed % 2 == 0;
-        Voters = random.Pick([1, 2, 3, 3, 3, 3, 3, 4, 5, 5]);
-        if (seed > LastOldSeed)
-            Voters = new SeededRandom(seed).Pick([Voters, 5, 5, 7]);
+        Topics = run.Kind == RunKind.Cluster ? null : new TopicPlan(run.Random("topics"));
+        AdoptsRulesLate = run.Has("late rules", 0.5);
+        Voters = run.Pick("voters", [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
         if (Topics is not null)
             Voters = Topics.ReplacesAllMembers ? 3 : random.Pick([1, 2, 3, 3, 3, 3, 3, 5]);
         StartsFixed = Voters > 1 && random.Chance(0.6);
@@ -160,32 +66,30 @@ internal sealed class Plan
         Workload.SessionShare = random.Pick([0.0, 0.5, 1.0]);
         Workload.CounterShare = random.Pick([0.0, 0.2, 0.5]);
         Workload.CompareShare = random.Pick([0.0, 0.2]);
-        // Loggers can begin with a snapshot, subscribers cannot. The seed decides, so that no other draw changes.
-        bool isFollowed = Following.Subscribers > 0 || (Following.Loggers > 0 && seed % 3 == 0);
+        // Loggers can begin with a snapshot, subscribers cannot.
+        bool isFollowed = Following.Subscribers > 0 || (Following.Loggers > 0 && run.Has("whole log", 0.33));
         Snapshots = new SnapshotPlan(
             random, isFollowed || Topics is { KeepsWholeLog: true }, everyBytesMin: Topics is null ? 1 : 2_000,
             Topics is { CutsLogEarly: true });
-        LosesFounder = StartsFixed && Voters >= 3 && random.Chance(0.2);
+        LosesFounder = StartsFixed && Voters >= 3 && run.Has("lost founder", 0.2);
         Log = Log with { RemovedBytesPerSecond = random.Pick([16L << 10, 1L << 30]) };
         FoundersMeet = StartsFixed && random.Chance(0.5);
         Workload.EditShare = State.KnowsEdits ? random.Pick([0.0, 0.3, 1.0]) : 0;
-        if (seed > LastSeedWithoutBatchWait)
-            BatchWaitMicros = random.Pick([0, 500, TickMicros, TickMicros]);
-        if (seed > LastSeedWithoutFillSteps)
+        BatchWaitMicros = run.Pick("batch wait", [0, 0, 500, TickMicros, TickMicros]);
+        if (run.Has("segments filled in steps", 0.7))
             Log = Log with { FillStepBytes = 4 << 10 };
-        HasNonVoters = seed is > LastSeedWithoutNonVoters and <= LastUnshardedSeed;
-        ManagesResources = seed > LastSeedWithoutQuota;
+        HasNonVoters = run.Kind == RunKind.Cluster && run.Has("non-voters", 0.3);
+        ManagesResources = run.Has("policy for full disks", 0.85);
         if (ManagesResources && State.KnowsEdits)
-            MemoryQuotaBytes = random.Pick([0L, 1_000, 2_000]);
+            MemoryQuotaBytes = run.Pick("memory quota", [0L, 0, 1_000, 2_000]);
         if (Topics is not null)
         {
             (Workload.Clients, Workload.ThinkMicros, MemoryQuotaBytes) = (2, 80_000, 0);
             Log = Log with { SegmentSizeBytes = 8 << 10 };
         }
         // Far sooner than in production: the workload leaves only short pauses.
-        if (seed % LastUnshardedSeed > LastSeedWithoutSleep)
-            IdleAfterMicros = random.Pick([0, 2 * TickMicros]);
-        HasLateVoter = seed > LastSeedWithoutLateVoter && Snapshots.CutsLog;
+        IdleAfterMicros = run.Pick<long?>("idle sleep", [null, 0, 2 * TickMicros]);
+        HasLateVoter = Snapshots.CutsLog && run.Has("late voter", 0.6);
         if (!HasLateVoter)
             return;
         // Only whole segments are cut off.
@@ -249,71 +153,27 @@ internal sealed class Plan
     }
 
     /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
-    public static Plan Of(SeededRandom random, ulong seed)
+    public static Plan Of(RunId run)
     {
-        if (KindOf(seed) == RunKind.Slow)
+        SeededRandom random = run.Random("sizes and timeouts");
+        if (run.Kind == RunKind.Slow)
             return new Plan(random);
-        if (KindOf(seed) == RunKind.Health)
+        if (run.Kind == RunKind.Health)
             return new Plan(random) { ManagesResources = true };
-        if (KindOf(seed) == RunKind.Timers)
+        if (run.Kind == RunKind.Timers)
             return OfTimers(random);
-        Plan plan = KindOf(seed) is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
-            ? new Plan(random, hasTopics: seed > LastUnshardedTopicSeed)
-            : new Plan(random, seed);
-        if (seed % LastUnshardedSeed > LastSeedWithoutRestartSnapshots && plan.State.KnowsEdits)
-            plan.RestartBytes = random.Pick([0L, 1, 1, 3_000]);
-        if (KindOf(seed) == RunKind.Transactions && random.Chance(0.3))
+        Plan plan = run.Kind is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
+            ? new Plan(random, hasTopics: run.Kind != RunKind.Sharded)
+            : new Plan(run, random);
+        if (plan.State.KnowsEdits)
+            plan.RestartBytes = run.Pick("restart snapshots", [0L, 0, 1, 1, 3_000]);
+        if (run.Kind == RunKind.Transactions && run.Has("memory quota", 0.3))
             (plan.ManagesResources, plan.MemoryQuotaBytes) = (true, 16_000);
         return plan;
     }
 
     /// <summary>The least log between two restart snapshots; 0: there are none.</summary>
     public long RestartBytes { get; private set; }
-
-    /// <summary>Whether a run of a single cluster with topics uses the commands of versions 4 and 5.</summary>
-    public static bool HasKafka(ulong seed) =>
-        KindOf(seed) == RunKind.Topics && (seed % 4 == 3 || seed > LastTopicSeedWithoutKafka);
-
-    /// <summary>Whether it also has shared consumers.</summary>
-    public static bool HasQueues(ulong seed) => HasKafka(seed) && (seed % 8 == 7 || seed > LastTopicSeedWithoutQueues);
-
-    /// <summary>The founding version of a cluster that needs no operator's switch: of 0.6.0, or of today.</summary>
-    public static byte FoundingVersionOf(ulong seed) =>
-        seed % 5 < 2 || HasOnlyNewestVersion(seed) ? CommandVersions.Newest : CommandVersions.Jobs;
-
-    /// <summary>See <see cref="LastTopicSeedWithOldVersions"/>.</summary>
-    public static bool HasOnlyNewestVersion(ulong seed) =>
-        seed is (> LastTopicSeedWithOldVersions and <= LastSeedWithoutCompaction)
-            or (> LastCompactionSeedWithOldVersions and <= LastUnshardedTopicSeed);
-
-    /// <summary>The length from which batches stay in the log, once command version 7 is on.</summary>
-    public static int LargeBatchBytesOf(ulong seed) => (seed % 7) switch
-    {
-        _ when KindOf(seed) == RunKind.KafkaClients => int.MaxValue,
-        2 when !HasOnlyNewestVersion(seed) => int.MaxValue,
-        < 3 => 1,
-        < 6 => 60,
-        _ => 200,
-    };
-
-    /// <summary>What a seed runs.</summary>
-    public static RunKind KindOf(ulong seed) => seed switch
-    {
-        > LastSeedWithoutTimers and <= LastTimerSeed => RunKind.Timers,
-        > LastTimerSeed and <= LastGroupProtocolSeed => RunKind.GroupProtocol,
-        <= LastSeedWithoutHealth => RunKind.Cluster,
-        <= LastSeedWithoutSlowParts => RunKind.Health,
-        <= LastUnshardedSeed => RunKind.Slow,
-        <= LastSeedWithoutTopics => RunKind.Sharded,
-        <= LastSeedWithoutCompaction => RunKind.Topics,
-        <= LastUnshardedTopicSeed => RunKind.Compaction,
-        <= LastSeedWithoutKafkaGroups => RunKind.ShardedTopics,
-        <= LastSeedWithoutKafkaClients => RunKind.KafkaGroups,
-        > LastSeedWithoutTransactions and <= LastSeedWithoutTimers => RunKind.Transactions,
-        <= LastSeedWithoutBucket => RunKind.KafkaClients,
-        <= LastSeedWithoutHistory => RunKind.Bucket,
-        _ => RunKind.History,
-    };
 
     // As a group of a sharded store, whose runs have few events and whose clocks nearly agree.
     private static Plan OfTimers(SeededRandom random)
@@ -403,7 +263,7 @@ internal sealed class Plan
     /// <summary>Whether <see cref="Faults.LateVoter"/> strikes.</summary>
     public bool HasLateVoter { get; }
 
-    /// <summary>See <see cref="LastSeedWithoutNonVoters"/>.</summary>
+    /// <summary>Whether nodes that join a cluster of three or more voters are non-voters.</summary>
     public bool HasNonVoters { get; }
 
     /// <summary>Observers that the first configuration names and nobody has started: they must not matter.</summary>
@@ -467,25 +327,6 @@ internal sealed class Plan
         + $"{Raft.WindowBytes}, message {Raft.MessageBytes}, segment {Log.SegmentSizeBytes}, "
         + $"{Workload.Clients} clients, {Workload.Keys} keys {State}, reads by {Reads}, {Following}, "
         + $"{Snapshots}{(Topics is null ? "" : $", {Topics}")}";
-}
-
-/// <summary>The kinds of runs, each with a range of seeds, and with situations and mutants of its own.</summary>
-internal enum RunKind
-{
-    Cluster,
-    Health,
-    Slow,
-    Sharded,
-    Topics,
-    Compaction,
-    Timers,
-    ShardedTopics,
-    KafkaGroups,
-    KafkaClients,
-    Transactions,
-    GroupProtocol,
-    Bucket,
-    History,
 }
 
 /// <summary>When replicas take snapshots, and how little of their log they keep.</summary>

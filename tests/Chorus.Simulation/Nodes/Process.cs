@@ -78,7 +78,7 @@ internal sealed class Process : IMachineProcess
                 File = FileOf(HungFiles.Messages),
             };
         // Its chance is no fork, so that runs which read no old log stay as they are.
-        _reader = new SimulatedDisk(context.Events, new SeededRandom(context.Seed), node.Pace, _loop.Wake)
+        _reader = new SimulatedDisk(context.Events, context.Run.Random("log reader"), node.Pace, _loop.Wake)
         {
             Crashed = crashed,
             Companion = messages,
@@ -136,11 +136,11 @@ internal sealed class Process : IMachineProcess
         _topics = context.Plan.Topics!.PortOf(node.Messages!, messages, _extents) with
         {
             MakeState = _ => MakeState(),
-            LargeBatchBytes = Plan.LargeBatchBytesOf(context.Seed),
-            Compaction = CompactionWorkload.OptionsOf(context.Seed),
+            LargeBatchBytes = context.Features.LargeBatchBytes,
+            Compaction = CompactionWorkload.OptionsOf(context.Run),
         };
-        if (Plan.KindOf(context.Seed) == RunKind.Timers)
-            _topics = Timers.TimerWorkload.Adapt(_topics, context.Seed, node);
+        if (context.Run.Kind == RunKind.Timers)
+            _topics = Timers.TimerWorkload.Adapt(_topics, context.Run, node);
         context.Files?.Watch(node);
     }
 
@@ -167,8 +167,12 @@ internal sealed class Process : IMachineProcess
         _loop.Wake();
     }
 
-    private HangingFile FileOf(HungFiles files) =>
-        new($"{_node.Storage.Location}/{files}", _disks.AddCaller(), () => (_node.HungFiles & files) != 0);
+    private HangingFile FileOf(HungFiles files) => new($"{_node.Storage.Location}/{files}", _disks.AddCaller(), () =>
+    {
+        bool hangs = (_node.HungFiles & files) != 0;
+        _context.Invariants.Situations.NoteIf(hangs, Situation.FileHung);
+        return hangs;
+    });
 
     private void Meet(Configuration first)
     {

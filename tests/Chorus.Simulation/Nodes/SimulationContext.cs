@@ -11,26 +11,26 @@ namespace Chorus.Simulation.Nodes;
 /// <summary>What all actors of one simulation share.</summary>
 internal sealed class SimulationContext
 {
-    public SimulationContext(ulong seed, TextWriter? live)
+    public SimulationContext(RunId run, TextWriter? live)
     {
-        Seed = seed;
-        Random = new SeededRandom(seed * 0x9E3779B97F4A7C15 + 0x1234567);
+        Run = run;
+        Features = new TopicFeatures(run);
+        Random = run.Random("actors");
         Events = new EventQueue();
         Trace = new Trace(Events, live);
-        Network = new SimulatedNetwork(Events, Random.Fork()) { RenamesConnections = seed > Plan.LastMutantSeed };
-        Plan = Plan.Of(Random.Fork(), seed);
+        Network = new SimulatedNetwork(Events, run.Random("network"));
+        Plan = Plan.Of(run);
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
-        // The others were founded by an older release.
-        if ((Plan.HasKafka(seed) || Plan.KindOf(seed) == RunKind.Compaction) && seed / 4 % 2 == 1)
-            ClusterId = ClusterIds.WithVersion(ClusterId, Plan.FoundingVersionOf(seed));
-        if (Plan.HasOnlyNewestVersion(seed))
+        if (Features.SwitchesByItself)
+            ClusterId = ClusterIds.WithVersion(ClusterId, Features.FoundingVersion);
+        if (Features.HasOnlyNewestVersion)
             ClusterId = ClusterIds.AsEager(ClusterIds.WithVersion(ClusterId, CommandVersions.Newest));
-        if (Plan.KindOf(seed) is RunKind.Topics or RunKind.Compaction)
+        if (run.Kind is RunKind.Topics or RunKind.Compaction)
             Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
         Files = Topics?.Files;
-        if (Plan.KindOf(seed) == RunKind.Timers)
+        if (run.Kind == RunKind.Timers)
         {
             ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
             Files = new FileLedger(this);
@@ -41,13 +41,18 @@ internal sealed class SimulationContext
     public SimulationContext(SimulationContext world, Guid clusterId)
     {
         (Random, Events, Trace, Network) = (world.Random.Fork(), world.Events, world.Trace, world.Network);
-        (Seed, Plan, ClusterId) = (world.Seed, world.Plan, clusterId);
-        Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
+        Run = world.Run;
+        Features = world.Features;
+        Plan = world.Plan;
+        ClusterId = clusterId;
+        Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros)) { Situations = world.Invariants.Situations };
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
     }
 
-    public ulong Seed { get; }
+    public RunId Run { get; }
+
+    public TopicFeatures Features { get; }
 
     public SeededRandom Random { get; }
 

@@ -21,34 +21,34 @@ internal sealed class ShardedRun
     private readonly RunKind _kind;
     private bool _isOver;
 
-    private ShardedRun(ulong seed, SimulationOptions options)
+    private ShardedRun(RunId id, SimulationOptions options)
     {
-        _store = new SimulatedStore(seed, options.Live);
+        _store = new SimulatedStore(id, options.Live);
         _random = _store.World.Random.Fork();
         _machines = [.. Enumerable.Range(1, 3 + _random.Next(3)).Select(i => $"u{i}")];
         _nemesis = new ShardNemesis(_store, _machines);
-        _kind = Plan.KindOf(seed);
-        _operator = new ShardOperator(_store) { Restores = seed % 5 == 0 && _kind != RunKind.ShardedTopics };
+        _kind = id.Kind;
+        _operator = new ShardOperator(_store) { Restores = id.Has("restores", 0.2) && _kind != RunKind.ShardedTopics };
     }
 
     /// <summary>Runs a seed.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
         SimulationResult? result = null;
         SimulatedStore.OnOwnThread(() =>
         {
-            ShardedRun run = new(seed, options);
+            ShardedRun run = new(id, options);
             string? failure = null;
             try
             {
-                options.Live?.WriteLine($"seed {seed}: {run}");
+                options.Live?.WriteLine($"seed {id.Seed}: {run}");
                 run.RunAll();
             }
             catch (Exception error)
             {
                 failure = error is Violation ? error.Message : $"a client, the mover or the simulator: {error}";
             }
-            result = run.Result(seed, failure);
+            result = run.Result(id, failure);
         });
         return result!;
     }
@@ -129,11 +129,10 @@ internal sealed class ShardedRun
         return new StoreClient(_store, process, routes: _random.Chance(0.85));
     }
 
-    private SimulationResult Result(ulong seed, string? failure)
+    private SimulationResult Result(RunId id, string? failure)
     {
         SimulationContext world = _store.World;
         Invariants[] groups = [.. _store.Groups.Select(group => group.Context.Invariants)];
-        Array.ForEach(groups, group => _store.Situations.Add(group.Situations));
         var summary = new RunSummary
         {
             SimulatedSeconds = world.Events.Now / 1e6,
@@ -152,7 +151,7 @@ internal sealed class ShardedRun
             Cuts = groups.Sum(group => group.Cuts),
         };
         return new SimulationResult(
-            seed, failure, world.Trace.Hash, summary, failure is null ? [] : [ToString(), .. world.Trace.Tail()],
+            id, failure, world.Trace.Hash, summary, failure is null ? [] : [ToString(), .. world.Trace.Tail()],
             _store.Situations);
     }
 }

@@ -29,12 +29,12 @@ internal sealed class SimulatedStore
     private readonly List<SimulatedGroup> _groups;
     private volatile bool _hasLeftThread;
 
-    /// <param name="seed">Decides everything.</param>
+    /// <param name="id">Decides everything.</param>
     /// <param name="live">Where everything is printed as it happens; null for silence.</param>
     /// <param name="only">Makes one cluster, which stays alone, in place of the three.</param>
-    public SimulatedStore(ulong seed, TextWriter? live = null, Func<SimulationContext, SimulatedGroup>? only = null)
+    public SimulatedStore(RunId id, TextWriter? live = null, Func<SimulationContext, SimulatedGroup>? only = null)
     {
-        World = new SimulationContext(seed, live);
+        World = new SimulationContext(id, live);
         _groups = only is not null
             ? [only(World)]
             : [.. "abc".Select(name => new SimulatedGroup(World, $"{name}", World.Random.Pick([1, 3, 3])))];

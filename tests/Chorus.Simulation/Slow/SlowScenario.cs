@@ -69,7 +69,7 @@ internal sealed class SlowScenario
         Action disturb = _context.Plan.Voters == 1
             ? _random.Pick<Action>([RestartOnlyVoter, Join])
             : _random.Pick<Action>([KillLeader, KillLeader, IsolateLeader, RestartFollower, HandOver, Join]);
-        if (_context.Seed % 4 == 0 && _context.Plan is { Voters: > 1, State.IsAppliedOnThread: true })
+        if (_context.Run.Has("hung state", 0.25) && _context.Plan is { Voters: > 1, State.IsAppliedOnThread: true })
             disturb = HangStateOfLeader;
         _context.Trace.Add("", disturb.Method.Name);
         disturb();
@@ -85,7 +85,7 @@ internal sealed class SlowScenario
             FailOverAfterCalm();
         else if (_context.Plan.Voters > 1)
             ReturnToSlowReads();
-        if (_context.Plan.Voters > 1 && _context.Seed % 4 == 0)
+        if (_context.Plan.Voters > 1 && _context.Run.Has("outages", 0.25))
             SufferOutages();
     }
 

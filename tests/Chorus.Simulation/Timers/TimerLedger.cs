@@ -41,7 +41,7 @@ internal sealed class TimerLedger : IMessageSink
     public TimerLedger(SimulationContext context)
     {
         _context = context;
-        _options = TimerWorkload.OptionsOf(context.Seed);
+        _options = TimerWorkload.OptionsOf(context.Run);
         _seen = context.Invariants.Situations;
         _versions = new VersionLedger(CommandVersions.Newest, _seen);
         context.Applied.Observer = Apply;

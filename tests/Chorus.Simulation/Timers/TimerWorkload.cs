@@ -46,9 +46,9 @@ internal sealed class TimerWorkload
     public TimerLedger Ledger { get; }
 
     /// <summary>Limits at which a few timers need several rounds.</summary>
-    public static TimerOptions OptionsOf(ulong seed)
+    public static TimerOptions OptionsOf(RunId run)
     {
-        var random = new SeededRandom(seed);
+        SeededRandom random = run.Random("timers");
         return new TimerOptions
         {
             RoundCountMax = random.Pick([2, 4, 8]),
@@ -58,10 +58,10 @@ internal sealed class TimerWorkload
     }
 
     /// <summary>The port of a replica in such a run.</summary>
-    public static TopicPort Adapt(TopicPort port, ulong seed, SimulatedNode node) => port with
+    public static TopicPort Adapt(TopicPort port, RunId run, SimulatedNode node) => port with
     {
         ReserveBytes = 1_000,
-        Timers = OptionsOf(seed) with { FindZone = _ => node.HasTimeZones ? ZoneData : null },
+        Timers = OptionsOf(run) with { FindZone = _ => node.HasTimeZones ? ZoneData : null },
     };
 
     /// <summary>Ends the faults of message files.</summary>

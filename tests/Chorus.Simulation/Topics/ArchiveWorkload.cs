@@ -38,7 +38,7 @@ internal sealed class ArchiveWorkload
                 Repeat(2_000_000, () => LoseIndex(watch));
         }
         var caller = new TopicCaller(cluster, "history");
-        bool hasTables = Plan.KindOf(_context.Seed) == RunKind.Compaction;
+        bool hasTables = _context.Run.Kind == RunKind.Compaction;
         Repeat(100_000, (hasTables ? new TableReader(caller, all) : new ArchiveReader(caller, all)).BeginAny);
     }
 

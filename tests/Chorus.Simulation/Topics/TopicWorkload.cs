@@ -33,13 +33,14 @@ internal sealed class TopicWorkload
     public TopicWorkload(Cluster cluster, Operator @operator, Action pass)
     {
         (_cluster, _ledger, _pass) = (cluster, cluster.Context.Topics!, pass);
+        RunId run = cluster.Context.Run;
         _faults = new MessageFaults(cluster, @operator);
-        if (Plan.KindOf(cluster.Context.Seed) == RunKind.Compaction)
+        if (run.Kind == RunKind.Compaction)
         {
             _readers = [new(new(cluster, "r0"))];
             _readers[0].Think();
             _compaction = new CompactionWorkload(cluster);
-            if (cluster.Context.Seed % 4 == 1)
+            if (run.Has("fetching consumer", 0.25))
                 new FetchingConsumer(cluster, new(cluster, "fetcher")).Think();
             return;
         }
@@ -53,19 +54,18 @@ internal sealed class TopicWorkload
         Array.ForEach(_members, member => member.Think());
         Array.ForEach(_readers, reader => reader.Think());
         // Their first command ends the rules of version 3, which the other seeds go on trying.
-        ulong seed = cluster.Context.Seed;
-        bool hasKafka = Plan.HasKafka(seed);
+        bool hasKafka = cluster.Context.Features.HasKafka;
         _kafka = [.. Enumerable.Range(0, hasKafka ? 3 : 0).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
         Array.ForEach(_kafka, producer => producer.Think());
         var admin = new TopicOperator(
-            new(cluster, "admin"), hasKafka, ignored: seed % 4 == 0 ? Partitioner.Murmur2 : default);
+            new(cluster, "admin"), hasKafka, ignored: run.Has("ignored field", 0.25) ? Partitioner.Murmur2 : default);
         admin.Think();
-        // In every second seed, because they slow a run down.
-        bool[] areHosted = seed % 2 == 1 ? [true, false, cluster.Context.Random.Chance(0.5)] : [];
+        // In half of the runs, because they slow a run down.
+        bool[] areHosted = run.Has("member programs", 0.5) ? [true, false, cluster.Context.Random.Chance(0.5)] : [];
         _programs = [.. areHosted.Select(
             (isHosted, i) => new MemberProgram(new(cluster, $"app{i}"), isHosted, _handledWithoutEffects))];
         Array.ForEach(_programs, program => program.Start());
-        if (seed % 8 is 1 or 3)
+        if (run.Has("fetching consumer", 0.25))
             new FetchingConsumer(cluster, new(cluster, "fetcher")).Think();
         if (!hasKafka)
             return;
@@ -74,7 +74,7 @@ internal sealed class TopicWorkload
         _readers[1].CheckEnds();
         new KafkaPipeline(new(cluster, "pipe")).Think();
         new SpreadingProducer(new(cluster, "spread"), cluster.Context.Random.Pick(topics)).Think();
-        if (Plan.HasQueues(seed))
+        if (cluster.Context.Features.HasQueues)
             StartWorkers(cluster.Context.Random.Pick([TopicOperator.Feed, TopicOperator.Feed, TopicOperator.Jobs]));
     }
 

@@ -1,6 +1,7 @@
 using Chorus.Kafka.Topics;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaClients;
+using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
 
@@ -23,9 +24,9 @@ internal sealed class TransactionRun
     private readonly NodeFaults _faults;
     private int _ids;
 
-    private TransactionRun(ulong seed, SimulationOptions options)
+    private TransactionRun(RunId id, SimulationOptions options)
     {
-        _world = new KafkaWorld(seed, options.Live);
+        _world = new KafkaWorld(id, options.Live);
         _random = _world.Store.World.Random.Fork();
         _ledger = new TransactionLedger(_world);
         _faults = new NodeFaults(_world, _random);
@@ -35,12 +36,12 @@ internal sealed class TransactionRun
     private SimulatedStore Store => _world.Store;
 
     /// <summary>Runs a seed.</summary>
-    public static SimulationResult Run(ulong seed, SimulationOptions options)
+    public static SimulationResult Run(RunId id, SimulationOptions options)
     {
         SimulationResult? result = null;
         SimulatedStore.OnOwnThread(() =>
         {
-            var run = new TransactionRun(seed, options);
+            var run = new TransactionRun(id, options);
             result = run._world.ResultOf(
                 run.RunAll, () => new() { Writes = run._ledger.Commits, Strikes = run._faults.Strikes });
         });

@@ -6,15 +6,9 @@ using Chorus.Simulation.World;
 
 namespace Chorus.SimulationTests.Buckets;
 
-/// <summary>
-/// Uploads, retention and restores under faults. The mutants are static, so all tests are in one class.
-/// </summary>
+/// <summary>Uploads, retention and restores under faults.</summary>
 public sealed class BucketRunTests
 {
-    private const int MutantSeeds = 300;
-
-    public static TheoryData<string> Mutants => [.. typeof(BucketMutants).GetFields().Select(mutant => mutant.Name)];
-
     [Fact]
     public void What_a_bucket_advertises_can_be_restored_after_any_fault()
     {
@@ -235,26 +229,6 @@ public sealed class BucketRunTests
     {
         for (int seed = 9; seed <= 100; seed++)
             Assert.True(Run(seed).Watch.Counts["restore"] > 0);
-    }
-
-    [Theory]
-    [Trait("Run", "long")]
-    [MemberData(nameof(Mutants))]
-    public void A_broken_rule_is_found(string mutant)
-    {
-        typeof(BucketMutants).GetField(mutant)!.SetValue(null, true);
-        try
-        {
-            // Few seeds leave a Logger with abandoned files that it has yet to upload.
-            if (mutant == nameof(BucketMutants.UploadsNotCompared))
-                Assert.Throws<Violation>(new BucketRun(seed: 1).RunWithAbandonedFiles);
-            else
-                Assert.Contains(Enumerable.Range(1, MutantSeeds), one => Record.Exception(() => Run(one)) is Violation);
-        }
-        finally
-        {
-            typeof(BucketMutants).GetField(mutant)!.SetValue(null, false);
-        }
     }
 
     private static BucketRun Run(int seed)

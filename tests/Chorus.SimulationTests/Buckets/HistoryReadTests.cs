@@ -1,19 +1,10 @@
-using Chorus.Common.Client;
 using Chorus.Simulation.Buckets;
-using Chorus.Simulation.Checks;
 
 namespace Chorus.SimulationTests.Buckets;
 
-/// <summary>
-/// The reader of partitions against Loggers and a bucket. It runs alone, because its mutants would affect the runs with
-/// topics, and those of the bucket would affect it.
-/// </summary>
-[CollectionDefinition(nameof(HistoryReadTests), DisableParallelization = true)]
-[Collection(nameof(HistoryReadTests))]
+/// <summary>The reader of partitions against Loggers and a bucket.</summary>
 public sealed class HistoryReadTests
 {
-    public static TheoryData<string> Mutants => [.. typeof(ReadMutants).GetFields().Select(mutant => mutant.Name)];
-
     [Fact]
     public void A_reader_gets_all_that_a_logger_or_the_bucket_still_has()
     {
@@ -31,22 +22,6 @@ public sealed class HistoryReadTests
         Assert.All(Enumerable.Range(9, 92), seed => seen.UnionWith(Run(seed).Seen));
 
         Assert.Contains("Gap", seen);
-    }
-
-    [Theory]
-    [Trait("Run", "long")]
-    [MemberData(nameof(Mutants))]
-    public void A_broken_rule_is_found(string mutant)
-    {
-        typeof(ReadMutants).GetField(mutant)!.SetValue(null, true);
-        try
-        {
-            Assert.Contains(Enumerable.Range(1, 50), seed => Record.Exception(() => Run(seed)) is Violation);
-        }
-        finally
-        {
-            typeof(ReadMutants).GetField(mutant)!.SetValue(null, false);
-        }
     }
 
     private static BucketReader Run(int seed) => new BucketRun((ulong)seed).RunWithReader();

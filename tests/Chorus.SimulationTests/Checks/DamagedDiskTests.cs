@@ -25,7 +25,8 @@ public sealed class DamagedDiskTests
     public DamagedDiskTests()
     {
         // Any plan does in which several messages pass within an election timeout.
-        _context = Enumerable.Range(1, 1_000).Select(seed => new SimulationContext((ulong)seed, null)).First(context =>
+        IEnumerable<RunId> runs = Enumerable.Range(1, 1_000).Select(seed => new RunId(RunKind.Cluster, (ulong)seed));
+        _context = runs.Select(run => new SimulationContext(run, null)).First(context =>
             context.Plan is { Voters: 3, StartsFixed: true, FoundersMeet: false, ElectionMicros: >= 100_000 });
         _context.Plan.Workload.IsRunning = false;
         _cluster = new Cluster(_context);

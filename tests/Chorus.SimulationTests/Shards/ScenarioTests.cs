@@ -12,7 +12,6 @@ using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
 namespace Chorus.SimulationTests.Shards;
 
 /// <summary>Written courses of events, under all checks of the random runs.</summary>
-[Collection(nameof(ShardedRunTests))]
 public sealed class ScenarioTests
 {
     [Fact]
@@ -176,7 +175,7 @@ public sealed class ScenarioTests
     // Three groups, with the slots of the model pinned to a, b, c and a, and a client that has written every key.
     private static void Play(Action<SimulatedStore, StoreClient> scenario) => SimulatedStore.OnOwnThread(() =>
     {
-        var store = new SimulatedStore(Plan.LastUnshardedSeed + 1);
+        var store = new SimulatedStore(new RunId(RunKind.Sharded, 1));
         store.Moves = store.Moves with { SlotsMax = ShardSlots.Count };
         store.RunFor(500_000);
         store.Await(store.NewAdmin().InitAsync(store.Home.Name, force: false));

@@ -1,6 +1,7 @@
 using System.Globalization;
 using Chorus.Simulation;
 using Chorus.Simulation.Commands;
+using Chorus.Simulation.Nodes;
 
 namespace Chorus.SimulationTests.Sweeps;
 
@@ -15,22 +16,48 @@ public sealed class DeterminismTests
         A_seed_means_the_same_run_in_every_process(seed);
 
     [Theory]
-    [InlineData(10_007)]
+    [InlineData(1)]
     public void A_seed_means_the_same_run_in_every_process(int seed)
     {
-        SimulationResult first = Seeds.ResultOf(seed);
-        SimulationResult second = SimulatedRun.Run((ulong)seed, new SimulationOptions());
+        SimulationResult first = Seeds.ResultOf(RunKind.Cluster, seed);
+        SimulationResult second = SimulatedRun.Run(first.Run, new SimulationOptions());
         List<string> lines = [];
-        MutantHunt.RunChild(["--seeds", seed.ToString(CultureInfo.InvariantCulture), "--hash"], lines.Add);
+        ChildSimulator.Run(["--seeds", seed.ToString(CultureInfo.InvariantCulture), "--hash"], lines.Add);
 
         Assert.Equal(first.TraceHash, second.TraceHash);
         Assert.Contains(lines, line => line.StartsWith($"{seed} {first.TraceHash:x16}", StringComparison.Ordinal));
     }
 
+    [Theory]
+    [InlineData(RunKind.Sharded)]
+    [InlineData(RunKind.Topics)]
+    [InlineData(RunKind.Compaction)]
+    [InlineData(RunKind.KafkaClients)]
+    [InlineData(RunKind.Transactions)]
+    [InlineData(RunKind.GroupProtocol)]
+    internal void A_seed_means_the_same_run(RunKind kind)
+    {
+        SimulationResult first = Seeds.ResultOf(kind, 1);
+
+        Assert.Equal(first.TraceHash, SimulatedRun.Run(first.Run, new SimulationOptions()).TraceHash);
+    }
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(2_000_000_000)]
+    public void Any_range_of_seeds_has_every_combination_of_choices(int first)
+    {
+        var combinations = Enumerable.Range(first, 100)
+            .Select(seed => new RunId(RunKind.Cluster, (ulong)seed))
+            .Select(run => (run.Has("a", 0.5), run.Has("b", 0.5), Plan.Of(run).HasNonVoters));
+
+        Assert.Equal(8, combinations.Distinct().Count());
+    }
+
     [Fact]
     public void Runs_are_not_idle()
     {
-        RunSummary[] runs = [.. Enumerable.Range(1, 30).Select(seed => Seeds.ResultOf(seed).Summary)];
+        RunSummary[] runs = [.. Enumerable.Range(1, 30).Select(seed => Seeds.ResultOf(RunKind.Cluster, seed).Summary)];
 
         Assert.True(runs.Sum(run => run.Writes) > 2_000, "writes are acknowledged");
         Assert.True(runs.Sum(run => run.Reads) > 1_000, "reads are answered");

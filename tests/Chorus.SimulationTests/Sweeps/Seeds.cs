@@ -1,45 +1,31 @@
 using System.Collections.Concurrent;
 using Chorus.Simulation;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Commands;
+using Chorus.Simulation.Nodes;
 
 namespace Chorus.SimulationTests.Sweeps;
 
-/// <summary>The ranges, and how one is run.</summary>
-public static class Seeds
+/// <summary>Runs each seed once, however many tests look at it.</summary>
+internal static class Seeds
 {
-    private const int PerTest = 25;
+    private static readonly ConcurrentDictionary<RunId, Lazy<SimulationResult>> Results = [];
 
-    private static readonly ConcurrentDictionary<long, Lazy<SimulationResult>> Results = [];
+    public static SimulationResult ResultOf(RunKind kind, int seed) => Results
+        .GetOrAdd(new RunId(kind, (ulong)seed), run => new(() => SimulatedRun.Run(run, new SimulationOptions())))
+        .Value;
 
-    public static TheoryData<int, int> First => Ranges(1, 30);
-
-    public static TheoryData<int, int> Further => Ranges(31, 400);
-
-    /// <summary>Seeds with all faults, more voters, batches that wait, quotas, sleep, restart snapshots.</summary>
-    public static TheoryData<int, int> Newest => Ranges(60_001, 60_010);
-
-    public static TheoryData<int, int> FurtherNewest => Ranges(60_011, 60_025);
-
-    /// <summary>Runs a seed once, however many tests look at it.</summary>
-    internal static SimulationResult ResultOf(long seed) =>
-        Results.GetOrAdd(seed, _ => new(() => SimulatedRun.Run((ulong)seed, new SimulationOptions()))).Value;
-
-    public static void AssertClean(long first, long last)
+    /// <summary>Asserts that the seeds from 1 on pass, and that they meet these situations.</summary>
+    public static void AssertClean(RunKind kind, int count, IEnumerable<Situation> expected)
     {
-        for (long seed = first; seed <= last; seed++)
+        var seen = new Situations();
+        foreach (SimulationResult result in Enumerable.Range(1, count).Select(seed => ResultOf(kind, seed)))
         {
-            SimulationResult result = ResultOf(seed);
             Assert.True(
                 result.IsClean,
-                $"seed {seed}: {result.Failure}\nreplay: scripts/simulate --seeds {seed} -v\n"
-                    + string.Join('\n', result.Tail));
+                $"{result.Failure}\nreplay: {Scenario.ReplayOf(result.Run)}\n{string.Join('\n', result.Tail)}");
+            seen.Add(result.Situations);
         }
-    }
-
-    private static TheoryData<int, int> Ranges(int first, int last)
-    {
-        TheoryData<int, int> data = [];
-        for (int from = first; from <= last; from += PerTest)
-            data.Add(from, Math.Min(from + PerTest - 1, last));
-        return data;
+        Assert.All(expected, situation => Assert.True(seen[situation] > 0, $"{situation} never occurred"));
     }
 }

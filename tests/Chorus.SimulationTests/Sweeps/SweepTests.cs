@@ -1,9 +1,27 @@
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
+
 namespace Chorus.SimulationTests.Sweeps;
 
-/// <summary>The first seeds; the others are in a class of its own, so that two run at a time.</summary>
+/// <summary>The default sweep: the first seeds of each scenario. The bucket's are in its own tests.</summary>
 public sealed class SweepTests
 {
     [Theory]
-    [MemberData(nameof(Seeds.First), MemberType = typeof(Seeds))]
-    public void A_cluster_under_faults_keeps_every_promise(int first, int last) => Seeds.AssertClean(first, last);
+    [InlineData(RunKind.Cluster, 44, Situation.FileHung, Situation.WriteRefusedAtQuota, Situation.SegmentsSkipped)]
+    [InlineData(RunKind.Health, 4)]
+    [InlineData(RunKind.Slow, 8)]
+    [InlineData(RunKind.Topics, 14, Situation.BatchAcknowledged, Situation.BatchesCopiedOut)]
+    [InlineData(RunKind.Compaction, 8, Situation.TableRestored)]
+    [InlineData(RunKind.Timers, 12, Situation.TimerHeld)]
+    [InlineData(RunKind.ShardedTopics, 2)]
+    [InlineData(RunKind.KafkaGroups, 5, Situation.SessionEnded)]
+    [InlineData(RunKind.KafkaClients, 6, Situation.CommitsPipelined)]
+    [InlineData(RunKind.Transactions, 15, Situation.StagedBatchRepeated, Situation.RestartSnapshotRestored)]
+    [InlineData(RunKind.GroupProtocol, 15, Situation.ClaimKept, Situation.RestartSnapshotRestored)]
+    internal void A_scenario_keeps_every_promise(RunKind kind, int seeds, params Situation[] expected) =>
+        Seeds.AssertClean(kind, seeds, expected);
+
+    [Fact]
+    public void A_sharded_store_keeps_every_promise_in_every_situation() =>
+        Seeds.AssertClean(RunKind.Sharded, 30, Situations.Of(RunKind.Sharded));
 }

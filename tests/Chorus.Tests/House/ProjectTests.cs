@@ -47,10 +47,10 @@ public sealed class ProjectTests
         Assert.Equal(["../Web/Chorus.Web.csproj"], References(Load("Kafka/Chorus.Kafka.csproj")));
 
     [Fact]
-    public void No_shipped_project_compiles_the_files_of_another() => Repository.Expect(
+    public void Neither_a_shipped_project_nor_the_simulator_compiles_the_files_of_another() => Repository.Expect(
         "A folder is a project: reference the project that has the file.",
         from file in Projects
-        where !Repository.IsIn(file, "tests", "bench")
+        where !Repository.IsIn(file, "tests", "bench") || Repository.IsIn(file, "tests/Chorus.Simulation")
         from item in Elements(Load(file), "Compile")
         where item.Attribute("Include") is not null
         select file);

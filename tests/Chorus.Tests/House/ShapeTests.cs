@@ -5,7 +5,7 @@ public sealed class ShapeTests
 {
     private const int LineColumnsMax = 120;
 
-    // Compiled a second time by the simulator: nothing in them needs sockets or flags.
+    // The simulator runs all of these, so nothing in them may need sockets or flags.
     private static readonly string[] SimulatedFolders =
         ["Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica", "Common/Server/Store"];
 
@@ -60,7 +60,7 @@ public sealed class ShapeTests
         select $"{file}: {actual}, not {expected}");
 
     [Fact]
-    public void What_the_simulator_compiles_knows_neither_sockets_nor_flags_nor_clients() => Repository.Expect(
+    public void What_the_simulator_runs_knows_neither_sockets_nor_flags_nor_clients() => Repository.Expect(
         "Ports belong in Common/Engine/Ports, their implementations in Common/Client/Transports.",
         from file in Repository.Sources.Where(file => Repository.IsIn(file, SimulatedFolders))
         from line in Repository.Lines(file).Index()

@@ -86,7 +86,7 @@ public sealed class AppendRoundsTests : ICommandClient
 
         Answer(AppendRounds.LargeBytes);
 
-        Assert.Equal([0ul, 0, AppendRounds.LargeBytes], writes.Select(IndexOf));
+        Assert.Equal([0ul, 0, (ulong)AppendRounds.LargeBytes], writes.Select(IndexOf));
     });
 
     [Fact]

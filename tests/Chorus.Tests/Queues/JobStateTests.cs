@@ -39,7 +39,7 @@ public sealed class JobStateTests
         Settle(open[7], JobAction.Release);
         Settle(open[8], JobAction.Ack);
 
-        Assert.Equal([7ul, JobRules.OpenJobsMax], Take(5).Select(job => job.Receipt.Offset));
+        Assert.Equal([7ul, (ulong)JobRules.OpenJobsMax], Take(5).Select(job => job.Receipt.Offset));
         Assert.Equal((9ul, (ulong)JobRules.OpenJobsMax), (Counts.Waiting, Counts.Running));
     }
 

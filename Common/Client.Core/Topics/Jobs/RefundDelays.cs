@@ -15,7 +15,7 @@ internal readonly record struct JobId(string Consumer, ulong Epoch, uint Partiti
 internal sealed class RefundDelays
 {
     // At that it forgets all, most of which are finished.
-    private const int JobsMax = 4 * JobRules.OpenJobsMax;
+    private static int JobsMax => 4 * JobRules.OpenJobsMax;
 
     private const int RefundsAsAsked = 3;
 

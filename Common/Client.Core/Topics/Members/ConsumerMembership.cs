@@ -151,7 +151,7 @@ internal sealed class ConsumerMembership
     /// <summary>Gives up all partitions if the lease may have ended. After a pause, no timer has told it yet.</summary>
     internal void CheckLease()
     {
-        if (Requests.NowMs < _leaseEndMs || TopicMutants.PartitionsKeptAfterLease)
+        if (Requests.NowMs < _leaseEndMs)
             return;
         _leaseEndMs = long.MaxValue;
         _hasLostLease = true;

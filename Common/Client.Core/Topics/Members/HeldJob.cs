@@ -23,8 +23,7 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     public int Attempt => (int)Math.Min(taken.Attempt, int.MaxValue);
 
     /// <summary>Whether it has had its tries, so that it must become a dead letter without another.</summary>
-    public bool IsExhausted =>
-        TopicMutants.ExhaustionMissed ? Attempt == worker.Retries.Tries + 1 : Attempt > worker.Retries.Tries;
+    public bool IsExhausted => Attempt > worker.Retries.Tries;
 
     /// <summary>Whether it becomes a dead letter if this attempt fails.</summary>
     public bool IsLastTry => Attempt >= worker.Retries.Tries;

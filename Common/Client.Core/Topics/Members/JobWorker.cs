@@ -177,7 +177,7 @@ internal sealed class JobWorker
             _hasSuspect = result?.Jobs.Any(job => job.Suspect) ?? false;
         if (result is null)
             return;
-        _hasJobs = result.HasMore || TopicMutants.IdleWorkersTake;
+        _hasJobs = result.HasMore;
         if (result.Jobs.Count == 0)
             return;
         _hindrance = null;
@@ -185,8 +185,6 @@ internal sealed class JobWorker
         HeldJob[] jobs = [.. result.Jobs.Select(job => new HeldJob(this, job, result, sentMs))];
         _held.UnionWith(jobs);
         _renewals.Start();
-        foreach (HeldJob job in jobs.Where(job => TopicMutants.ExhaustedJobsVanish && job.IsExhausted))
-            Settle(job, job.ReceiptFor(JobAction.Ack, TimeSpan.Zero));
         if (!IsLeaving)
         {
             _taken(jobs);

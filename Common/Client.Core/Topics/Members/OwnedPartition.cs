@@ -161,8 +161,7 @@ internal sealed class OwnedPartition
         IsClosed = true;
     }
 
-    private ulong PastGap(ulong offset) =>
-        (offset >= _gap.From || TopicMutants.GapsCommittedEarly) && offset < _gap.Until ? _gap.Until : offset;
+    private ulong PastGap(ulong offset) => offset >= _gap.From && offset < _gap.Until ? _gap.Until : offset;
 
     private void SendNext()
     {
@@ -197,7 +196,7 @@ internal sealed class OwnedPartition
         // A caller that goes on after an error must not commit past this message.
         bool mustGiveUp = result.Error is null
             ? result.Outcome == CommitOutcome.Fenced
-            : commit.Done is null || !(_member.Options.RetriesMessages || TopicMutants.CommitsPassFailedMessages);
+            : commit.Done is null || !_member.Options.RetriesMessages;
         if (mustGiveUp)
             Fence();
         if (commit.Done is null && result.Error is ChorusClientException error && !TopicResponses.IsOutage(error))

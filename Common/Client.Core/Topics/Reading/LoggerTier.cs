@@ -74,13 +74,9 @@ internal sealed class LoggerTier(ITopicServers servers)
         // A Logger that has copied nothing yet does not know where it will begin.
         { Outcome: ReadOutcome.AtEnd, Offset: TopicLimits.RangeOffset, Page.Head: { TopicId: not 0 } range }
             when range.First < range.End || range.End >= firstAtReplicas => range.First,
-        _ when IsTakenForGap(answer.Cause) => firstAtReplicas,
+        // A Logger that is silent or downloading may still have the messages, so its answer proves no gap.
         _ => null,
     };
-
-    private static bool IsTakenForGap(WaitCause cause) =>
-        (cause == WaitCause.Silent && ReadMutants.SilentLoggersAreGaps)
-        || (cause == WaitCause.Download && ReadMutants.DownloadsAreGaps);
 
     private static string ObstacleOf(string logger, ReadResult answer) => answer.Cause switch
     {

@@ -94,7 +94,7 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>
     /// Whether Loggers may stand in for the source. For a compacted topic they have values whose tombstones are gone.
     /// </summary>
-    public bool AllowsLoggers => !Page.Head.Compacted || CompactionMutants.LoggersServeCompacted;
+    public bool AllowsLoggers => !Page.Head.Compacted;
 
     /// <summary>Whether the request itself was refused, so that waiting does not help.</summary>
     public bool IsRefused => Failure?.Code is Code.BadRequest or Code.Refused or Code.TooLarge;
@@ -163,8 +163,7 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// Where a reader must stop that was to stop at an end. Compaction may have removed a message before that end for
     /// one after it, and the reader would miss the key.
     /// </summary>
-    public ulong Extend(ulong end) =>
-        CompactionMutants.ReadersIgnoreHorizon ? end : Math.Max(end, Page.Head.Horizon);
+    public ulong Extend(ulong end) => Math.Max(end, Page.Head.Horizon);
 
     /// <summary>The messages from <see cref="Offset"/> on.</summary>
     public IEnumerable<StoredMessage> Messages()

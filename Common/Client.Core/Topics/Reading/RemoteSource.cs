@@ -25,7 +25,7 @@ internal sealed class RemoteSource(ICommandClient client, string topic, TimeProv
         var read = ReadResult.Of(fetch, result);
         if (!namesMany || result.Code is not (Code.Ok or Code.BadRequest))
             return read;
-        _takesMany = read.Page.Head.Position is not null || (result.IsOk && TopicMutants.OldResponsesCoverAll);
+        _takesMany = read.Page.Head.Position is not null;
         if (_takesMany)
             return read;
         _splitsUntilMs = time.NowMs() + SplitMs;

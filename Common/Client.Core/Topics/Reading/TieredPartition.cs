@@ -39,8 +39,6 @@ internal sealed class TieredPartition(IPageSource nearest)
             ReadResult archived = await Loggers!.ReadAtAsync(logger, fetch, cancellation).ConfigureAwait(false);
             if (archived.Outcome == ReadOutcome.Messages)
                 return archived with { End = Math.Max(archived.End, trimmed.End) };
-            if (archived.Outcome == ReadOutcome.Wait && ReadMutants.OldFirstOffsetsTrusted)
-                return trimmed with { Offset = fetch.Offset };
         }
         _logger = null;
         ReadResult kept = await ReadKeptAsync(fetch, cancellation).ConfigureAwait(false);
@@ -187,7 +185,6 @@ internal sealed class TieredPartition(IPageSource nearest)
             return false;
         var probe = new TopicFetch(fetch) { Offset = firstKept, BytesMax = 1, WaitMs = 0 };
         ReadResult read = await nearest.ReadAsync(probe, cancellation).ConfigureAwait(false);
-        return read.Outcome == ReadOutcome.Messages
-            && (FirstOffsetIn(read) > firstKept || ReadMutants.SeeksIgnoreLoggers);
+        return read.Outcome == ReadOutcome.Messages && FirstOffsetIn(read) > firstKept;
     }
 }

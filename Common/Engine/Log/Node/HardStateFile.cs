@@ -90,11 +90,11 @@ internal sealed class HardStateFile : IDisposable
     }
 
     /// <summary>Makes a state durable.</summary>
-    public void Save(HardState state, bool sync = true)
+    public void Save(HardState state)
     {
         bool hasChanged = state != _state;
         _state = state;
-        Write(sync, hasChanged);
+        Write(hasChanged);
     }
 
     /// <summary>Sets what the following writes store about starts. May be called by any thread.</summary>
@@ -114,7 +114,7 @@ internal sealed class HardStateFile : IDisposable
     public void NoteSegment(ulong sequence)
     {
         NewestSegment = Math.Max(NewestSegment, sequence);
-        Write(sync: true, hasChanged: true);
+        Write(hasChanged: true);
     }
 
     /// <summary>
@@ -126,7 +126,7 @@ internal sealed class HardStateFile : IDisposable
         Recover(_state.HasLostEntries ? _state : _state with { Commit = LogIndex.Zero });
     }
 
-    private void Write(bool sync, bool hasChanged)
+    private void Write(bool hasChanged)
     {
         if (_notes is { } notes)
             Starts = NextStarts(notes, hasChanged);
@@ -135,8 +135,7 @@ internal sealed class HardStateFile : IDisposable
         for (int slot = 0; slot < 2; slot++)
         {
             IoRetry.Write(_file, slot * SlotBytes, _slot);
-            if (sync)
-                _file.Sync();
+            _file.Sync();
         }
     }
 

@@ -20,7 +20,6 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
     private RecordHeader _shown = opening.StartAfter;
     private RecordSums _sums;
     private bool _isChainKnown = true;
-    private bool _isCut;
     private bool _mayBeStale;
     private bool _hasSkipped;
     private bool _holdsCovered;
@@ -35,8 +34,6 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             Notes.Add(
                 $"{catalog.Storage.Location}: the log up to record {removed.Last.Index} does not hold record "
                     + $"{snapshot.Index} of the snapshot; it was removed, and a new log begins after the snapshot.");
-        if (Mutants.SnapshotKeepsConfiguration)
-            _configurations.AddRange(removed._configurations);
     }
 
     /// <summary>The record before the first one; index 0 where the log begins at the beginning.</summary>
@@ -79,7 +76,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         LogIndex needed = opening.Snapshot?.Index.Next ?? opening.CompleteFrom;
         if (segments.Count > 0 && needed > LogIndex.Zero && Base.Index >= needed)
             AddHole(MissingBefore(segments[0].Header, needed));
-        for (int i = 0; i < segments.Count && !_isCut; i++)
+        for (int i = 0; i < segments.Count; i++)
         {
             if (i > 0)
                 CheckStart(segments[i], segments[i - 1]);
@@ -87,8 +84,6 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
             Segment? next = i + 1 < segments.Count ? segments[i + 1] : null;
             if (next is null || !TrySkip(segments[i], next.Header))
                 Scan(segments[i], next);
-            if (Mutants.RecoverOnlyCommitted && Last.Index >= commit)
-                break;
         }
         if (_holes.Count > 0)
         {
@@ -207,7 +202,7 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         _cursor.Begin(file, SegmentHeader.BlockBytes, file.Length);
         _sums.Forget();
         segment.End = 0;
-        while (Last.Index.Value + 1 < limit && !(Mutants.RecoverOnlyCommitted && Last.Index >= commit))
+        while (Last.Index.Value + 1 < limit)
         {
             string? error = ReadNext(segment);
             if (error is not null && !TryPass(segment, file, next, error))
@@ -226,11 +221,6 @@ internal sealed class LogRecovery(SegmentCatalog catalog, LogOpening opening, Lo
         LogIndex expected = Last.Index.Next;
         long position = _cursor.Position;
         segment.End = position;
-        if (Mutants.DamageTakenForTorn)
-        {
-            _isCut = true;
-            return false;
-        }
         ulong limit = next?.Header.First ?? ulong.MaxValue;
         _cursor.Begin(file, position, file.Length);
         _sums.Forget();

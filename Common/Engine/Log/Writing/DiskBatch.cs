@@ -76,8 +76,6 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
                 }
                 continue;
             }
-            if (Mutants.EntriesBeforeTerm)
-                continue;
             // In order: what was queued before is durable before, and the hard state before what follows it.
             writer.Sync();
             hardState.Save(operation.State);
@@ -90,14 +88,6 @@ internal sealed class DiskBatch(SegmentWriter writer, HardStateFile hardState) :
     public void Sync()
     {
         writer.Sync();
-        if (Mutants.EntriesBeforeTerm)
-        {
-            foreach (DiskOperation operation in Operations)
-            {
-                if (operation.Kind == DiskOperationKind.HardState)
-                    hardState.Save(operation.State, sync: false);
-            }
-        }
         Micros = (Clock?.Invoke() ?? 0) - _beganMicros;
         _finished = true;
     }

@@ -25,14 +25,14 @@ internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes
         Error error = group.CheckBeat(step.Caller, out KafkaMember? known);
         if (error != Error.None)
             return error;
+        // A delayed step was decided for a state of the member that a later heartbeat has changed.
         bool isOvertaken = (known?.Id ?? "") != step.Replaces || (known?.Revision ?? 0) != step.Revision;
-        if (isOvertaken && !GroupProtocolMutants.LateBeatsApplied)
+        if (isOvertaken)
             return Error.CoordinatorLoadInProgress;
         if (!HasRoom(step, known))
             return Error.GroupMaxSizeReached;
         KafkaMember member = step.Caller.Generation == 0 ? Join(step, known) : known!;
-        if (!GroupProtocolMutants.GrantsKeepEpochs || step.Released is not null || step.Subscription is not null)
-            member.Epoch = NextEpoch();
+        member.Epoch = NextEpoch();
         member.PreviousEpoch = step.Caller.Generation;
         member.Revision = version;
         member.RebalanceMs = step.Member.RebalanceMs;
@@ -90,7 +90,7 @@ internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes
         {
             Epoch = _info.TableEpoch,
             PlannedEpoch = _info.TableEpoch,
-            AwaitsClaims = _info.Members.Count > 1 && !GroupProtocolMutants.GrantsIgnoreClassicMembers,
+            AwaitsClaims = _info.Members.Count > 1,
         };
         return member;
     }

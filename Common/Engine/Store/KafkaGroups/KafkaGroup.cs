@@ -58,7 +58,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         member = instance.Length > 0 ? FindInstance(instance) : Find(id);
         // A client that has dropped its id after an outage was not replaced, and would take "fenced" as fatal.
         return member is null || id.Length == 0 ? Error.UnknownMemberId
-            : member.Id != id && !KafkaGroupMutants.ReplacedMembersGoOn ? Error.FencedInstanceId
+            : member.Id != id ? Error.FencedInstanceId
             : Error.None;
     }
 
@@ -83,8 +83,6 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         if (caller.Generation == 0)
             return CheckJoin(caller, out member);
         member = Find(caller.Id);
-        if (Bytes == 0 && GroupProtocolMutants.DroppedGroupsNotFound)
-            return Error.GroupIdNotFound;
         // librdkafka 2.14 would read on at FENCED_INSTANCE_ID. It ends at this error, which its next join gets if a
         // member of its own protocol has the instance. From a classic one, that join would take the instance back.
         if (member is null && FindInstance(caller.Instance)?.IsClassic() == true)
@@ -100,15 +98,13 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     /// <summary>Whether a caller may commit. Members do so before they join, when they give partitions up.</summary>
     public Error CheckCommit(KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions)
     {
-        bool isEmpty =
-            GroupProtocolMutants.EmptyPhasesAdmitCommits ? info.Phase == KafkaPhase.Empty : info.Members.Count == 0;
+        bool isEmpty = info.Members.Count == 0;
         if (caller.Generation < 0 && isEmpty)
             return Error.None;
         if (CheckEpoch(caller, partitions) is { } verdict)
             return verdict;
         Error error = Check(caller, out _);
-        bool mustWait = (info.Phase == KafkaPhase.Syncing && !KafkaGroupMutants.CommitsWhileSyncing)
-            || (info.Phase == KafkaPhase.Joining && KafkaGroupMutants.NoCommitsWhileJoining);
+        bool mustWait = info.Phase == KafkaPhase.Syncing;
         return error == Error.None && mustWait ? Error.RebalanceInProgress : error;
     }
 
@@ -152,9 +148,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
         }
         else if (kind == Kind.Joined)
         {
-            reply.Waits = KafkaGroupMutants.DoorsWaitForPhases
-                ? info.Phase == KafkaPhase.Joining
-                : info.Generation < caller.Generation;
+            reply.Waits = info.Generation < caller.Generation;
         }
         bool leads = kind == Kind.Joined && !reply.Waits && member!.Id == info.Leader;
         if (kind == Kind.Plain)
@@ -169,7 +163,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     {
         Name = info.Name,
         // Readers of summaries, also those of earlier releases, take the empty phase for a group without members.
-        Phase = info is { Phase: KafkaPhase.Empty, Members.Count: > 0 } && !GroupProtocolMutants.EmptyPhasesLookIdle
+        Phase = info is { Phase: KafkaPhase.Empty, Members.Count: > 0 }
             ? KafkaPhase.Stable
             : info.Phase,
         Progress = withProgress ? info.ProgressOf() : KafkaProgress.None,

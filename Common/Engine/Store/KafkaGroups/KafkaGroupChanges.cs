@@ -87,21 +87,20 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
                 return Error.UnknownMemberId;
             known = step.Kind == Kind.Add ? group.FindInstance(member.Instance) : null;
             // A delayed join must not fence the process that has joined since.
-            if (known is not null && known.Id != step.Replaces && !KafkaGroupMutants.LateJoinsReplace)
+            if (known is not null && known.Id != step.Replaces)
             {
                 reply.Member = known.Id;
                 return Error.CoordinatorLoadInProgress;
             }
         }
         else if ((invited is null || member.Instance.Length > 0)
-            && group.IdentifyClassic(member.Id, member.Instance, out known) is not Error.None and var error
-            && !(KafkaGroupMutants.RemovedMembersReturn && known is null))
+            && group.IdentifyClassic(member.Id, member.Instance, out known) is not Error.None and var error)
             return error;
         if (!Fits(step, known))
             return Error.InconsistentGroupProtocol;
         if (_hadTable && step.Kind != Kind.Invite && step.Subscription is null)
             return Error.UnsupportedVersion;
-        bool isInvitation = step.Kind == Kind.Invite && !KafkaGroupMutants.InvitedMembersJoin;
+        bool isInvitation = step.Kind == Kind.Invite;
         if (isInvitation)
             member = new KafkaMember { Id = member.Id, SessionMs = member.SessionMs };
         if (known is not null)
@@ -154,7 +153,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
         if (known is not null && known.IsClassic() && isSameType && KeepsGeneration(known, member, hasSameTopics))
             return _info.Generation;
         uint delayMs = _info.Phase == KafkaPhase.Empty && !_hadTable ? step.DelayMs : _info.DelayMs;
-        if (_info.Phase != KafkaPhase.Joining || KafkaGroupMutants.JoinsProlongRebalances)
+        if (_info.Phase != KafkaPhase.Joining)
             Begin(KafkaPhase.Joining);
         (member.Joined, _info.DelayMs) = (true, delayMs);
         int awaited = _info.Generation + 1;
@@ -167,7 +166,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
     // What the server has granted names topics only by name, so it passes only to a process with the same topics.
     private bool KeepsGeneration(KafkaMember known, KafkaMember member, bool hasSameTopics) => known.Id != member.Id
         ? _info.Phase == KafkaPhase.Stable && ChooseProtocol() == _info.Protocol && (hasSameTopics || !_hadTable)
-        : known.Protocols.Equals(member.Protocols) && hasSameTopics && !KafkaGroupMutants.UnchangedJoinsRebalance
+        : known.Protocols.Equals(member.Protocols) && hasSameTopics
             && (_info.Phase == KafkaPhase.Syncing || (_info.Phase == KafkaPhase.Stable && member.Id != _info.Leader));
 
     private Error Sync(KafkaGroupStep step)
@@ -235,7 +234,7 @@ internal sealed class KafkaGroupChanges(KafkaGroup group, ulong version, long ro
 
     // With a table, a static member that does not join would keep its partitions from their targets.
     private bool IsLate(KafkaMember member) => _info.Phase == KafkaPhase.Joining
-        ? !member.Joined && (member.Instance.Length == 0 || _hadTable || KafkaGroupMutants.StaticLatecomersRemoved)
+        ? !member.Joined && (member.Instance.Length == 0 || _hadTable)
         : member.Unsynced;
 
     // An operator names a static member by its instance alone.

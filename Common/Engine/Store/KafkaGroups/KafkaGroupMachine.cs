@@ -123,8 +123,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     /// <summary>A KAFKA_HEARTBEAT has reached this node, which leads.</summary>
     public void Hear(in StoreCommand query)
     {
-        if (ReadHeartbeat(query) is not { } heartbeat
-            || (KafkaGroupMutants.WaitingEndsSessions && heartbeat.Kind == KafkaHeartbeat.Types.Kind.Joined))
+        if (ReadHeartbeat(query) is not { } heartbeat)
             return;
         lock (_lock)
             _groups.GetValueOrDefault(Encoding.UTF8.GetString(query.Key))?.Timers.Restart(heartbeat.Caller.Id);
@@ -137,10 +136,8 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     {
         lock (_lock)
         {
-            _timerMicros += Math.Clamp(
-                monotonicMicros - _looked.MonotonicMicros, 0,
-                KafkaGroupMutants.TimersOutliveTerms ? long.MaxValue : PauseMicrosMax);
-            if (term != _looked.Term && !KafkaGroupMutants.TimersOutliveTerms)
+            _timerMicros += Math.Clamp(monotonicMicros - _looked.MonotonicMicros, 0, PauseMicrosMax);
+            if (term != _looked.Term)
             {
                 foreach (KafkaGroup group in _groups.Values)
                     group.Timers.Restart();
@@ -173,7 +170,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
     /// <param name="isRebind">Whether a rebind begins. Any topic may then go back, so all members must, too.</param>
     public void DropMoved(bool isRebind)
     {
-        bool dropsAll = slots.IsUnbound || (isRebind && !KafkaGroupMutants.MembersOutliveRestores);
+        bool dropsAll = slots.IsUnbound || isRebind;
         lock (_lock)
         {
             foreach (KafkaGroup group in _groups.Values.Where(one => dropsAll || !slots.Serves(one.Slot)).ToArray())

@@ -48,8 +48,8 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
         for (int i = 0; i < group.Members.Count + group.Invited.Count; i++)
         {
             KafkaMember member = i < group.Members.Count ? group.Members[i] : group.Invited[i - group.Members.Count];
-            awaitsMembers |= member.Unsynced && !KafkaGroupMutants.SilentFollowersStay;
-            bool isSilent = !_heardMicros.TryAdd(member.Id, nowMicros) && !KafkaGroupMutants.SessionsNeverEnd
+            awaitsMembers |= member.Unsynced;
+            bool isSilent = !_heardMicros.TryAdd(member.Id, nowMicros)
                 && nowMicros - _heardMicros[member.Id] >= member.SessionMs * 1_000L;
             if (isSilent || (!member.IsClassic() && FailsToRelease(member, view!, nowMicros)))
                 (step ??= new()).Members.Add(new KafkaMember { Id = member.Id });
@@ -65,7 +65,7 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
 
     private bool FailsToRelease(KafkaMember member, KafkaTableView view, long nowMicros)
     {
-        if (!view.MustRelease(member) || GroupProtocolMutants.ReleasesNeverTimeOut)
+        if (!view.MustRelease(member))
         {
             _revokedMicros.Remove(member.Id);
             return false;
@@ -88,9 +88,7 @@ internal sealed class KafkaGroupTimers(KafkaGroupInfo group)
         if (nowMicros - _phase.SinceMicros < timeoutMs * 1_000L)
             return false;
         // Without a table, static members that do not join stay, so with only those there is nothing to write.
-        return group.Phase == KafkaPhase.Joining
-            ? (group.Table is not null || group.Members.Any(member => member.Joined || member.Instance.Length == 0))
-                && !KafkaGroupMutants.JoiningNeverEnds
-            : group.Phase == KafkaPhase.Stable || !KafkaGroupMutants.SyncingNeverEnds;
+        return group.Phase != KafkaPhase.Joining
+            || group.Table is not null || group.Members.Any(member => member.Joined || member.Instance.Length == 0);
     }
 }

@@ -82,11 +82,9 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
             }
         }
         _table.Assignor = plan.Assignor;
-        bool isCurrent = plan.Epoch == _table.Epoch || GroupProtocolMutants.PlansCoverLaterChanges;
+        bool isCurrent = plan.Epoch == _table.Epoch;
         if (isCurrent)
             _table.PlannedEpoch = _table.Epoch;
-        if (GroupProtocolMutants.PlansGrant && isCurrent)
-            Grant(group.Members.Where(member => !member.IsClassic() && !member.Away));
     }
 
     /// <summary>Frees all that a member owns. It keeps its targets.</summary>
@@ -142,7 +140,7 @@ internal sealed class KafkaTableChanges(KafkaGroupInfo group)
                     row.Owners[partition] = Nobody;
             }
         }
-        foreach (Claim claim in confirmed.Where(_ => !GroupProtocolMutants.ClaimsIgnored))
+        foreach (Claim claim in confirmed)
             claim.Row!.Owners[claim.Partition] = claim.Member;
         if (_table.AwaitsClaims)
         {

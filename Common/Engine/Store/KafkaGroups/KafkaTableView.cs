@@ -26,7 +26,7 @@ internal sealed class KafkaTableView(KafkaTable table)
         _rows ??= table.Rows.ToLookup(row => row.Topic);
         return _rows[partitions.Topic].Any(row => partitions.Partitions.All(partition =>
             row.Owners.ElementAtOrDefault(partition) == member.Number
-            && (row.Since[partition] <= epoch || GroupProtocolMutants.CommitsIgnoreSince)));
+            && row.Since[partition] <= epoch));
     }
 
     /// <summary>A member's partitions. The caller must not change it.</summary>

@@ -55,7 +55,7 @@ internal sealed class KvEditor(KvStore store)
         while (steps.Read())
         {
             int place = store.Entries.Find(steps.Step.Key);
-            if (place < 0 || !store.IsDue(place) || (store.IsHidden(place) && !ShardMutants.HiddenKeysExpired))
+            if (place < 0 || !store.IsDue(place) || store.IsHidden(place))
                 continue;
             store.Remove(place);
             removed |= 1ul << steps.Number;

@@ -137,7 +137,7 @@ internal sealed class KvStore(KvStateMachineOptions options)
 
     /// <summary>Finds entries that have expired at a time, and that this store may remove.</summary>
     public void FindDue(long timeMicros, int countMax, List<int> due) =>
-        _expiries?.FindDue(timeMicros, countMax, due, ShardMutants.HiddenKeysExpired ? null : IsHidden);
+        _expiries?.FindDue(timeMicros, countMax, due, IsHidden);
 
     /// <summary>Begins a snapshot.</summary>
     public KvSnapshot BeginSnapshot()

@@ -108,7 +108,7 @@ internal sealed class ShardKeys(KvTable entries, GroupSlots slots) : IKeyIndex
     {
         BeforeChange(place);
         ref ushort mark = ref At(place);
-        if (mark > 0 && !ShardMutants.RemovalsNotExported)
+        if (mark > 0)
             Export?.NoteChange(mark - 1, place);
         mark = 0;
     }

@@ -186,14 +186,14 @@ internal sealed class ShardMachine(
     /// <summary>The new cluster must serve nothing until it is rebound.</summary>
     public void BeginNewCluster(LogIndex last, long timeMicros)
     {
-        if (Table is { } table && !ShardMutants.RestoredGroupsServe)
+        if (Table is { } table)
             slots.Use(table.Unbound(last.Value));
     }
 
     /// <inheritdoc/>
     public void Save(StoreSnapshot snapshot)
     {
-        if (Table is { } table && !ShardMutants.TableOutsideSnapshot)
+        if (Table is { } table)
             snapshot.Add(StorePart.Shards, SnapshotSection.Shards, table.Bytes, isHead: true);
     }
 

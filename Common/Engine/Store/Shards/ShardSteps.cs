@@ -11,9 +11,6 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
     private const string OtherMove = "the step belongs to a move that is not under way";
     private const string OtherRebind = "another rebind has begun meanwhile";
 
-    private static bool IgnoresDigests =>
-        ShardMutants.ServedBeforeLastChanges || ShardMutants.RemovalsNotExported || ShardMutants.ArrivalKeepsKeys;
-
     private ShardTable Table => slots.Table!;
 
     private ShardProgress? Progress => Table.State.Progress;
@@ -41,8 +38,7 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
             return ShardRefusal.Rebinding.Message;
         if (step.Kind is Kind.Index or Kind.Purge)
             return Maintain(entries);
-        if ((step.Home != Table.Layout.Home.ClusterId && !ShardMutants.OtherHomesObeyed)
-            || (layout is not null && layout.Home.ClusterId != step.Home))
+        if (step.Home != Table.Layout.Home.ClusterId || (layout is not null && layout.Home.ClusterId != step.Home))
             return "the group has another home";
         if (step.Kind == Kind.SetMap)
             return SetMap(layout!);
@@ -141,7 +137,7 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
         if (!next.ServesLike(Table))
             return $"version {layout.Map.Version} of the shard map contradicts the slots that this group serves";
         // Nothing is pinned in these slots from here on, so this holds until the move has ended.
-        if (next is { IsSource: true, Move: { } move } && !TopicMutants.SlotsWithTopicsMove
+        if (next is { IsSource: true, Move: { } move }
             && pins().FirstOrDefault(pin => move.Slots.Contains((uint)pin.Slot)) is { } pinned)
             return $"slot {pinned.Slot} holds {pinned.Noun} {pinned.Name}, and {pinned.Noun}s do not move";
         slots.Use(next);
@@ -166,7 +162,7 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
         if (Table.Move is not { } move || move.Number != step.Move
             || !(step.Kind == Kind.Release ? Table.IsSource : Table.IsTarget))
             return OtherMove;
-        if (Progress?.Release is not null && !(ShardMutants.LateArrivalsApplied && step.Kind == Kind.Arrive))
+        if (Progress?.Release is not null)
             return step.Kind is Kind.Release or Kind.Serve ? null : "the slots are served already";
         return step.Kind switch
         {
@@ -180,7 +176,7 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
     // A key of an earlier attempt may have been deleted since, and no piece of this one would say so.
     private string? Arrive(LogIndex index, ShardMove move)
     {
-        bool isEmpty = slots.Keys!.TotalsOf(move.Slots).Keys == 0 || ShardMutants.ArrivalKeepsKeys;
+        bool isEmpty = slots.Keys!.TotalsOf(move.Slots).Keys == 0;
         slots.Use(Table.With(isEmpty ? new ShardProgress { Attempt = index.Value } : null));
         return null;
     }
@@ -226,12 +222,12 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
     private string? Serve(LogIndex index, ShardRelease? release, ShardMove move)
     {
         if (Progress is null || !move.Decided || release?.Move != move.Number
-            || (slots.Keys!.TotalsOf(move.Slots).Digest != release.Digest && !IgnoresDigests))
+            || slots.Keys!.TotalsOf(move.Slots).Digest != release.Digest)
             return "the target does not hold what the source released";
         // A value that had expired at the source must not come back here. The mover repeats the step.
-        if (store.TimeMicros < release.TimeMicros && !ShardMutants.ServedBeforeReleaseTime)
+        if (store.TimeMicros < release.TimeMicros)
             return null;
-        long offset = ShardMutants.VersionsBeginAnew ? 0 : unchecked((long)(release.Version - index.Value));
+        long offset = unchecked((long)(release.Version - index.Value));
         slots.Use(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
         return null;
     }

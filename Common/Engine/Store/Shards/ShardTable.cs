@@ -123,8 +123,7 @@ internal sealed class ShardTable
     public bool Serves(int slot) => _uses[slot] == SlotUse.Served;
 
     /// <summary>Whether keys of a slot that are still here may be removed.</summary>
-    public bool Drops(int slot) =>
-        _uses[slot] == SlotUse.Absent || (ShardMutants.FrozenKeysPurged && _uses[slot] == SlotUse.Frozen);
+    public bool Drops(int slot) => _uses[slot] == SlotUse.Absent;
 
     /// <summary>The route of a slot that is served here.</summary>
     public RouteStamp StampOf(int slot) => Layout[slot] is var range && range.Owner == Self!.Number
@@ -164,9 +163,7 @@ internal sealed class ShardTable
         if (command.SpansSlots())
             return ShardRefusal.SpansSlots;
         (int slot, RouteStamp stamp) = (command.Slot, command.Route);
-        return Serves(slot) && (StampOf(slot) == stamp with { Group = Group } || ShardMutants.EpochsIgnored)
-            ? null
-            : Redirect(slot, stamp);
+        return Serves(slot) && StampOf(slot) == stamp with { Group = Group } ? null : Redirect(slot, stamp);
     }
 
     /// <summary>Why a read is not answered; null if it is.</summary>
@@ -185,8 +182,6 @@ internal sealed class ShardTable
                 : ShardRefusal.Moved(RouteOf(Array.FindIndex(_uses, use => use != SlotUse.Served)));
         }
         int first = query.Slot;
-        if (ShardMutants.ReleasedSlotsRead && _uses[first] == SlotUse.Frozen && query.Operation != Operation.ReadMany)
-            return null;
         if (!Serves(first) || stamp.Epoch > StampOf(first).Epoch)
             return Redirect(first, stamp);
         var fields = new WireReader(query.Operation == Operation.ReadMany ? query.Bytes : default);

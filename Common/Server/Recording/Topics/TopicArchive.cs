@@ -123,7 +123,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         ArchiveIndex? index = ArchiveFile.LoadIndex(directory);
         TopicList? catalog = ArchiveFile.LoadCatalog(storage);
         bool hasCatalog = storage.Exists(ArchiveFile.Catalog);
-        var loader = new ArchiveLoader(storage, TopicMutants.ArchiveIndexIgnored ? null : index, stop);
+        var loader = new ArchiveLoader(storage, index, stop);
         lock (Lock)
         {
             foreach (ArchivedPartition partition in loader.Partitions)
@@ -447,7 +447,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             _hasUnflushed = true;
             if (Find(key) is not { } extent)
                 Writer.Delete(key);
-            else if (!isInDoubt || TopicMutants.ArchiveTrustsPageCache)
+            else if (!isInDoubt)
                 Writer.Cut(key, extent.Bytes);
             else if (Writer.Rewrite(key, extent.Bytes) != extent.Content)
                 NoteDamaged(extent);
@@ -457,8 +457,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private void SaveIndex()
     {
-        if (!TopicMutants.ArchiveIndexBeforeFlush)
-            Flush();
+        // The index must not describe bytes that a power failure could still take away.
+        Flush();
         if (!_hasUnsavedIndex)
             return;
         var index = new ArchiveIndex

@@ -157,7 +157,7 @@ internal sealed class Bootstrap
     // The first of them by name draws the id, so that there is one.
     private bool IsComplete() =>
         _member is null && IsFounder && _options.Founders[0].Id == Self && !IsListening && !AwaitsSilentMembers
-        && (Mutants.FoundersNotAwaited || _options.Founders.All(IsPresent));
+        && _options.Founders.All(IsPresent);
 
     private bool IsPresent(Member founder) =>
         founder.Id == Self

@@ -22,7 +22,7 @@ internal sealed class ProcessGate(IReadOnlyList<HeardStart> stored)
     private const int KnownMax = 4 * Configuration.MembersMax;
 
     private readonly Dictionary<(NodeId Id, ulong Incarnation), Known> _known = [];
-    private readonly List<HeardStart> _heard = Mutants.HeardStartsForgotten ? [] : [.. stored];
+    private readonly List<HeardStart> _heard = [.. stored];
 
     /// <summary>What is known of a member's data directory.</summary>
     /// <param name="Mark">Newest mark of the process that speaks for it; zeros if none has spoken to this one.</param>
@@ -57,7 +57,7 @@ internal sealed class ProcessGate(IReadOnlyList<HeardStart> stored)
         StartMark latest = frame.KnowsHistories ? frame.History.Latest : new StartMark(mark.Process, mark.Newest);
         bool isSame = known.Mark.Process == mark.Process;
         bool hasAdvanced = latest.Number > known.Latest.Number;
-        if (!isSame && IsCopy(frame, known, hasAdvanced) && !Mutants.CopiesBelieved)
+        if (!isSame && IsCopy(frame, known, hasAdvanced))
             return false;
         // Messages overtake one another.
         if (isSame && mark.Newest <= known.Mark.Newest && !hasAdvanced)
@@ -79,7 +79,7 @@ internal sealed class ProcessGate(IReadOnlyList<HeardStart> stored)
         // The process that wrote the state has it, even if this message is older.
         if (mark.Process == known.Latest.Process)
             return isBehindSpeaker && !hasAdvanced;
-        if (frame.History.IsAbsent || Mutants.StartsNotCompared)
+        if (frame.History.IsAbsent)
             return isBehindSpeaker || mark.Found < known.Latest.Number;
         // A speaker that has only been restarted has a high number, and yet must yield to one that has done more.
         return frame.History.Lacks(known.Latest) || (isBehindSpeaker && !hasAdvanced);

@@ -43,8 +43,7 @@ internal sealed class StartKeeper
         if (messagesWaitAnyway || new StartHistory(_log.DurableStarts?.History).Latest.Process == _link.Process)
             return;
         long hardStates = _log.SaveHardStateAgain();
-        if (!SlowMutants.FirstSaveHoldsNothing)
-            _link.HardStateQueued(hardStates);
+        _link.HardStateQueued(hardStates);
     }
 
     /// <summary>A restored directory begins a new history with the first hard state of a term.</summary>

@@ -91,8 +91,7 @@ internal sealed class SnapshotStep(ReplicatedState state, int pieceBytes)
         (Index, Digest, Section) = (applied, _snapshot.Digest, _snapshot.Section);
         _check = new SnapshotCheck(state.Machine, _snapshot, applied);
         Sessions.ResetWrittenCount();
-        if (!Mutants.SessionsOutsideSnapshot)
-            state.Sessions.Encode(Sessions);
+        state.Sessions.Encode(Sessions);
     }
 
     private void GoOn(IStateSnapshot snapshot)

@@ -117,8 +117,6 @@ internal sealed class LogClock
     {
         get
         {
-            if (Mutants.LogTimeFollowsClock)
-                return Math.Max(_clock.UnixMicros, _log.LastTimeMicros);
             if (_anchor is not { } anchor)
                 return TimeAfterStart();
             long now = _clock.MonotonicMicros;
@@ -186,8 +184,6 @@ internal sealed class LogClock
     private long TimeAfterStart()
     {
         long wall = _clock.UnixMicros;
-        if (Mutants.OwnClockBelievedAtStart)
-            return Math.Max(wall, _log.LastTimeMicros);
         AgreedTime? agreed = Voters.IsAlone ? null : Voters.Agreed();
         long clocks = OwnIfNear(wall, agreed?.ReachedMicros ?? Voters.EarliestMicros, JumpToleranceMicros);
 

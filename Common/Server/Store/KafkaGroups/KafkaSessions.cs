@@ -12,7 +12,7 @@ internal sealed class KafkaSessions(ReplicaContext replica, KafkaGroupMachine gr
     /// <returns>False if it is refused.</returns>
     public bool TryHear(in ReplyTarget target, ReadOnlySpan<byte> heartbeat)
     {
-        if (replica.Node.Role == Role.Leader || KafkaGroupMutants.FollowersTakeHeartbeats)
+        if (replica.Node.Role == Role.Leader)
         {
             groups.Hear(new StoreCommand(heartbeat));
             return true;

@@ -27,8 +27,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
     private Term _term;
 
     /// <summary>Whether this node leads, and has applied all entries of earlier terms.</summary>
-    public bool IsOpen =>
-        _node.Role == Role.Leader && (replica.Applier.AppliedTerm == _node.Term || ShardMutants.GateOpenAtElection);
+    public bool IsOpen => _node.Role == Role.Leader && replica.Applier.AppliedTerm == _node.Term;
 
     /// <summary>
     /// Refuses a command that was routed to another cluster. Comes before the sessions, whose numbers mean something
@@ -37,7 +36,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
     public bool IsForThisCluster(in ReplyTarget target, ReadOnlySpan<byte> command)
     {
         var read = new StoreCommand(command);
-        if (read.Route.Group != 0 && read.Route.Group != _group && !ShardMutants.GroupNotChecked)
+        if (read.Route.Group != 0 && read.Route.Group != _group)
             return Refuse(target, ShardRefusal.OtherCluster);
         return read.Route == default || !IsOpen || shards.Table is not null || !read.IsRouted
             || Refuse(target, ShardRefusal.NotSharded);
@@ -74,13 +73,8 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
             return true;
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
-        if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied
-            && !ShardMutants.WritesAfterRelease)
-        {
-            return ShardMutants.MovedBeforeApplied && table is { IsSource: true }
-                ? Refuse(target, ShardRefusal.Moved(table.RouteAfterMove(slot)))
-                : Refuse(target, ShardRefusal.Changing);
-        }
+        if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied)
+            return Refuse(target, ShardRefusal.Changing);
         return table?.JudgeWrite(read) is not { } refusal || Refuse(target, refusal);
     }
 

@@ -70,9 +70,7 @@ internal sealed class MessageStore : IMessageSink
         _held = [];
         foreach (ExtentKey key in ExtentKey.In(port.Storage).Where(key => !state.IsTrimmed(key)))
         {
-            if (TopicMutants.FilesTrustedAtStart)
-                _held[key] = Math.Max(state.Find(key)?.Bytes ?? 0, (int)ExtentReader.LengthOf(port.Storage, key));
-            else if (flushed.TryGetValue(key, out int bytes))
+            if (flushed.TryGetValue(key, out int bytes))
                 _held[key] = bytes;
         }
         // Reading all places would delay the start, so the scrub compares the lengths of their extents.
@@ -82,8 +80,7 @@ internal sealed class MessageStore : IMessageSink
             // A missing file is no cause for a warning yet: a trim after the snapshot may have deleted it.
             if (!_held.ContainsKey(key))
                 _flush.Forget(key);
-            else if (!withPlaces.Contains(key) && ExtentReader.LengthOf(port.Storage, key) < bytes
-                && !TopicMutants.FilesTrustedAtStart)
+            else if (!withPlaces.Contains(key) && ExtentReader.LengthOf(port.Storage, key) < bytes)
                 NoteDamaged(key);
         }
         MayLack = state.LastId != 0;

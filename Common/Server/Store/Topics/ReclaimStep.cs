@@ -136,8 +136,7 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
 
     private long DeleteUnused()
     {
-        LinkedSegment? unused = places.Use.Counted.FirstOrDefault(
-            segment => segment.UsedBytes == 0 || (TopicMutants.SegmentsInUseDeleted && IsCut(segment)));
+        LinkedSegment? unused = places.Use.Counted.FirstOrDefault(segment => segment.UsedBytes == 0);
         if (unused is null)
             return 0;
         places.Delete(unused.Link);
@@ -147,7 +146,7 @@ internal sealed class ReclaimStep(TopicPort port, PlaceWriter places, long segme
 
     private long CopyFromEmptiest(LinkedSegment[] candidates)
     {
-        if (candidates.Length == 0 || TopicMutants.SparseSegmentsStay)
+        if (candidates.Length == 0)
             return 0;
         long freeBytes = port.Storage.FreeBytes;
 

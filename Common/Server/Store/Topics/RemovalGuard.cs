@@ -77,7 +77,7 @@ internal sealed class RemovalGuard(
             refuse(objection);
             return false;
         }
-        if (leaving.Length == 0 || !topics.HasMessages || TopicMutants.RemovedWithoutVerifying)
+        if (leaving.Length == 0 || !topics.HasMessages)
             return true;
         NodeId[] voters = [.. next.Voters];
         Begin(voters, leaving);

@@ -35,7 +35,7 @@ internal static class TopicCatalogs
             TopicInfo info = topic.Describe(withConsumers: false);
             foreach (Partition partition in topic.Partitions)
             {
-                ulong first = CompactionMutants.CatalogsListReadersFirst ? partition.First : partition.FirstOriginal;
+                ulong first = partition.FirstOriginal;
                 info.Partitions[partition.Number].First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
                 info.Partitions[partition.Number].TableFirst = topic.IsCompacted ? partition.First : 0;
             }

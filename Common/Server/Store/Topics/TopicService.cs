@@ -284,7 +284,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             // The new snapshot would replace the one from which a replay begins.
             if (NeedsLog)
                 return false;
-            if (_store.IsUnused || index <= _flushed || TopicMutants.SnapshotBeforeFlush)
+            if (_store.IsUnused || index <= _flushed)
                 return true;
             if (index > _flushing)
                 _store.AfterFlush(() => _flushed = LogIndex.Max(_flushed, index));
@@ -297,7 +297,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     public FetchFiles? FindIn(IStorage storage, string snapshot)
     {
         List<ExtentInfo> extents = SnapshotExtents.Read(storage, snapshot);
-        return extents.Count == 0 || TopicMutants.AdoptedWithoutMessages ? null : (source, members) =>
+        return extents.Count == 0 ? null : (source, members) =>
         {
             lock (_state.Lock)
                 return _repair.Prepare(extents, [source, .. SourcesIn(_node.Configuration), .. SourcesIn(members)]);

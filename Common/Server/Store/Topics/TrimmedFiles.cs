@@ -132,7 +132,8 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     {
         (Extent extent, LogIndex index, long untilMicros) = _files.Peek();
         IsPacing = false;
-        if (index > durable && !TopicMutants.FilesGoBeforeTrimIsDurable)
+        // Until the trim is durable, a restart can bring back a state that needs the file.
+        if (index > durable)
             return null;
         bool hasRoom = Count <= CountMax && SpareOf(freeBytes) > 0;
         if (!isShortOfSpace && (nowMicros < untilMicros || (hasRoom && IsAwaited(index))))

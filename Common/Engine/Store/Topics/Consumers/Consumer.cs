@@ -79,7 +79,7 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
         ConsumerInfo copy = info.Clone();
         copy.Shared?.Jobs = Queue!.Describe();
         foreach (uint partition in Holds.Keys)
-            copy.Positions[(int)partition].Held = !TransactionMutants.HeldOffsetsLookStable;
+            copy.Positions[(int)partition].Held = true;
         return copy;
     }
 

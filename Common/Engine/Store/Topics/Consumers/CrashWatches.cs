@@ -31,8 +31,7 @@ internal static class CrashWatches
             watch.Member = "";
         }
 
-        bool HasCrashed(ConsumerMember member) =>
-            member.Name == leaving ? TopicMutants.LeavingCountsAsCrash : member.ExpiresMicros <= timeMicros;
+        bool HasCrashed(ConsumerMember member) => member.Name != leaving && member.ExpiresMicros <= timeMicros;
     }
 
     /// <summary>Carries out a MARK. A late one, for a message that is committed, changes nothing.</summary>

@@ -13,17 +13,10 @@ namespace Chorus.Common.KeyValue;
 internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 {
     // Deadlines are rounded up to a tick, so that many jobs share one WAKE. For the others see DelayMsAfter.
-#if CHORUS_SIMULATION
-    private const long TickMicros = 20_000;
-    private const uint PromptLapses = 1;
-    private const uint LapseDelayMsMin = 20;
-    private const uint LapseDelayMsMax = 200;
-#else
-    private const long TickMicros = 100_000;
-    private const uint PromptLapses = 5;
-    private const uint LapseDelayMsMin = 32_000;
-    private const uint LapseDelayMsMax = 3_600_000;
-#endif
+    private static long TickMicros => ScaledLimits.Current.JobTickMicros;
+    private static uint PromptLapses => ScaledLimits.Current.PromptLapses;
+    private static uint LapseDelayMsMin => ScaledLimits.Current.LapseDelayMsMin;
+    private static uint LapseDelayMsMax => ScaledLimits.Current.LapseDelayMsMax;
 
     private readonly SortedDictionary<uint, SortedDictionary<ulong, Job>> _byPartition = [];
 
@@ -64,7 +57,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>The jobs that neither run nor are delayed.</summary>
     public long WaitingCount => _ready.Count + _suspects.Count + CountUntaken();
 
-    public bool IsPaused => consumer.Info.Paused && !TopicMutants.PausesIgnored;
+    public bool IsPaused => consumer.Info.Paused;
 
     private IList<ConsumerPosition> Positions => consumer.Info.Positions;
 
@@ -83,13 +76,12 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         if (IsPaused)
             return 0;
-        long room = TopicMutants.FullQueuesOffer ? long.MaxValue : Room;
-        return _ready.Count + (withSuspects ? _suspects.Count : 0) + Math.Min(CountUntaken(), room);
+        return _ready.Count + (withSuspects ? _suspects.Count : 0) + Math.Min(CountUntaken(), Room);
     }
 
     /// <summary>When a WAKE would first change something; <see cref="long.MaxValue"/>: never.</summary>
     public long DueMicros(bool sparesLeases) => Math.Min(
-        TopicMutants.RetriesNeverCome || HoldsRetriesBack ? long.MaxValue : FirstDeadline(_delayed),
+        HoldsRetriesBack ? long.MaxValue : FirstDeadline(_delayed),
         sparesLeases ? long.MaxValue : FirstDeadline(_leased));
 
     /// <summary>What would come of a receipt.</summary>
@@ -101,7 +93,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (Find(receipt) is not { } job)
             return JobOutcome.Settled;
         bool isValid = job.Info.Receipt != 0 && job.Info.Receipt == receipt.Index;
-        return isValid || TopicMutants.StaleReceiptsSettle ? JobOutcome.Ok : JobOutcome.LeaseLost;
+        return isValid ? JobOutcome.Ok : JobOutcome.LeaseLost;
     }
 
     /// <summary>Carries out a TAKE.</summary>
@@ -145,8 +137,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (!job.Info.Excused)
             job.Info.Attempts++;
         job.Info.Excused = true;
-        LogIndex receipt = TopicMutants.ClaimsKeepReceipts && job.Info.Receipt != 0 ? new(job.Info.Receipt) : index;
-        return Lease(job, receipt, Deadline(timeMicros, step.LeaseMs));
+        return Lease(job, index, Deadline(timeMicros, step.LeaseMs));
     }
 
     /// <summary>Carries out a RETRY, and returns the number of its jobs.</summary>
@@ -199,7 +190,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Carries out a WAKE. A job whose lease ends keeps its receipt until it is taken again.</summary>
     public void Wake(long timeMicros, bool sparesLeases)
     {
-        while (FirstDeadline(_delayed) <= timeMicros || (TopicMutants.RetriesComeEarly && _delayed.Count > 0))
+        while (FirstDeadline(_delayed) <= timeMicros)
             Move(_delayed.Min!, JobState.Ready, _delayed.Min!.Info.DueMicros);
         while (!sparesLeases && FirstDeadline(_leased) <= timeMicros)
         {
@@ -210,8 +201,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 FailedCount++;
                 KeepError(job, JobErrors.Lapsed);
             }
-            if (TopicMutants.CrashesUseNoAttempt)
-                job.Info.Attempts--;
             if (state.HasVersion6 && !job.Info.Excused && job.Info.Lapses > PromptLapses)
                 Move(job, JobState.Delayed, Deadline(timeMicros, DelayMsAfter(job.Info.Lapses)));
             else
@@ -232,7 +221,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     public ulong DropTrimmed(Partition partition)
     {
         ConsumerPosition position = Positions[partition.Number];
-        if (position.Offset >= partition.First || TopicMutants.JobsOutliveTrim)
+        if (position.Offset >= partition.First)
             return 0;
         ulong untaken = Math.Max(position.Untaken, partition.First);
         ulong dropped = CloseBefore(position, partition.First) + (untaken - position.Untaken);
@@ -262,8 +251,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (info.Partition >= Positions.Count || !TryAdd(job))
             return false;
         Enter(job);
-        if (!TopicMutants.LoadedJobErrorsUncounted)
-            state.JobErrorBytes += info.Error.Length;
+        state.JobErrorBytes += info.Error.Length;
         state.Digest.Change(job);
         return true;
     }
@@ -297,11 +285,11 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
     private bool IsTurnOfRetry()
     {
-        if (!state.HasVersion6 || TopicMutants.RetriesComeFirst)
+        if (!state.HasVersion6)
             return true;
-        if (consumer.Info.Shared.TookRetry || TopicMutants.RetriesComeLast)
+        if (consumer.Info.Shared.TookRetry)
             return false;
-        return _leasedRetries <= _leased.Count - _leasedRetries || TopicMutants.RetriesTakeAllWorkers;
+        return _leasedRetries <= _leased.Count - _leasedRetries;
     }
 
     private TakenJob HandOut(Job job, bool isRetry, LogIndex index, long dueMicros)
@@ -348,10 +336,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             case Action.Ack:
                 Close(job, Positions[(int)receipt.Partition]);
                 break;
-            case Action.Extend when TopicMutants.ExtendedLeasesEnd:
-                break;
             case Action.Extend:
-                job.Info.Excused = receipt.Stopping && state.HasVersion6 && !TopicMutants.StoppingUsesAttempt;
+                job.Info.Excused = receipt.Stopping && state.HasVersion6;
                 Move(job, JobState.Leased, Deadline(timeMicros, receipt.AfterMs));
                 break;
             default:
@@ -374,7 +360,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // The job must be moved afterwards, which tells the digest.
     private void KeepError(Job job, ByteString error)
     {
-        if (!state.HasVersion7 && !TopicMutants.JobErrorsBeforeSwitch)
+        if (!state.HasVersion7)
             return;
         int otherBytes = state.JobErrorBytes - job.Info.Error.Length;
         int bytesMax = otherBytes < JobErrors.AllBytesMax ? JobErrors.BytesMax : JobErrors.ShortBytesMax;
@@ -480,8 +466,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     private void UpdateFloor(ConsumerPosition position)
     {
-        Job? oldest = JobsOf(position)
-            .FirstOrDefault(job => !TopicMutants.FloorPassesRetries || job.Info.State == JobState.Leased);
+        Job? oldest = JobsOf(position).FirstOrDefault();
         position.Offset = oldest?.Info.Offset ?? position.Untaken;
         state.Digest.Change(consumer);
     }

@@ -34,7 +34,7 @@ internal static class KafkaOffsets
                 state.KeepOldestExtents();
             if (commit.Kind == Kind.Store
                 && state.KafkaGroups?.CheckCommit(commit.Group, commit.Caller, [partitions]) is { } error)
-                (reply.Checked, reply.Error) = (true, KafkaGroupMutants.CommitsCheckedOnce ? Error.None : error);
+                (reply.Checked, reply.Error) = (true, error);
             if (state.Find(name) is not { } topic)
                 reply.Error = Error.UnknownTopicOrPartition;
             else if (reply.Error == Error.None && (reply.Error = Check(state, topic, commit)) == Error.None)
@@ -118,7 +118,7 @@ internal static class KafkaOffsets
     public static Error CheckOffsets(TopicState state, Topic topic, KafkaCommit commit)
     {
         bool isForAnother = commit.Files != 0 && commit.Files != topic.Files;
-        if (isForAnother && state.HasVersion6 && !KafkaClientMutants.CommitsReachSuccessors)
+        if (isForAnother && state.HasVersion6)
             return Error.UnknownTopicOrPartition;
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(commit.Group)?.Info;
         if (commit.Kind is Kind.Keep or Kind.Expire)
@@ -138,7 +138,8 @@ internal static class KafkaOffsets
             if (topic.Settings.UntilConsumed && one.Offset > (long)topic.Partitions[one.Partition].End)
                 return Error.OffsetOutOfRange;
             KafkaPosition? stored = consumer?.Positions[(int)one.Partition].Kafka;
-            if (stored?.Fence > commit.Fence && !KafkaGroupMutants.FencesIgnored)
+            // A delayed commit must not replace that of a later owner or connection.
+            if (stored?.Fence > commit.Fence)
                 return Error.CoordinatorLoadInProgress;
             growthBytes += one.Metadata.Length - (stored?.Metadata.Length ?? 0);
         }
@@ -187,7 +188,7 @@ internal static class KafkaOffsets
             {
                 Partition = (uint)partition.Number,
                 Offset = partition.First,
-                Kafka = new KafkaPosition { Uncommitted = !KafkaGroupMutants.UncommittedAtFirst },
+                Kafka = new KafkaPosition { Uncommitted = true },
             }),
         },
     };

@@ -45,7 +45,7 @@ internal sealed class ExtentReader(IStorage storage)
     public static ExtentPrefix Verify(IStorage storage, ExtentKey key, int bytes)
     {
         byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
-        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes), isCold: !TopicMutants.PageCacheVerified);
+        int length = Read(storage, key, 0, buffer.AsSpan(0, bytes), isCold: true);
         ExtentPrefix prefix = ExtentPrefix.Empty(key).Extend(buffer.AsSpan(0, length));
         ArrayPool<byte>.Shared.Return(buffer);
         return prefix;
@@ -68,7 +68,7 @@ internal sealed class ExtentReader(IStorage storage)
             ReadOnlySpan<byte> rest = buffer.AsSpan(0, Read(storage, key, position, buffer.AsSpan(0, wanted)));
             bool isLast = rest.Length < wanted || position + wanted == bytes;
             var batch = new BatchFrame(rest);
-            while (IsServable(batch, key, offset) && page.TryAdd(batch))
+            while (batch.IsValid(key, offset) && page.TryAdd(batch))
             {
                 (position, offset) = (position + batch.Length, batch.End);
                 batch = new BatchFrame(rest = rest[batch.Length..]);
@@ -83,9 +83,6 @@ internal sealed class ExtentReader(IStorage storage)
         NotePosition(key, offset, position);
         return isSound;
     }
-
-    private static bool IsServable(BatchFrame batch, ExtentKey key, ulong offset) =>
-        TopicMutants.DamagedBatchesServed ? batch.IsWhole && batch.First == offset : batch.IsValid(key, offset);
 
     private (ulong Offset, int Position) LastPositionUpTo(ExtentKey key, ulong offset) =>
         _positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known)

@@ -38,7 +38,7 @@ internal sealed class PageBuilder
     {
         _output.ResetWrittenCount();
         (Next, _notBeforeMicros, IsFull) = (fetch.Offset, fetch.NotBeforeMicros, false);
-        _takesCompressed = fetch.TakesCompressed || TopicMutants.CompressedBatchesForAll;
+        _takesCompressed = fetch.TakesCompressed;
         _savedBytes = 0;
         NeedsExpansion = false;
         _bytesMax = (int)Math.Min(fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : fetch.BytesMax, roomBytes);

@@ -84,11 +84,9 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use, uint firs
     {
         if (written.Count == 0)
             return;
-        if (!TopicMutants.PlacesGoBeforeCopies)
-        {
-            files.Sync(key.FileName);
-            files.SyncNames();
-        }
+        // The copies must be durable before the places of their originals are erased.
+        files.Sync(key.FileName);
+        files.SyncNames();
         byte[] empty = new byte[BatchPlace.SlotBytes];
         foreach (BatchPlace place in written)
             files.Open(key.ListName).Write((long)place.Slot * BatchPlace.SlotBytes, empty);

@@ -29,7 +29,7 @@ internal sealed class SegmentUse
 
     /// <summary>The segments whose users are all known.</summary>
     public IEnumerable<LinkedSegment> Counted => _segments.Values.Where(
-        segment => !segment.IsInherited || _unread.Count == 0 || TopicMutants.UnreadListsIgnored);
+        segment => !segment.IsInherited || _unread.Count == 0);
 
     /// <summary>Whether an extent has a list.</summary>
     public bool HasList(ExtentKey key) => _byExtent.ContainsKey(key) || _unread.Contains(key);

@@ -80,8 +80,7 @@ internal sealed class UnsyncedFiles(IStorage storage, int openMax) : IDisposable
     public void SyncNames() => SyncOnce(storage.SyncDirectory);
 
     /// <summary>Begins to sync all files in steps, between which files may be written.</summary>
-    public void BeginSync() => _due = new(_byLastWrite.Select(open => open.Name)
-        .Where(name => !(TopicMutants.SnapshotBeforePlaces && ExtentKey.TryParseList(name, out _))));
+    public void BeginSync() => _due = new(_byLastWrite.Select(open => open.Name));
 
     /// <summary>Syncs the next file, or at last the folder.</summary>
     /// <returns>False when all that was written before <see cref="BeginSync"/> is durable.</returns>
@@ -126,9 +125,8 @@ internal sealed class UnsyncedFiles(IStorage storage, int openMax) : IDisposable
         }
         catch (IOException error)
         {
-            _failure = TopicMutants.FailedSyncIgnored ? null : error;
-            if (_failure is not null)
-                throw;
+            _failure = error;
+            throw;
         }
     }
 }

@@ -13,8 +13,8 @@ internal static class KeepSteps
         bool begins = keep.Horizon > 0;
         ulong horizon = begins ? keep.Horizon : progress.Horizon;
         return partition.Topic.Settings.Compact
-            && (keep.After == progress.LastIndex || CompactionMutants.FormerLeadersKeep)
-            && (begins != progress.HasCursor || CompactionMutants.ResumedPassesExtend)
+            && keep.After == progress.LastIndex
+            && begins != progress.HasCursor
             && progress.Cursor < keep.Until && keep.Until <= horizon
             && progress.Horizon <= horizon && horizon <= partition.End;
     }
@@ -39,8 +39,6 @@ internal static class KeepSteps
         Partition companion = state.CompanionOf(partition.Topic, timeMicros).Partitions[partition.Number];
         int newCount = partition.CountBlocksUpTo(progress.Cursor);
         int replacedUntil = partition.CountBlocksUpTo(keep.Until);
-        if (CompactionMutants.StraddlingBlocksDropped)
-            replacedUntil = Math.Min(replacedUntil + 1, partition.Blocks.Count);
         state.RemoveBlocks(partition, newCount, replacedUntil);
         // A trim may have passed the block since the leader made it.
         if (keep.Block?.End > partition.First)
@@ -78,7 +76,7 @@ internal static class KeepSteps
     {
         progress.ClearCursor();
         progress.EndedMicros = timeMicros;
-        bool awaitsMark = progress.Mark > progress.TombstonesUntil && !CompactionMutants.EachPassMovesMark;
+        bool awaitsMark = progress.Mark > progress.TombstonesUntil;
         if (keepsTombstones && awaitsMark)
             return;
         progress.Mark = keepsTombstones ? progress.Horizon : 0;

@@ -111,7 +111,7 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
         foreach (JobQueue queue in topic.Queues)
         {
             if (Extents is [{ } oldest, ..] && queue.FloorOf(this) < oldest.End)
-                return !TopicMutants.UnfinishedJobsTrimmed;
+                return true;
         }
         return false;
     }

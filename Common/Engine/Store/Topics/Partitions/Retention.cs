@@ -65,9 +65,9 @@ internal static class Retention
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
         // Only a pass can tell which messages are the newest of their keys, so the leader trims after one.
-        if (topic.Settings.Compact && state.LimitsAwaitPasses && !CompactionMutants.LimitsPrecedePasses)
+        if (topic.Settings.Compact && state.LimitsAwaitPasses)
             return;
-        if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false } && !TopicMutants.PartitionsShareLimits)
+        if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false })
         {
             foreach (Partition partition in topic.Partitions)
                 TrimToOwnSize(state, partition, index, timeMicros);
@@ -144,14 +144,14 @@ internal static class Retention
 
     // Only the later extents of each partition are certain to be newer than the one that would go.
     private static bool IsInDoubt(Topic topic) =>
-        topic is { KeepsOldestExtents: true, Settings.UntilConsumed: false } && !TopicMutants.LargeExtentsTrimmed
+        topic is { KeepsOldestExtents: true, Settings.UntilConsumed: false }
         && (ulong)(topic.Bytes - OldestBytes(topic)) < topic.Settings.Bytes;
 
     private static bool IsAtLimit(Topic topic) =>
         topic.Settings.Bytes > 0 && (ulong)topic.Bytes >= topic.Settings.Bytes;
 
     private static bool MayGo(Partition partition, long timeMicros) => partition.Oldest is { } oldest
-        && (partition.Topic.Settings.UntilConsumed && !TopicMutants.UnconsumedTrimmed
+        && (partition.Topic.Settings.UntilConsumed
             ? partition.IsConsumed(oldest.End)
             : partition.Extents.Count > 1 || oldest.LastMicros < timeMicros);
 }

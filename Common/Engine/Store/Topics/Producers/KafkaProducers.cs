@@ -11,12 +11,8 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 internal sealed class KafkaProducers(TopicDigest digest)
 {
-    /// <summary>Most entries. The simulator must reach the limit.</summary>
-#if CHORUS_SIMULATION
-    public const int CountMax = 12;
-#else
-    public const int CountMax = 65_536;
-#endif
+    /// <summary>Most entries.</summary>
+    public static int CountMax => ScaledLimits.Current.KafkaProducersMax;
 
     // An id is its time in microseconds, followed by bits of the index against a move to another group's clock.
     private const int IndexBits = 11;
@@ -38,8 +34,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private Times? _times;
 
     /// <summary>All entries of a snapshot; none before the first command for a producer.</summary>
-    public IEnumerable<TopicEntry> All =>
-        _times is null ? [] : TopicMutants.KafkaProducersOutsideSnapshot ? [_times] : [_times, .. _byUse];
+    public IEnumerable<TopicEntry> All => _times is null ? [] : [_times, .. _byUse];
 
     /// <summary>
     /// Whether a batch may have been stored before its producer was displaced, by the time of its newest message. A
@@ -54,9 +49,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
         Times times = _times ??= new Times(new());
         times.State.LastIdMicros = Math.Max(times.State.LastIdMicros + 1, timeMicros);
         digest.Change(times);
-        return TopicMutants.KafkaIdsByTime
-            ? (ulong)timeMicros << IndexBits
-            : ((ulong)times.State.LastIdMicros << IndexBits) | (index.Value % (1 << IndexBits));
+        return ((ulong)times.State.LastIdMicros << IndexBits) | (index.Value % (1 << IndexBits));
     }
 
     /// <summary>Decides about a batch, and remembers it if the caller is to append it.</summary>
@@ -117,8 +110,8 @@ internal sealed class KafkaProducers(TopicDigest digest)
     /// <param name="version">The highest command version that the cluster may use.</param>
     public void AdaptToVersion(byte version)
     {
-        bool canResume = version >= CommandVersions.Settings && !KafkaClientMutants.RestoresForgetProducers;
-        if (canResume || KafkaClientMutants.RestoresKeepProducers)
+        bool canResume = version >= CommandVersions.Settings;
+        if (canResume)
             return;
         foreach (Entry entry in _byUse.ToArray())
             Drop(entry);
@@ -147,7 +140,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
 
     private static KafkaBatchResult? RepeatOf(KafkaProducerInfo? known, KafkaBatch batch)
     {
-        if (known?.Epoch != batch.Epoch || TopicMutants.KafkaRepeatsAppended)
+        if (known?.Epoch != batch.Epoch)
             return null;
         Batch? same = known.Batches.FirstOrDefault(one => one.Sequence == batch.Sequence && one.Count == batch.Count);
         return same is null ? null : new KafkaBatchResult { Verdict = Verdict.Repeated, Offset = same.Offset };
@@ -156,8 +149,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     // Batches are stored in order, so this one is stored, too. It went to a deleted topic, or Java's producer has sent
     // more than five others to a new leader while it waited for the old one.
     private static bool PrecedesEntry(KafkaProducerInfo? known, KafkaBatch batch) =>
-        known?.Epoch == batch.Epoch && Precedes(batch.Sequence, known.Batches[0].Sequence)
-        && !KafkaClientMutants.OldRepeatsOutOfOrder;
+        known?.Epoch == batch.Epoch && Precedes(batch.Sequence, known.Batches[0].Sequence);
 
     private static bool Precedes(uint first, uint second) =>
         ((second - first) & SequenceMask) is > 0 and < SequenceMask / 2;
@@ -176,7 +168,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
             return isOlderThanTopic || MayBeForgotten(topic, batch.Producer);
         bool isFromBackup = known.TimeMicros < topic.RestoredMicros;
         // A paused replica may have passed on a batch that was meant for a deleted topic.
-        bool mayBeLateCopy = isOlderThanTopic && !KafkaClientMutants.OnlyRestoresLeaveGaps;
+        bool mayBeLateCopy = isOlderThanTopic;
         bool isAhead = batch.Epoch > known.Epoch || Precedes(known.Batches[^1].Sequence, batch.Sequence);
         return isAhead && (isFromBackup || mayBeLateCopy) && MayBeForgotten(topic, batch.Producer);
     }
@@ -193,11 +185,10 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private Verdict Judge(Topic topic, KafkaProducerInfo? known, KafkaBatch batch)
     {
         if (batch.Epoch < known?.Epoch)
-            return TopicMutants.KafkaEpochsIgnored ? Verdict.Appended : Verdict.StaleEpoch;
+            return Verdict.StaleEpoch;
         bool isNext = known is null ? batch.Sequence == 0 || MayBeForgotten(topic, batch.Producer)
-            : batch.Epoch > known.Epoch ? batch.Sequence == 0 || TopicMutants.KafkaEpochsBeginAnywhere
-            : batch.Sequence == ((known.Batches[^1].Sequence + known.Batches[^1].Count) & SequenceMask)
-                || TopicMutants.KafkaGapsAppended || TopicMutants.KafkaRepeatsAppended;
+            : batch.Epoch > known.Epoch ? batch.Sequence == 0
+            : batch.Sequence == ((known.Batches[^1].Sequence + known.Batches[^1].Count) & SequenceMask);
         return isNext ? Verdict.Appended : Verdict.OutOfOrder;
     }
 
@@ -206,14 +197,13 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private bool MayBeForgotten(Topic topic, ulong id)
     {
         long forgottenMicros = Math.Max(_times?.State.ForgottenMicros ?? 0, topic.RestoredMicros);
-        bool isOld = forgottenMicros > 0 && IssuedMicros(id) <= forgottenMicros + ClockMicros;
-        return (isOld && !TopicMutants.ForgottenKafkaProducersRefused) || TopicMutants.UnknownKafkaProducersAppended;
+        return forgottenMicros > 0 && IssuedMicros(id) <= forgottenMicros + ClockMicros;
     }
 
     private bool TryMakeRoom(long timeMicros)
     {
         while (_byUse.First?.Value is { } oldest && timeMicros - oldest.State.TimeMicros
-            >= (_byUse.Count < CountMax ? KeptMicros : TopicMutants.RecentKafkaProducersDropped ? 0 : RetryMicros))
+            >= (_byUse.Count < CountMax ? KeptMicros : RetryMicros))
             Drop(oldest);
         return _byUse.Count < CountMax;
     }
@@ -227,7 +217,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
         node ??= Register(
             new() { Files = partition.Topic.Files, Partition = (uint)partition.Number, Id = batch.Producer });
         KafkaProducerInfo state = node.Value.State;
-        if (state.Epoch != batch.Epoch || TopicMutants.OneKafkaBatchRemembered)
+        if (state.Epoch != batch.Epoch)
             state.Batches.Clear();
         if (state.Batches.Count == BatchesMax)
             state.Batches.RemoveAt(0);
@@ -242,8 +232,7 @@ internal sealed class KafkaProducers(TopicDigest digest)
     private void Enqueue(LinkedListNode<Entry> node)
     {
         _byUse.AddLast(node);
-        if (!TopicMutants.KafkaProducersOutsideSnapshot)
-            digest.Change(node.Value);
+        digest.Change(node.Value);
     }
 
     private void Drop(Entry entry)

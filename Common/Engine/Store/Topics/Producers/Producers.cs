@@ -20,7 +20,7 @@ internal sealed class Producers(TopicDigest digest)
     private readonly LinkedList<Entry> _lasting = new();
 
     /// <summary>All entries, each list from its oldest.</summary>
-    public IEnumerable<TopicEntry> All => TopicMutants.ProducersOutsideSnapshot ? [] : _brief.Concat(_lasting);
+    public IEnumerable<TopicEntry> All => _brief.Concat(_lasting);
 
     /// <summary>What is known of a producer; null if nothing.</summary>
     public TopicRecord.Types.Producer? Find(Partition partition, string name) =>
@@ -84,8 +84,7 @@ internal sealed class Producers(TopicDigest digest)
     private void Enqueue(LinkedListNode<Entry> node)
     {
         (node.Value.State.Lasting ? _lasting : _brief).AddLast(node);
-        if (!TopicMutants.ProducersOutsideSnapshot)
-            digest.Change(node.Value);
+        digest.Change(node.Value);
     }
 
     private void Expire(LinkedList<Entry> list, long beforeMicros)

@@ -35,12 +35,7 @@ internal sealed class Topic : TopicEntry
     public long RestoredMicros => _restoredMicros ?? (Id == Files ? 0 : (long)Id);
 
     /// <summary>What receipts refer to; a restore changes it, but more partitions do not.</summary>
-    public ulong Epoch => this switch
-    {
-        _ when TopicMutants.GrowthVoidsReceipts => Id,
-        { RestoredMicros: > 0 } when !TopicMutants.ReceiptsOutliveRestore => (ulong)RestoredMicros,
-        _ => Files,
-    };
+    public ulong Epoch => RestoredMicros > 0 ? (ulong)RestoredMicros : Files;
 
     /// <summary>What its files are named by; it never changes.</summary>
     public ulong Files { get; }
@@ -119,7 +114,7 @@ internal sealed class Topic : TopicEntry
         {
             info.Partitions.Add(new PartitionInfo
             {
-                First = CompactionMutants.BlocksLookTrimmed ? partition.FirstOriginal : partition.First,
+                First = partition.First,
                 End = partition.End,
                 Bytes = (ulong)partition.Bytes,
                 Holes = partition.End - partition.First - partition.MessageCount,

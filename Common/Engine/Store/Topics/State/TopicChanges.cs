@@ -37,10 +37,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case var kind when kind.IsAppend():
                 Append(topic.Partitions[result.Partition = step.Partition], step, messages, result);
                 break;
-            case Kind.Set when !TopicMutants.PartitionLimitInOldStep:
+            // SET ignores the settings that later versions have added, as the replicas of older releases do.
+            case Kind.Set:
                 Configure(topic, TopicState.Merge(topic.Settings, step.Settings));
                 break;
-            case Kind.Set or Kind.Configure or Kind.CreateConfigured:
+            case Kind.Configure or Kind.CreateConfigured:
                 Configure(topic, TopicState.MergeAll(topic.Settings, step.Settings));
                 break;
             case Kind.ConfigureCompaction or Kind.CreateCompacted:
@@ -112,7 +113,6 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     // Replicas of 0.3.0 apply a CREATE, too, and do not know that field.
     private static Partitioner PartitionerOf(TopicStep step) =>
         step.Kind is Kind.CreateWithPartitioner or Kind.CreateConfigured or Kind.CreateCompacted
-        || TopicMutants.NewFieldInOldStep
             ? step.Settings?.Partitioner ?? default
             : default;
 
@@ -131,7 +131,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         }
         byte[] marked = new CompressedBatch(batch).Skip(count);
         summary = new CompressedBatch(marked).Summary;
-        return TopicMutants.CompressedDuplicatesKept ? batch : marked;
+        return marked;
     }
 
     private void Configure(Topic topic, TopicSettings settings)
@@ -191,9 +191,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         foreach (Partition partition in Named(topic, step))
         {
             ulong offset = step.HasOffset ? step.Offset : partition.End;
-            if (CompactionMutants.TrimsLeaveBlocks && partition.Blocks.Count > 0)
-                partition.FirstOriginal = Math.Min(offset, partition.End);
-            else if (step.ForRetention)
+            if (step.ForRetention)
                 Retention.Remove(state, partition, offset, index, timeMicros);
             else
                 state.Trim(partition, offset, index);

@@ -153,7 +153,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     }
 
     private static TopicReply? CheckOrder(TopicStep step, ulong last, ulong end) =>
-        last < step.After && !TopicMutants.BatchesInAnyOrder
+        last < step.After
             ? Fail(Failure.OutOfOrder, $"sequence {step.After} of the producer is not published yet; send it first")
         : step.HasOffset && step.Offset != end
             ? WrongOffset(end, $"the next offset of topic {step.Topic} is {end}, not {step.Offset}")
@@ -273,8 +273,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         }
         if (step.Kind != Kind.Leave && KafkaOffsets.MembersOf(state, consumer) > 0)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
-        if (step.Kind != Kind.Leave && topic.Consumers.GetValueOrDefault(step.Consumer) is { Holds.Count: > 0 }
-            && !TransactionMutants.HeldConsumersTakenOver)
+        if (step.Kind != Kind.Leave && topic.Consumers.GetValueOrDefault(step.Consumer) is { Holds.Count: > 0 })
             return Fail(Failure.Fenced, HeldOffsets.HolderText(state, topic, step.Consumer));
         if (step.Kind is Kind.Join or Kind.Commit or Kind.Share && consumer?.Kafka is not null
             && state.KafkaGroups?.Serves(step.Consumer) == false)
@@ -306,7 +305,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     {
         JobQueue queue = state.Find(step.Topic)!.Consumers[step.Consumer].Queue!;
         JobOutcome[] outcomes = [.. step.Receipts.Select(queue.Judge)];
-        if (outcomes.All(outcome => outcome == JobOutcome.Ok) || TopicMutants.EffectsWithoutAck)
+        if (outcomes.All(outcome => outcome == JobOutcome.Ok))
             return null;
         TopicReply stale = Fail(Failure.StaleReceipt, "a job is finished already, or its lease is lost");
         stale.Results.Add(new TopicResult { Outcomes = { outcomes } });
@@ -317,8 +316,6 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     {
         if (step.Offset > partition.End)
             return WrongOffset(position.Offset, $"the partition ends at offset {partition.End}, before {step.Offset}");
-        if (TopicMutants.StaleOwnersCommit)
-            return null;
         if (position.Generation != step.Generation)
         {
             return Fail(

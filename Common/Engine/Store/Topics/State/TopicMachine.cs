@@ -115,7 +115,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 return Code.ConditionFailed;
             }
             code = command.IsTransaction ? keys.Apply(index, timeMicros, command, response) : Code.Ok;
-            if (code != Code.Ok && !TopicMutants.FailedTransactionsPublish)
+            if (code != Code.Ok)
                 return code;
             var changes = new TopicChanges(_state, index, timeMicros, _appliedBatches);
             var reply = new TopicReply();
@@ -218,7 +218,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             .Where(topic => topic is { Settings.UntilConsumed: true, Bytes: > 0, Consumers.Count: > 0 })
             .Where(IsServed)
             .ToDictionary(topic => topic.Name);
-        if (candidates.Count == 0 || TopicMutants.DeadLettersUsedUp)
+        if (candidates.Count == 0)
             return;
         foreach (Consumer consumer in _state.Topics.SelectMany(topic => topic.Consumers.Values))
         {

@@ -100,7 +100,7 @@ internal sealed class TopicState
     public IEnumerable<Topic> StoredTopics => Topics.Concat(Topics.Select(topic => topic.Companion).OfType<Topic>());
 
     /// <summary>All extents, in a fixed order.</summary>
-    public IEnumerable<Extent> Extents => ExtentsOf(CompactionMutants.CompanionsNotRepaired ? Topics : StoredTopics);
+    public IEnumerable<Extent> Extents => ExtentsOf(StoredTopics);
 
     /// <summary>Partitions of all topics.</summary>
     public int PartitionCount { get; private set; }
@@ -161,7 +161,7 @@ internal sealed class TopicState
     public bool IsTrimmed(ExtentKey key) => PartitionOf(key) is { } partition
         ? key.First < partition.End && Find(key) is null
         // A topic that exists may still get that partition.
-        : key.Files <= LastId && (!_byFiles.ContainsKey(key.Files) || TopicMutants.ComingPartitionsTrimmed);
+        : key.Files <= LastId && !_byFiles.ContainsKey(key.Files);
 
     /// <summary>Creates a topic.</summary>
     /// <param name="name">Not in use.</param>
@@ -195,8 +195,7 @@ internal sealed class TopicState
         int before = topic.Partitions.Length;
         topic.Grow(NextId(timeMicros), partitions);
         // A repeat may now go to another partition, where a higher sequence would make it pass for a duplicate.
-        if (!TopicMutants.ProducersOutliveGrowth)
-            Producers.Forget(topic);
+        Producers.Forget(topic);
         Partition[] added = topic.Partitions[before..];
         PartitionCount += added.Length;
         PositionCount += added.Length * topic.Consumers.Count;
@@ -393,8 +392,6 @@ internal sealed class TopicState
             Sink?.Remove(extent, index);
         }
         partition.Extents.RemoveRange(0, count);
-        if (TopicMutants.EmptyTopicsForgetOffsets && partition.Extents.Count == 0)
-            (partition.First, partition.End) = (0, 0);
         Digest.Change(partition);
     }
 
@@ -458,11 +455,8 @@ internal sealed class TopicState
             .. Topics.SelectMany(topic => topic.Consumers.Values), .. Producers.All, .. Timers.Entries,
         ];
         entries = entries.Concat(KafkaProducers.All).Concat(Transactions.All);
-        if (!TopicMutants.JobsOutsideSnapshot)
-        {
-            entries = entries.Concat(
-                Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Jobs ?? []));
-        }
+        entries = entries.Concat(
+            Topics.SelectMany(topic => topic.Consumers.Values).SelectMany(one => one.Queue?.Jobs ?? []));
         return [.. (_rules is null ? entries : entries.Prepend(_rules)).Select(one => one.Encode())];
     }
 

@@ -38,9 +38,6 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
     public void Set(TopicStep step, TopicResult result)
     {
         TimerInfo timer = TimerOf(step);
-        if (TimerMutants.ZonesCheckedInApply && timer.Zone.Length > 0 && state.Timers.FindZone is { } find
-            && find(timer.Zone) is null)
-            return;
         TimerInfo? old = state.Timers.Find(topic, timer.Name);
         timer.DueMicros = Math.Max(0, DueMicrosOf(step.Timer, old));
         result.DueMicros = TimerRules.ShownDueMicros(timer);
@@ -80,13 +77,11 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
     public void Fire(TopicStep step)
     {
         state.Timers.NoteFiring(topic);
-        bool drops = TimerMutants.FullTopicsDropTimers && Retention.IsFull(topic);
         var byPartition = new List<TopicMessage>?[topic.Partitions.Length];
         foreach (FiredTimer fired in step.Fired)
         {
             // Commands that the leader had not applied yet may have cancelled or replaced it.
-            if (state.Timers.Find(topic, fired.Name) is not { } timer
-                || (timer.Serial != fired.Serial && !TimerMutants.ReplacedTimersFire))
+            if (state.Timers.Find(topic, fired.Name) is not { } timer || timer.Serial != fired.Serial)
                 continue;
             if (!fired.Postpones)
             {
@@ -99,7 +94,7 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             timer.DueMicros = fired.NextMicros;
             state.Timers.Add(topic, timer);
         }
-        foreach (Partition partition in drops ? [] : topic.Partitions)
+        foreach (Partition partition in topic.Partitions)
             Append(partition, CollectionsMarshal.AsSpan(byPartition[partition.Number]));
     }
 
@@ -124,7 +119,7 @@ internal readonly struct TimerSteps(TopicState state, Topic topic, long timeMicr
             return timeMicros + step.DelayMicros;
         if (step.ScheduleCase == Schedule.AtMicros)
             return step.AtMicros;
-        if (old is null || old.Cron != step.Cron || old.Zone != step.Zone || TimerMutants.SameCronCountsAnew)
+        if (old is null || old.Cron != step.Cron || old.Zone != step.Zone)
             return step.FirstMicros;
         // Programs set their schedules at each start, which must neither skip a run that is due nor repeat one. An
         // earlier time that is still to come corrects what a wrong clock has set.

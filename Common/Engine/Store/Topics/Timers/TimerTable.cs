@@ -59,9 +59,6 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
     /// <summary>What a snapshot needs beside the timers themselves.</summary>
     public IEnumerable<TopicEntry> Entries => _serials.Last == 0 ? [] : [_serials];
 
-    /// <summary>Only for <see cref="TimerMutants.ZonesCheckedInApply"/>.</summary>
-    public Func<string, TimeZoneInfo?>? FindZone { get; set; }
-
     /// <summary>The number of a topic's timers.</summary>
     public int CountOf(Topic topic) => _topics.GetValueOrDefault(topic.Files)?.Count ?? 0;
 
@@ -106,7 +103,7 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
     /// <summary>Removes all timers of a topic, in constant time.</summary>
     public void Forget(Topic topic)
     {
-        if (TimerMutants.TimersOutliveTopic || !_topics.Remove(topic.Files, out TopicTimers? timers))
+        if (!_topics.Remove(topic.Files, out TopicTimers? timers))
             return;
         Digest -= timers.Digest;
         Count -= timers.Count;
@@ -168,7 +165,7 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
     public IKeySnapshot? BeginSnapshot()
     {
         Check.That(_snapshot is null, "one snapshot of a state at a time");
-        if (Count == 0 || TimerMutants.TimersOutsideSnapshot)
+        if (Count == 0)
             return null;
         _snapshot = new KvSnapshot(_byName, ++_snapshots, options.SnapshotDisplacedBytesMax, () => _snapshot = null);
         return new TimerSnapshot(_snapshot, [.. _topics.Keys], state.Lock);
@@ -225,7 +222,7 @@ internal sealed class TimerTable(TopicState state, KvStateMachineOptions options
             return false;
         _snapshot?.BeforeChange(place, isNew: true);
         _byName.Store(place, record);
-        ulong hash = TimerMutants.TimersOutsideSnapshot ? 0 : KvDigest.OfEntry(default, record);
+        ulong hash = KvDigest.OfEntry(default, record);
         _byName.At(place).Hash = hash;
 
         if (!_topics.TryGetValue(topic.Files, out TopicTimers? timers))

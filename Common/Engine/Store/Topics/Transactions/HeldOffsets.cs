@@ -25,7 +25,7 @@ internal static class HeldOffsets
     public static TransactionReply? Check(TopicState state, GroupOffsets offsets)
     {
         Error error = CheckMember(state, offsets);
-        if (error != Error.None && !TransactionMutants.FormerMembersSendOffsets)
+        if (error != Error.None)
             return Refuse(error);
         int positions = state.PositionCount;
         long metadataBytes = state.MetadataBytes + state.Transactions.HeldMetadataBytes;
@@ -116,7 +116,7 @@ internal static class HeldOffsets
     /// <summary>Refuses a reset or a removal of offsets that a transaction would undo, or has overtaken.</summary>
     public static Error CheckPlainCommit(Topic topic, KafkaCommit commit)
     {
-        if (!topic.Consumers.TryGetValue(commit.Group, out Consumer? consumer) || TransactionMutants.HeldOffsetsEvicted)
+        if (!topic.Consumers.TryGetValue(commit.Group, out Consumer? consumer))
             return Error.None;
         if (commit.Kind == KafkaCommit.Types.Kind.Forget && commit.Offsets.Any(
             offset => consumer.Info.Positions[(int)offset.Partition].Kafka?.SentIndex > commit.Fence))

@@ -39,8 +39,6 @@ internal static class TransactionQueries
     /// <summary>Sets <see cref="PartitionInfo.EndInDoubt"/> in the description of a topic.</summary>
     public static void MarkEndsInDoubt(TopicState state, TopicInfo topic)
     {
-        if (TransactionMutants.EndsIgnoreFormerMembers)
-            return;
         foreach (OpenTransaction open in state.Transactions.Open.Select(id => id.Open!))
         {
             if (open.Offsets.Count == 0)

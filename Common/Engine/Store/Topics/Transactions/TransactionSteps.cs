@@ -47,8 +47,6 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         TransactionalId? id = Table.Find(step.Stage.TransactionalId);
         KafkaBatch batch = step.Batches[0];
         Verdict verdict = TransactionQueries.CheckProducer(id, new() { Id = batch.Producer, Epoch = batch.Epoch });
-        if (TransactionMutants.EpochsKeptByPartition && id?.Sequences.ContainsKey(PartitionKey.Of(partition)) == false)
-            verdict = Verdict.Ok;
         if (verdict != Verdict.Ok)
             return Refuse(verdict);
         if (id!.Open is null)
@@ -72,7 +70,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         if (id.Sequences.TryGetValue(partition, out uint next))
             return sequence == next;
         bool mayBeForgotten = id.Info.SequencesIndex != 0;
-        return sequence == 0 || (mayBeForgotten && (step.Stage.Resumes || TransactionMutants.FollowersResume));
+        return sequence == 0 || (mayBeForgotten && step.Stage.Resumes);
     }
 
     private Verdict TryStage(
@@ -82,10 +80,11 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         KafkaBatch batch = step.Batches[0];
         var key = PartitionKey.Of(partition);
         long bytes = messages.Length + TransactionRules.EntryBytes;
-        if (step.Stage.Index != id.Info.SequencesIndex && !TransactionMutants.SequencesIndexIgnored)
+        // A paused replica may pass on a batch of a transaction that was aborted since. The abort has forgotten the
+        // sequences, so only this index keeps the batch out of the next transaction.
+        if (step.Stage.Index != id.Info.SequencesIndex)
             return Verdict.Stale;
-        if (TransactionMutants.LimitsPrecedeRepeats && !Fits(id, bytes))
-            return Verdict.TooLarge;
+        // A repeat takes no room, so it is recognized before the limit is checked.
         if (id.Open!.OffsetOf(partition, batch.Sequence, batch.Count) is not null)
             return Verdict.Ok;
         if (!IsNext(id, key, step))
@@ -146,10 +145,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     private void BeginEpoch(TransactionalId id, KafkaTransactionStep step)
     {
         Abort(id);
-        if (TransactionMutants.SequencesOutliveAborts)
-            Table.ForgetSequences(id, index);
         TransactionalIdInfo info = id.Info;
-        if (info.Producer is { Epoch: < TransactionRules.EpochMax })
+        if (info.Producer?.Epoch < TransactionRules.EpochMax)
             info.Producer.Epoch++;
         else
             info.Producer = new ProducerEpoch { Id = state.KafkaProducers.NewId(index, timeMicros) };
@@ -163,7 +160,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
 
     private TransactionReply Expire(TransactionalId? id, KafkaTransactionStep step)
     {
-        if (id?.Open is null || (id.Info.BeginIndex != step.Index && !TransactionMutants.TimeoutsHitSuccessors))
+        // The producer may have begun another transaction since the leader saw the timeout.
+        if (id?.Open is null || id.Info.BeginIndex != step.Index)
             return Refuse(Verdict.NotOpen);
         Abort(id);
         id.Info.Producer.Epoch++;
@@ -177,7 +175,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     {
         if (id.Open is null)
             return Refuse(Verdict.NotOpen);
-        if (step.Index != id.Info.OffsetsIndex && !TransactionMutants.OffsetsIndexIgnored)
+        // Late offsets must neither replace newer ones, nor join the transaction after their own was aborted.
+        if (step.Index != id.Info.OffsetsIndex)
             return new TransactionReply { Verdict = Verdict.Stale, Index = id.Info.OffsetsIndex };
         if (HeldOffsets.Check(state, step.Offsets) is { } refusal)
             return refusal;
@@ -193,7 +192,9 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
 
     private TransactionReply BeginOrEnd(TransactionalId id, KafkaTransactionStep step)
     {
-        if (step.Index != id.Info.ControlIndex && !TransactionMutants.ControlIndexIgnored)
+        // A request does not name its transaction, so a late commit or abort would end the next one halfway. See
+        // "Late requests" in docs/design/transactions.md.
+        if (step.Index != id.Info.ControlIndex)
             return new TransactionReply { Verdict = Verdict.Stale, Index = id.Info.ControlIndex };
         bool hasCommitted = id.Open is null && id.Info.Outcome == Outcome.Committed;
         switch (step.Kind)
@@ -230,8 +231,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
             Table.Activity.NoteAbort();
         Table.Close(id);
         // Some clients use the sequences of unacknowledged batches again, and others skip them.
-        if (!TransactionMutants.SequencesOutliveAborts)
-            Table.ForgetSequences(id, index);
+        Table.ForgetSequences(id, index);
         id.Info.OffsetsIndex = index.Value;
         id.Info.Outcome = Outcome.Aborted;
     }
@@ -259,10 +259,9 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
             Table.Activity.LostTopic?.Invoke(id.Info.Name);
         foreach (Topic topic in changed.Distinct())
         {
-            if (topic.Queues.Count > 0 && (!TransactionMutants.CommitsWakeOneTopic || topic == changed[0]))
+            if (topic.Queues.Count > 0)
                 state.QueuesChanged?.Invoke(topic);
-            if (!TransactionMutants.CommitsTrimOneTopic || topic == changed[0])
-                Retention.TrimToSize(state, topic, index, timeMicros);
+            Retention.TrimToSize(state, topic, index, timeMicros);
         }
     }
 
@@ -270,8 +269,6 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     private Partition? FindPartition(PartitionKey key)
     {
         Topic? topic = state.FindByFiles(key.Files);
-        if (TransactionMutants.BatchesReachSuccessors)
-            topic ??= state.Topics.MaxBy(one => one.Files);
         return topic?.Partitions.ElementAtOrDefault((int)key.Number);
     }
 

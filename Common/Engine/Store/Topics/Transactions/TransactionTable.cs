@@ -41,9 +41,7 @@ internal sealed class TransactionTable(TopicState state)
     public TransactionActivity Activity { get; } = new();
 
     /// <summary>All entries of a snapshot. They must follow the consumers.</summary>
-    public IEnumerable<TopicEntry> All => TransactionMutants.StagedOutsideSnapshot
-        ? [.. _idle, .. _open]
-        : [.. _idle, .. _open, .. _open.SelectMany(id => id.Open!.Entries)];
+    public IEnumerable<TopicEntry> All => [.. _idle, .. _open, .. _open.SelectMany(id => id.Open!.Entries)];
 
     public TransactionalId? Find(string name) => _byName.GetValueOrDefault(name);
 
@@ -80,8 +78,7 @@ internal sealed class TransactionTable(TopicState state)
         StagedBytes += entry.Bytes;
         if (entry.Offsets is { } offsets)
             HeldOffsets.Hold(state, offsets);
-        if (!TransactionMutants.StagedOutsideSnapshot)
-            state.Digest.AddImmutable(entry, entry.Record);
+        state.Digest.AddImmutable(entry, entry.Record);
     }
 
     /// <summary>Drops the transaction of an id, if one is open.</summary>
@@ -135,8 +132,6 @@ internal sealed class TransactionTable(TopicState state)
     /// </summary>
     public void BeginNewCluster()
     {
-        if (TransactionMutants.TransactionsOutliveRestores)
-            return;
         foreach (TransactionalId id in _byName.Values.ToArray())
             Remove(id);
     }

@@ -31,10 +31,9 @@ internal sealed class TransactionTimers(TransactionTable table)
     {
         if (applied == last || applied != _progress.Applied)
             _progress = (applied, monotonicMicros);
-        long pauseMicrosMax = TransactionMutants.TimeoutsCountOutages ? long.MaxValue : PauseMicrosMax;
         if (monotonicMicros - _progress.MonotonicMicros < StallMicrosMax)
-            _nowMicros += Math.Clamp(monotonicMicros - _looked.MonotonicMicros, 0, pauseMicrosMax);
-        if (term != _looked.Term && !TransactionMutants.TimeoutsCountOutages)
+            _nowMicros += Math.Clamp(monotonicMicros - _looked.MonotonicMicros, 0, PauseMicrosMax);
+        if (term != _looked.Term)
         {
             foreach (TransactionalId id in table.Open)
                 id.Open!.SeenMicros = null;

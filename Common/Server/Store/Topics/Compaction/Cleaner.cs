@@ -102,8 +102,6 @@ internal sealed class Cleaner
     {
         _term = _replica.Node.Term;
         Rounds.Clear();
-        if (CompactionMutants.FormerLeadersKeep && _main.Partition is not null)
-            return;
         _schedule.Clear();
         _mainTurns.Clear();
         _sideTurns.Clear();

@@ -72,7 +72,7 @@ internal sealed class CleanerLane(
         }
         Partition partition = run.Plan.Partition;
         bool awaitsStep = replica.Applier.AppliedIndex < _lastStep;
-        bool isRefused = !awaitsStep && LastStepOf(partition) != _lastStep && !CompactionMutants.FormerLeadersKeep;
+        bool isRefused = !awaitsStep && LastStepOf(partition) != _lastStep;
         if (partition.IsRemoved || !partition.Topic.Settings.Compact || isRefused)
         {
             GiveUp(run);

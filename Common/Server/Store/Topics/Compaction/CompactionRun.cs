@@ -36,7 +36,7 @@ internal sealed class CompactionRun
         _resumes = progress.HasCursor;
         _position = _from = Math.Max(progress.Cursor, partition.First);
         // With a later horizon, a value before the cursor would outlive its tombstone.
-        _hasBegunPass = _resumes && !CompactionMutants.ResumedPassesExtend;
+        _hasBegunPass = _resumes;
         Horizon = _hasBegunPass ? progress.Horizon : plan.Round?.Horizons[partition] ?? partition.End;
         _cutoffMicros = _hasBegunPass ? long.MaxValue : plan.CutoffMicros;
 
@@ -48,7 +48,7 @@ internal sealed class CompactionRun
         }
         _firstOriginal = (partition.FirstOriginal, number);
         int keysMax = (int)Math.Clamp(partition.MessageCount, 1, (ulong)options.KeysMax);
-        _survey = new KeySurvey(keysMax, CompactionMutants.TombstonesGoWithoutMark ? Horizon : plan.TombstonesUntil);
+        _survey = new KeySurvey(keysMax, plan.TombstonesUntil);
 
         // Retention removes only whole blocks.
         Topic topic = partition.Topic;
@@ -81,7 +81,7 @@ internal sealed class CompactionRun
     /// The length of the messages that the pass removes. Tombstones count if it sets the mark by which they go later.
     /// </summary>
     public long GoingBytes => _survey.TotalBytes - _survey.KeptBytes
-        + (_plan.SetsMark && !CompactionMutants.TombstonesGetNoMark ? _survey.TombstoneBytes : 0);
+        + (_plan.SetsMark ? _survey.TombstoneBytes : 0);
 
     /// <summary>What to read next: a block, or else the messages at an offset. Null at the horizon.</summary>
     public (Block? Block, ulong Offset)? FindNext()
@@ -90,7 +90,7 @@ internal sealed class CompactionRun
         _position = Math.Max(_position, partition.First);
         while (_position < Horizon && partition.FindBlock(_position) is { } block)
         {
-            long number = NumberOf(block);
+            long number = _firstNumbers[block];
             if (!_isCopying || _survey.NextKept(number) < number + block.Info.Count)
                 return (block, _position);
             _position = block.End;
@@ -106,7 +106,7 @@ internal sealed class CompactionRun
     /// <param name="batches">Its plain batches; the first may begin before the offset.</param>
     public void Take(Block? block, IReadOnlyList<TopicBatch> batches)
     {
-        long number = block is null ? NumberOf(batches[0].Offset) : NumberOf(block);
+        long number = block is null ? NumberOf(batches[0].Offset) : _firstNumbers[block];
         foreach (TopicBatch batch in batches)
         {
             if (block is null && batch.TimeMicros > _cutoffMicros && _position < Horizon)
@@ -142,16 +142,12 @@ internal sealed class CompactionRun
         else if (!_survey.EndRound())
         {
             bool isWorthwhile = GoingBytes > 0 && GoingBytes >= _survey.TotalBytes * _plan.GoingShareMin;
-            _isCopying = _resumes || isWorthwhile || (_plan.AlwaysCopies && _survey.TotalBytes > 0)
-                || (CompactionMutants.IdlePartitionsNeverRest && _survey.TotalBytes > 0);
+            _isCopying = _resumes || isWorthwhile || (_plan.AlwaysCopies && _survey.TotalBytes > 0);
             HasEnded = !_isCopying;
         }
     }
 
     private long NumberOf(ulong offset) => _firstOriginal.Number + (long)(offset - _firstOriginal.Offset);
-
-    private long NumberOf(Block block) =>
-        CompactionMutants.FormerLeadersKeep ? _firstNumbers.GetValueOrDefault(block) : _firstNumbers[block];
 
     private void Keep(ulong offset, TopicBatch batch, ReadOnlySpan<byte> message)
     {

@@ -185,8 +185,7 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
         bool mayMakeRoom = store.IsShortOfSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
         bool isOverdue = HasWaited(history.Looked, options.PatienceMicros);
         bool isDue = isForced || mayDropTombstones || mayMakeRoom || isOverdue
-            || HasGrown(partition, history, plan.CutoffMicros) || MayBeMostlyDeleted(plan, history)
-            || CompactionMutants.IdlePartitionsNeverRest;
+            || HasGrown(partition, history, plan.CutoffMicros) || MayBeMostlyDeleted(plan, history);
         if (!isDue || partition.First == partition.End)
         {
             history.Obstacle = null;

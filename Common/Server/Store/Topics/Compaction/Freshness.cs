@@ -29,7 +29,7 @@ internal sealed class Freshness(RaftNode node, IClock clock, long freshMicros)
     public bool Holds()
     {
         _isWanted |= AgeMicros >= freshMicros / 2;
-        return AgeMicros < freshMicros || CompactionMutants.StaleReplicasServe;
+        return AgeMicros < freshMicros;
     }
 
     /// <summary>Once a round of the loop, where the core takes requests.</summary>

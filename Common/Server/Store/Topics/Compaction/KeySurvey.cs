@@ -105,7 +105,7 @@ internal sealed class KeySurvey(int keysMax, ulong tombstonesUntil)
     // The last message stays in any case, so that a fetch below the end of a partition always finds one.
     private void Decide(Newest newest)
     {
-        bool isLast = newest.Number == _lastNumber && !CompactionMutants.NewestMessagesGo;
+        bool isLast = newest.Number == _lastNumber;
         if (newest.Fate == Fate.Expired && !isLast)
         {
             Remove(newest.Number);

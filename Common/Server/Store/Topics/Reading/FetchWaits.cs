@@ -57,8 +57,6 @@ internal sealed class FetchWaits
                 _byPartition[(topic.Files, partition)] = readers = [];
             readers.Add(pending);
             pending.Sets.Add(readers);
-            if (TopicMutants.OnlyFirstPartitionWakes)
-                return;
         }
     }
 
@@ -68,8 +66,6 @@ internal sealed class FetchWaits
             return;
         foreach (PendingFetch pending in readers)
         {
-            if (TopicMutants.AppendsBeforeWaitMissed && pending.TakenMicros > _expiredAtMicros)
-                continue;
             pending.MissingBytes -= bytes;
             if (pending.MissingBytes <= 0)
                 Wake(pending);

@@ -39,12 +39,7 @@ internal sealed class FileRead(
                 break;
         }
         if (extent is not null && !reader.TryFill(extent.Key, writtenBytes, page))
-        {
-            if (TopicMutants.DamageSkipped)
-                page.Next = extent.End;
-            else
-                Damaged.Add(extent.Key);
-        }
+            Damaged.Add(extent.Key);
         bool isSound = page.TryExpand() && Damaged.Count == 0;
         if (page.IsEmpty && (!isSound || firstBlock is not null))
             PageFinder.MarkUnavailable(rest);

@@ -27,7 +27,7 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
     {
         page.Begin(fetch);
         Topic? topic = state.Find(name);
-        if (topic is null || (fetch.TopicId != 0 && fetch.TopicId != topic.Id && !TopicMutants.TopicIdsIgnored)
+        if (topic is null || (fetch.TopicId != 0 && fetch.TopicId != topic.Id)
             || fetch.Positions().Any(position => position.Partition >= topic.Partitions.Length))
         {
             // This replica has not applied the creation yet.
@@ -101,7 +101,7 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
     private FoundPage FindIn(Partition partition, TopicFetch fetch, PageBuilder page)
     {
         TopicPage rest = Describe(partition);
-        if (page.Next < partition.First || (page.Next > partition.End && TopicMutants.LaggingMeansTrimmed))
+        if (page.Next < partition.First)
         {
             if (rest.Compacted)
                 page.Next = partition.First;

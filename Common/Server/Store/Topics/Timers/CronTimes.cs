@@ -145,7 +145,7 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
             _missing.Add(name);
         else
             _zones[name] = zone;
-        return zone ?? (TimerMutants.UnknownZonesAreUtc ? TimeZoneInfo.Utc : null);
+        return zone;
     }
 }
 

@@ -29,7 +29,7 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
         if (version < CommandVersions.Timers || !SetsTimers(new StoreCommand(command)))
             return command;
         TopicSteps steps = new StoreCommand(command).ReadTopicSteps()!;
-        long behindMicros = TimerMutants.DelaysShrinkWithLag ? 0 : replica.Time.BehindMicros;
+        long behindMicros = replica.Time.BehindMicros;
         bool isChanged = false;
         foreach (TimerStep timer in steps.Steps.Where(step => step.Kind == Kind.Schedule).Select(step => step.Timer))
         {

@@ -14,8 +14,7 @@ internal readonly record struct TimerTimes(long LogMicros, long WallMicros)
         new(time.NowMicros, time.Voters.Agreed()?.ReachedMicros ?? time.Voters.EarliestMicros);
 
     /// <summary>Up to when timers are due. Either time may be wrong, so a date waits for both.</summary>
-    public long ReachedMicros(bool isDelay) =>
-        isDelay || TimerMutants.DatesIgnoreClocks ? LogMicros : Math.Min(LogMicros, WallMicros);
+    public long ReachedMicros(bool isDelay) => isDelay ? LogMicros : Math.Min(LogMicros, WallMicros);
 
     /// <summary>Up to when timers should have fired, if the later of the two times is right.</summary>
     public long ExpectedMicros(bool isDelay) => isDelay ? LogMicros : Math.Max(LogMicros, WallMicros);
@@ -24,7 +23,7 @@ internal readonly record struct TimerTimes(long LogMicros, long WallMicros)
     public long RestMicrosOf(WallDelay delay)
     {
         // Unless the log has got to where those clocks were, it has not jumped, and they may have been wrong.
-        if (LogMicros + LogClock.DifferenceMaxMicros < delay.FromMicros || TimerMutants.DelaysEndAtJump)
+        if (LogMicros + LogClock.DifferenceMaxMicros < delay.FromMicros)
             return 0;
         long nowMicros = Math.Max(LogMicros, WallMicros);
         return Math.Max(nowMicros, delay.UntilMicros) - nowMicros;
@@ -47,8 +46,6 @@ internal sealed class TimerRound(TimerTable table, CronTimes cron, TimerOptions 
         long? firstMicros = null;
         foreach (TimerQueue queue in timers.Queues.Values)
         {
-            if (TimerMutants.UnknownZonesHoldTopic && !cron.Knows(queue.Clock.Zone))
-                return null;
             if (IsDue(queue))
                 firstMicros = Math.Min(firstMicros ?? long.MaxValue, table.FirstDueMicros(queue));
         }
@@ -74,7 +71,7 @@ internal sealed class TimerRound(TimerTable table, CronTimes cron, TimerOptions 
                 step.Fired.Add(fired);
             _countLeft--;
             _bytesLeft -= timer.Message.Length;
-            if (_countLeft <= countKept || (_bytesLeft <= bytesKept && !TimerMutants.FiringIgnoresSize))
+            if (_countLeft <= countKept || _bytesLeft <= bytesKept)
                 break;
         }
         return step;

@@ -59,7 +59,6 @@ internal sealed class TimerService
         _store = store;
         _cron = new CronTimes(options.FindZone, replica.Clock);
         Admission = new TimerAdmission(replica, _cron);
-        table.FindZone = options.FindZone;
     }
 
     /// <summary>Checks and completes the commands that set timers.</summary>
@@ -135,7 +134,7 @@ internal sealed class TimerService
         foreach (TopicTimers timers in _table.Topics)
         {
             if (round.FirstDueMicros(timers) is { } dueMicros)
-                due.Add((timers, TimerMutants.TopicsFireByName ? 0 : dueMicros));
+                due.Add((timers, dueMicros));
             else
                 timers.HeldAtEnd = null;
         }
@@ -152,7 +151,7 @@ internal sealed class TimerService
 
     private TimerObstacle? DiskObstacle()
     {
-        if (_store.IsShortOfSpace && !TimerMutants.FiringIgnoresDisk)
+        if (_store.IsShortOfSpace)
             return DiskFull;
         return _store.IsBehind ? DiskBehind : null;
     }
@@ -169,8 +168,7 @@ internal sealed class TimerService
     {
         Topic topic = timers.Topic;
         // The consumers that would make room may be waiting for the memory that these timers take.
-        bool mayOverflow = QuotaRefusals != _quotaRefusals
-            || TimerMutants.FullTopicsGetRecords || TimerMutants.FullTopicsDropTimers;
+        bool mayOverflow = QuotaRefusals != _quotaRefusals;
         if (Retention.IsFull(topic) && !mayOverflow && !HaveBeenOvertaken(timers))
             return TopicFull;
         if (AwaitsPass(topic))

@@ -1,0 +1,175 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>Deliberate breakages of the rules of topics, which the simulator must find.</summary>
+internal static class TopicMutants
+{
+    public static bool
+        // A transaction publishes although the condition of a key fails.
+        FailedTransactionsPublish = false,
+        // A snapshot gets its name before the message files are flushed.
+        SnapshotBeforeFlush = false,
+        // A fetched snapshot is installed before its messages are here.
+        AdoptedWithoutMessages = false,
+        // A file is deleted before the command that trims it is durable here.
+        FilesGoBeforeTrimIsDurable = false,
+        // A start trusts every file that exists, without the list of what was flushed.
+        FilesTrustedAtStart = false,
+        // A failed sync of a message file is ignored, as if a repeated one had succeeded.
+        FailedSyncIgnored = false,
+        // Files are verified in the page cache.
+        PageCacheVerified = false,
+        // A member is removed without a verification of the remaining voters' files.
+        RemovedWithoutVerifying = false,
+        // A read skips a damaged batch.
+        DamageSkipped = false,
+        // A batch is published although the one before it is not.
+        BatchesInAnyOrder = false,
+        // Producers are left out of snapshots and digests.
+        ProducersOutsideSnapshot = false,
+        // A commit is taken with any generation and any previous offset.
+        StaleOwnersCommit = false,
+        // A member keeps a partition after a commit has failed, so that the next commit passes that message.
+        CommitsPassFailedMessages = false,
+        // A member commits a gap before the messages in front of it.
+        GapsCommittedEarly = false,
+        // A member goes on delivering when its lease has ended.
+        PartitionsKeptAfterLease = false,
+        // A replica that is behind the reader says that the offset is out of range.
+        LaggingMeansTrimmed = false,
+        // A partition without messages begins at offset 0 again.
+        EmptyTopicsForgetOffsets = false,
+        // A fetch is served by any topic with the name.
+        TopicIdsIgnored = false,
+        // So is the fetch of a port in the replica's process.
+        LocalReadsIgnoreIds = false,
+        // Only an append to its first partition ends the wait of a fetch.
+        OnlyFirstPartitionWakes = false,
+        // A fetch misses the appends just after it has looked for messages.
+        AppendsBeforeWaitMissed = false,
+        // The response of a server before 0.7.0 counts for all partitions of a fetch.
+        OldResponsesCoverAll = false,
+        // A topic that keeps messages until they are consumed trims them by size.
+        UnconsumedTrimmed = false,
+        // A lowered size limit removes whole extents, however large they are.
+        LargeExtentsTrimmed = false,
+        // A Logger lists files in its index before they are flushed.
+        ArchiveIndexBeforeFlush = false,
+        // A Logger that starts knows only the files that are there.
+        ArchiveIndexIgnored = false,
+        // A Logger that starts does not write again what a failed sync may have dropped.
+        ArchiveTrustsPageCache = false,
+        // A repeated batch of a Kafka producer is appended again.
+        KafkaRepeatsAppended = false,
+        // Its batch is appended although the one before it is not.
+        KafkaGapsAppended = false,
+        // Its batch of an older epoch is appended.
+        KafkaEpochsIgnored = false,
+        // Its new epoch may begin with any sequence.
+        KafkaEpochsBeginAnywhere = false,
+        // Only its last batch is remembered.
+        OneKafkaBatchRemembered = false,
+        // Its id is the time alone.
+        KafkaIdsByTime = false,
+        // An unknown Kafka producer may begin with any sequence.
+        UnknownKafkaProducersAppended = false,
+        // It must begin with 0, even if it has been forgotten.
+        ForgottenKafkaProducersRefused = false,
+        // A full table drops a Kafka producer that may still retry.
+        RecentKafkaProducersDropped = false,
+        // Kafka's producers are left out of snapshots and digests.
+        KafkaProducersOutsideSnapshot = false,
+        // A connection has several commands for one partition under way, and gives their batches no sequences.
+        AppendsOvertake = false,
+        // A replica describes a topic as far as it has applied, so that Kafka's consumers are out of range.
+        LaggingReplicasDescribe = false,
+        // The steps for Kafka have the version that replicas of 0.3.0 know.
+        KafkaStepsInOldVersion = false,
+        // A CREATE takes the partitioner from a field that replicas of 0.3.0 ignore.
+        NewFieldInOldStep = false,
+        // The steps for Kafka's settings have the version that replicas of 0.4.0 know.
+        SettingsInOldVersion = false,
+        // A SET takes the limit of partitions from a field that replicas of 0.4.0 ignore.
+        PartitionLimitInOldStep = false,
+        // An upgraded cluster uses version 5 without the operator's switch.
+        VersionsSlipIn = false,
+        // The limits of all partitions count as one, so that a busy partition displaces a quiet one.
+        PartitionsShareLimits = false,
+        // The files of a partition that a topic has yet to get count as trimmed.
+        ComingPartitionsTrimmed = false,
+        // The sequences of producers still count when a topic has got more partitions.
+        ProducersOutliveGrowth = false,
+        // A compressed batch whose first messages are duplicates is stored as it came.
+        CompressedDuplicatesKept = false,
+        // A reader gets compressed batches without having asked for them.
+        CompressedBatchesForAll = false,
+        // A receipt settles a job that was released or taken again.
+        StaleReceiptsSettle = false,
+        // A receipt from before a restore settles a job.
+        ReceiptsOutliveRestore = false,
+        // More partitions void the receipts of running jobs.
+        GrowthVoidsReceipts = false,
+        // Effects are applied although their acknowledgement fails.
+        EffectsWithoutAck = false,
+        // Open jobs are left out of snapshots.
+        JobsOutsideSnapshot = false,
+        // The offset of a shared consumer passes a job that waits for a retry.
+        FloorPassesRetries = false,
+        // A trim leaves the jobs whose messages it has removed.
+        JobsOutliveTrim = false,
+        // Retention removes unfinished jobs.
+        UnfinishedJobsTrimmed = false,
+        // An attempt whose lease has lapsed does not count.
+        CrashesUseNoAttempt = false,
+        // A worker acknowledges an exhausted job without a dead letter.
+        ExhaustedJobsVanish = false,
+        // A job counts as exhausted only right after its last try, so not if the tries were lowered.
+        ExhaustionMissed = false,
+        // A lease ends at its first deadline although it was extended.
+        ExtendedLeasesEnd = false,
+        // A WAKE ends all delays.
+        RetriesComeEarly = false,
+        // Leaders write a WAKE only for leases.
+        RetriesNeverCome = false,
+        // A transaction that settles jobs has the version that replicas of 0.3.0 know.
+        JobStepsInOldVersion = false,
+        // A worker without jobs keeps taking.
+        IdleWorkersTake = false,
+        // A queue at its limit of open jobs says that it has more.
+        FullQueuesOffer = false,
+        // Retries are always handed out before new jobs.
+        RetriesComeFirst = false,
+        // New jobs are always handed out before retries.
+        RetriesComeLast = false,
+        // Retries get every second job, however many workers they occupy.
+        RetriesTakeAllWorkers = false,
+        // A paused consumer hands out jobs.
+        PausesIgnored = false,
+        // A job that an operator claims keeps the receipt of its worker.
+        ClaimsKeepReceipts = false,
+        // A worker that is killed while it stops uses an attempt.
+        StoppingUsesAttempt = false,
+        // An operator's steps have the version that replicas of 0.5.0 know.
+        OperatorStepsInOldVersion = false,
+        // A member that leaves an ordered consumer counts as crashed.
+        LeavingCountsAsCrash = false,
+        // Leaders let the other readers of a dead-letter topic use its letters up.
+        DeadLettersUsedUp = false,
+        // Jobs keep their errors before command version 7 is switched on.
+        JobErrorsBeforeSwitch = false,
+        // The errors in a snapshot do not count for the cluster's limit.
+        LoadedJobErrorsUncounted = false,
+        // The link to a segment is deleted once the log is cut, although lists name it.
+        SegmentsInUseDeleted = false,
+        // A start deletes the links that none of the lists names which it has read so far.
+        UnreadListsIgnored = false,
+        // A snapshot gets its name before the lists of places are flushed.
+        SnapshotBeforePlaces = false,
+        // A place is dropped before the copy of its batch is durable.
+        PlacesGoBeforeCopies = false,
+        // Segments stay, however little of them is used.
+        SparseSegmentsStay = false,
+        // A batch is served without a look at its checksum.
+        DamagedBatchesServed = false,
+        // A group lets a slot move that has a topic.
+        SlotsWithTopicsMove = false;
+}
