@@ -29,17 +29,14 @@ native_path() { echo "$native/bin/$1/release_$native_rid/native/$1"; }
 
 # compile_native: all programs, or ends the script.
 compile_native() {
-  local obstacle program object projects=()
+  local obstacle program object
   obstacle=$(native_obstacle)
   [ -z "$obstacle" ] || { echo "$(basename "$0"): $obstacle" >&2; exit 1; }
   for program in "${programs[@]}"; do
     # An interrupted compiler leaves a part of this file, which MSBuild would take for up to date.
     object=$native/obj/$program/release_$native_rid/native/$program.o
     [ "$(native_path "$program")" -nt "$object" ] || rm -f "$object"
-    projects+=("\"$program/$program.csproj\"")
   done
   # One build for all, because the compiler uses only one core for much of its time.
-  mkdir -p "$native"
-  (IFS=,; echo "{\"solution\": {\"path\": \"../../Chorus.slnx\", \"projects\": [${projects[*]}]}}") >"$native/programs.slnf"
-  stage "compile natively" native_dotnet publish "$native/programs.slnf" -r "$native_rid" || exit 1
+  stage "compile natively" native_dotnet publish "$root/scripts/lib/programs.slnf" -r "$native_rid" || exit 1
 }
