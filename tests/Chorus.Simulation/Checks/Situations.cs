@@ -226,8 +226,9 @@ internal sealed class Situations
     public static IEnumerable<Situation> Of(RunKind kind) => Enum.GetValues<Situation>().Where(one =>
         one == Situation.RestartSnapshotRestored ? TakesRestartSnapshots(kind) : kind == KindOf(one));
 
+    // Replicas take none once they have topics, which most other scenarios create at their start.
     private static bool TakesRestartSnapshots(RunKind kind) =>
-        kind is not (RunKind.Health or RunKind.Slow or RunKind.Bucket or RunKind.History);
+        kind is RunKind.Cluster or RunKind.Sharded or RunKind.Transactions;
 
     private static RunKind KindOf(Situation situation) => situation switch
     {

@@ -22,8 +22,14 @@ internal sealed class Restoration(SimulatedStore store, SeededRandom random)
             await _clock.DelayAsync(1);
         await _clock.DelayAsync(random.Next(12));
         ShardLayout layout = store.Layout!;
-        SimulatedGroup lost = store.GroupOf(
-            random.Pick([.. layout.Present.Where(group => !group.Leaving || group == layout.Home)]).ClusterId);
+        SimulatedGroup[] candidates =
+        [
+            .. layout.Present.Where(group => !group.Leaving || group == layout.Home)
+                .Select(group => store.GroupOf(group.ClusterId)),
+        ];
+        // Few groups are in the middle of a move at this moment, and those are the hard case.
+        SimulatedGroup[] moving = Array.FindAll(candidates, group => group.Table?.State.Progress is not null);
+        SimulatedGroup lost = random.Pick(moving.Length > 0 && random.Chance(0.7) ? moving : candidates);
         bool isHome = lost == store.Home;
         store.World.Trace.Add(lost.Name, "is lost");
         store.Situations.NoteIf(lost.Table!.State.Progress is not null, Situation.GroupRestoredDuringMove);

@@ -41,7 +41,9 @@ internal sealed class ShardOperator(SimulatedStore store)
 
     private async Task ChangeAsync(ShardLayout layout)
     {
-        SimulatedGroup group = _random.Pick(store.Groups);
+        // A group seldom finishes leaving within a run, so one that has gets more than its share of the commands.
+        SimulatedGroup[] gone = [.. store.Groups.Where(one => layout.Find(one.ClusterId) is { Gone: true })];
+        SimulatedGroup group = _random.Pick(gone.Length > 0 && _random.Chance(0.6) ? gone : store.Groups);
         ShardGroup? known = layout.Find(group.ClusterId);
         ShardAdmin admin = store.NewAdmin(store.GroupOf(_random.Pick([.. layout.Present]).ClusterId));
         int slot = _random.Pick(store.Ledger.Slots).Number;

@@ -28,7 +28,7 @@ internal sealed class ShardedRun
         _machines = [.. Enumerable.Range(1, 3 + _random.Next(3)).Select(i => $"u{i}")];
         _nemesis = new ShardNemesis(_store, _machines);
         _kind = id.Kind;
-        _operator = new ShardOperator(_store) { Restores = id.Has("restores", 0.2) && _kind != RunKind.ShardedTopics };
+        _operator = new ShardOperator(_store) { Restores = id.Has("restores", 0.35) && _kind != RunKind.ShardedTopics };
     }
 
     /// <summary>Runs a seed.</summary>

@@ -4,6 +4,7 @@ using Chorus.Simulation.Checks;
 using Chorus.Simulation.KafkaClients;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;
+using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Simulation.Transactions;
@@ -28,6 +29,8 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
 
     public async Task SetUpAsync()
     {
+        if (world.Store.World.Plan.RestartBytes > 0)
+            await CauseRestartSnapshotsAsync();
         await WriteAsync(CommandVersions.Enable(CommandVersions.Transactions));
         foreach (string topic in (string[])[Input, Changelog, Jobs, Small])
             await CreateAsync(topic);
@@ -56,6 +59,20 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
                 await _process.WriteAsync(null, ResetOf(group), default);
             }
         }
+    }
+
+    // A replica takes restart snapshots only until it has topics. It starts from the last of them until it takes an
+    // ordinary snapshot, and must then rebuild all topics and transactions from the log after it.
+    private async Task CauseRestartSnapshotsAsync()
+    {
+        var delete = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Delete,
+            Key = ByteString.CopyFromUtf8(new string('k', 200)),
+        };
+        for (int i = 0; i < 14; i++)
+            await WriteAsync(delete.ToByteArray());
+        await world.DelayAsync(300_000);
     }
 
     private byte[] ResetOf(string group)

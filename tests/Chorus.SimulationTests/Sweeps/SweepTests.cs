@@ -17,7 +17,7 @@ public sealed class SweepTests
     [InlineData(RunKind.KafkaGroups, 5, Situation.SessionEnded)]
     [InlineData(RunKind.KafkaClients, 6, Situation.CommitsPipelined)]
     [InlineData(RunKind.Transactions, 15, Situation.StagedBatchRepeated, Situation.RestartSnapshotRestored)]
-    [InlineData(RunKind.GroupProtocol, 15, Situation.ClaimKept, Situation.RestartSnapshotRestored)]
+    [InlineData(RunKind.GroupProtocol, 15, Situation.ClaimKept)]
     internal void A_scenario_keeps_every_promise(RunKind kind, int seeds, params Situation[] expected) =>
         Seeds.AssertClean(kind, seeds, expected);
 
