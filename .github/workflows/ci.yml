@@ -12,6 +12,11 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        # At night each part of the long checks gets a machine of its own.
+        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "soaks"]' || '["tests"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     steps:
@@ -29,11 +34,11 @@ jobs:
         run: sudo --preserve-env env "PATH=$PATH" .ci/run
       - name: Test, with the long checks
         if: github.event_name == 'schedule'
-        run: sudo --preserve-env env "PATH=$PATH" scripts/test --long
+        run: sudo --preserve-env env "PATH=$PATH" scripts/test --long ${{ matrix.part }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: logs
+          name: logs-${{ matrix.part }}
           path: artifacts/logs
 
   # scripts/test needs Linux. Here the libraries and Client work against one local replica.

@@ -13,9 +13,9 @@ mkdir -p "$logs"
 jit_settings=(DOTNET_TC_CallCountingDelayMs=0 DOTNET_TC_CallCountThreshold=400)
 compiler_settings=("${jit_settings[@]}" DOTNET_GCgen0size=10000000 DOTNET_gcConcurrent=0 DOTNET_EnableWriteXorExecute=0)
 
-# build_project PROJECT [ARGUMENT...]: prints only warnings and errors. All scripts build with the same settings, because
+# build_project PROJECT [ARGUMENT...]: all scripts build with the same settings, because
 # the first build starts the compiler's server for the later ones.
-build_project() { env "${compiler_settings[@]}" dotnet build "$@" -c Release -v quiet -consoleLoggerParameters:NoSummary; }
+build_project() { env "${compiler_settings[@]}" dotnet build "$@" -c Release -v quiet; }
 
 # now_ms: milliseconds, for differences only.
 now_ms() { date +%s%3N 2>/dev/null | grep -E '^[0-9]+$' || echo "$(date +%s)000"; }
