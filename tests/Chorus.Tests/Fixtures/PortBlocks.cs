@@ -16,8 +16,15 @@ internal sealed class PortBlocks(int first, int end) : IDisposable
     public const int BlockSize = 100;
 
     private readonly List<Socket> _claims = [];
+    private readonly Queue<int> _blocks = [];
     private int _next;
     private int _blockEnd;
+
+    /// <summary>A port comes with those at these distances from it. Each is a multiple of a block.</summary>
+    public int[] Offsets { get; init; } = [0];
+
+    /// <summary>After so many blocks, the free ports of the oldest one are handed out again.</summary>
+    public int BlocksMax { get; init; } = int.MaxValue;
 
     /// <summary>Returns the first of some consecutive ports. Thread-safe.</summary>
     public int Take(int count)
@@ -28,7 +35,7 @@ internal sealed class PortBlocks(int first, int end) : IDisposable
             for (; ; _next++)
             {
                 if (_next + count > _blockEnd)
-                    ClaimBlock();
+                    BeginBlock();
                 int port = _next;
                 if (Enumerable.Range(port, count).All(IsFree))
                 {
@@ -45,24 +52,34 @@ internal sealed class PortBlocks(int first, int end) : IDisposable
             _claims.ForEach(claim => claim.Dispose());
     }
 
-    private void ClaimBlock()
+    private void BeginBlock()
     {
-        for (int block = first; block + BlockSize <= end; block += BlockSize)
+        _next = _blocks.Count < BlocksMax ? ClaimBlock() : _blocks.Dequeue();
+        _blockEnd = _next + BlockSize;
+        _blocks.Enqueue(_next);
+    }
+
+    private int ClaimBlock()
+    {
+        for (int block = first; block + Offsets.Max() + BlockSize <= end; block += BlockSize)
         {
-            if (TryBind(block, SocketType.Dgram) is not { } claim)
-                continue;
-            _claims.Add(claim);
-            (_next, _blockEnd) = (block, block + BlockSize);
-            return;
+            Socket[] claims = [.. Offsets.Select(offset => TryBind(block + offset, SocketType.Dgram)).OfType<Socket>()];
+            if (claims.Length == Offsets.Length)
+            {
+                _claims.AddRange(claims);
+                return block;
+            }
+            Array.ForEach(claims, claim => claim.Dispose());
         }
         throw new InvalidOperationException($"the ports from {first} to {end} are used up; run fewer tests at once");
     }
 
-    private static bool IsFree(int port)
+    // Does not listen: a process that another test is starting would hold the port until it has loaded its program.
+    private bool IsFree(int port) => Offsets.All(offset =>
     {
-        using Socket? probe = TryBind(port, SocketType.Stream);
+        using Socket? probe = TryBind(port + offset, SocketType.Stream);
         return probe is not null;
-    }
+    });
 
     private static Socket? TryBind(int port, SocketType type)
     {

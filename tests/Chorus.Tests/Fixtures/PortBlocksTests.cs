@@ -18,4 +18,24 @@ public sealed class PortBlocksTests
 
         Assert.Distinct(ports);
     }
+
+    [Fact]
+    public void The_ports_at_the_offsets_are_claimed_too()
+    {
+        using PortBlocks one = new(3_000, 9_000) { Offsets = [0, PortBlocks.BlockSize] };
+        int claimed = one.Take(PortBlocks.BlockSize) + PortBlocks.BlockSize;
+        using PortBlocks other = new(claimed, claimed + PortBlocks.BlockSize);
+
+        Assert.Throws<InvalidOperationException>(() => other.Take(1));
+    }
+
+    [Fact]
+    public void A_long_run_uses_its_own_blocks_again()
+    {
+        using PortBlocks blocks = new(3_000, 9_000) { BlocksMax = 2 };
+
+        int[] ports = [.. Enumerable.Range(0, 5 * PortBlocks.BlockSize).Select(_ => blocks.Take(1))];
+
+        Assert.Equal(2, ports.DistinctBy(port => port / PortBlocks.BlockSize).Count());
+    }
 }

@@ -8,6 +8,7 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Tests.Kvstore;
 
+[Collection(nameof(MeasuringAlone))]
 public sealed class KvStateMachineTests
 {
     private readonly KvStateMachine _machine = new();

@@ -4,6 +4,7 @@ using Google.Protobuf;
 
 namespace Chorus.Tests.Topics;
 
+[Collection(nameof(MeasuringAlone))]
 public sealed class ReceivedMessageTests
 {
     [Fact]

@@ -5,6 +5,7 @@ using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Tests.Topics;
 
+[Collection(nameof(MeasuringAlone))]
 public sealed class StepSlotTests
 {
     [Theory]
