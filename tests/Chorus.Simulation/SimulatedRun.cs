@@ -4,6 +4,7 @@ using Chorus.Simulation.Clients;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Health;
 using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Scripted;
 using Chorus.Simulation.Slow;
 using Chorus.Simulation.Timers;
 using Chorus.Simulation.Topics;
@@ -30,6 +31,7 @@ internal sealed class SimulatedRun
     private readonly Nemesis? _nemesis;
     private readonly FaultMix? _mix;
     private readonly SlowScenario? _slow;
+    private readonly ScriptedScenario? _scripted;
     private readonly HealthScenario? _health;
     private readonly LinkFaults? _links;
     private readonly LateVoter? _lateVoter;
@@ -47,6 +49,11 @@ internal sealed class SimulatedRun
         if (id.Kind == RunKind.Slow)
         {
             _slow = new SlowScenario(_cluster, _operator, _loggerOperator);
+            return;
+        }
+        if (id.Kind == RunKind.Scripted)
+        {
+            _scripted = new ScriptedScenario(_cluster, _operator);
             return;
         }
         if (id.Kind == RunKind.Health)
@@ -81,7 +88,7 @@ internal sealed class SimulatedRun
             return GroupProtocol.GroupProtocolRun.Run(id, options);
         if (id.Kind is not (
             RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction
-            or RunKind.Timers))
+            or RunKind.Timers or RunKind.Scripted))
             return Shards.ShardedRun.Run(id, options);
         SimulatedRun simulation = new(id, options);
         string? failure = null;
@@ -101,7 +108,8 @@ internal sealed class SimulatedRun
         return simulation.Result(failure);
     }
 
-    private string Setting => $"{_context.Plan}; {_slow?.ToString() ?? _health?.ToString() ?? _mix!.ToString()}";
+    private string Setting =>
+        $"{_context.Plan}; {_slow?.ToString() ?? _scripted?.ToString() ?? _health?.ToString() ?? _mix!.ToString()}";
 
     private void RunFaults()
     {
@@ -123,6 +131,8 @@ internal sealed class SimulatedRun
     {
         if (_slow is not null)
             _slow.Run(Describe);
+        else if (_scripted is not null)
+            _scripted.Run();
         else if (_health is not null)
             _health.Run(Describe);
         else

@@ -24,6 +24,7 @@ internal sealed record Arguments
           core                        0  one cluster with keys
           health                800,000  lasting faults, which the findings must show
           slow                  900,000  a disk or a link that stays slow
+          scripted                       exact sequences of faults that chance seldom produces
           shards              1,000,000  a sharded store of three groups
           topics              2,000,000  a cluster with topics and work queues
           compaction          2,800,000  a cluster with compacted topics

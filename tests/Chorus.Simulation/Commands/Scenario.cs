@@ -12,6 +12,7 @@ internal sealed record Scenario(string Name, RunKind Kind)
         new("core", RunKind.Cluster),
         new("health", RunKind.Health),
         new("slow", RunKind.Slow),
+        new("scripted", RunKind.Scripted),
         new("shards", RunKind.Sharded),
         new("topics", RunKind.Topics),
         new("compaction", RunKind.Compaction),

@@ -158,6 +158,8 @@ internal sealed class Plan
         SeededRandom random = run.Random("sizes and timeouts");
         if (run.Kind == RunKind.Slow)
             return new Plan(random);
+        if (run.Kind == RunKind.Scripted)
+            return OfScripts(random);
         if (run.Kind == RunKind.Health)
             return new Plan(random) { ManagesResources = true };
         if (run.Kind == RunKind.Timers)
@@ -174,6 +176,15 @@ internal sealed class Plan
 
     /// <summary>The least log between two restart snapshots; 0: there are none.</summary>
     public long RestartBytes { get; private set; }
+
+    private static Plan OfScripts(SeededRandom random) => new(random)
+    {
+        Voters = 3,
+        StartsFixed = true,
+        FoundersMeet = false,
+        Following = new FollowingPlan(loggers: 0),
+        Workload = new Workload { IsRunning = false, Clients = 2 },
+    };
 
     // As a group of a sharded store, whose runs have few events and whose clocks nearly agree.
     private static Plan OfTimers(SeededRandom random)
@@ -258,7 +269,7 @@ internal sealed class Plan
     /// Whether those that start together first find out whether all are there and whether a cluster is; those of
     /// version 0.1.0 begin at once.
     /// </summary>
-    public bool FoundersMeet { get; }
+    public bool FoundersMeet { get; private init; }
 
     /// <summary>Whether <see cref="Faults.LateVoter"/> strikes.</summary>
     public bool HasLateVoter { get; }
@@ -308,7 +319,7 @@ internal sealed class Plan
 
     public StatePlan State { get; }
 
-    public Workload Workload { get; }
+    public Workload Workload { get; private init; }
 
     /// <summary>An election timeout, in microseconds: the measure of how long faults last.</summary>
     public long ElectionMicros => TickMicros * Raft.ElectionTimeoutTicks;

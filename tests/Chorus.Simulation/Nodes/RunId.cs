@@ -33,6 +33,7 @@ internal enum RunKind
     Cluster,
     Health,
     Slow,
+    Scripted,
     Sharded,
     Topics,
     Compaction,
