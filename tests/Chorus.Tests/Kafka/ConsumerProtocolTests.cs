@@ -496,6 +496,37 @@ public sealed class ConsumerProtocolTests
         Assert.Equal((0, 1), (_a.Partitions.Single(), granted.Topics.Single().Partitions.Single()));
     }
 
+    // A grant names its topic only by name, so the new process would read the new topic beside that topic's owner.
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_static_classic_member_inherits_its_grant_unless_the_topic_was_created_again(bool isCreatedAgain)
+    {
+        int[] JoinAndSync(StepKind kind, string id)
+        {
+            var classic = new GroupConnection(_world, 0, default, default);
+            Assert.Equal(Error.None, Done(classic.JoinAsync("g", Step(kind, id, "till", ClassicSubscription))).Error);
+            KafkaGroupReply synced = Done(classic.SyncAsync("g", _world.Caller(id, "till"), []));
+            Assert.Equal(Error.None, synced.Error);
+            return [.. synced.Granted?.Topics.SelectMany(topic => topic.Partitions) ?? []];
+        }
+
+        Settle(_a);
+        JoinAndSync(StepKind.Add, "old");
+        Settle(_a);
+        Assert.Equal([1], JoinAndSync(StepKind.Join, "old"));
+        Assert.Equal(KafkaPhase.Stable, _world.Group!.Phase);
+        if (isCreatedAgain)
+        {
+            Change(Kind.Delete, "t");
+            Change(Kind.Create, "t");
+        }
+
+        int[] inherited = JoinAndSync(StepKind.Add, "new");
+
+        Assert.Equal(isCreatedAgain ? [] : [1], inherited);
+    }
+
     [Fact]
     public void A_full_group_refuses_another_member_and_stores_equal_subscriptions_once()
     {

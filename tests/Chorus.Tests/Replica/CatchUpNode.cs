@@ -111,6 +111,15 @@ internal sealed class CatchUpNode : IDisposable
         Work();
     }
 
+    /// <summary>The speaker says that it has heard from a newer process of this node.</summary>
+    public void HearRefusal()
+    {
+        ulong process = Replica.Context.Link.Process;
+        int length = PeerCodec.EncodeForwarded(SpeakersEnvelope(), PeerMessageType.ProcessRefused, process, _header);
+        _peers.Arriving.Enqueue((_header[..length], "other:12000"u8.ToArray()));
+        Work();
+    }
+
     public IEnumerable<Message> SentTo(string host) =>
         _peers.Sent.Where(sent => sent.Address == $"{host}:12000").Select(sent => sent.Message);
 
@@ -139,11 +148,13 @@ internal sealed class CatchUpNode : IDisposable
 
     public void Dispose() => Log.Dispose();
 
+    private PeerEnvelope SpeakersEnvelope() =>
+        new(Records.ClusterId, Leader, Speaker.Incarnation, Self, $"{Speaker.Host}:12000", $"{Speaker.Host}:11000");
+
     private void Arrive(Message message, byte[] records)
     {
-        (ulong incarnation, string host) = Speaker;
-        var envelope = new PeerEnvelope(Records.ClusterId, Leader, incarnation, Self, $"{host}:12000", $"{host}:11000");
-        int length = PeerCodec.Encode(envelope, message with { FromIncarnation = incarnation }, _header);
+        int length =
+            PeerCodec.Encode(SpeakersEnvelope(), message with { FromIncarnation = Speaker.Incarnation }, _header);
         _peers.Arriving.Enqueue((_header[..length], records));
     }
 

@@ -29,6 +29,25 @@ public sealed class IdleLoopTests
     }
 
     [Fact]
+    public void The_loop_sleeps_while_the_next_piece_of_a_snapshot_waits_for_the_applying_thread()
+    {
+        var slow = new SnapshotOptions { EveryBytes = 8_000, PieceBytes = 1_000, BytesPerSecond = 1_000 };
+        using var world = new SessionWorld(onThread: true, snapshots: slow);
+        for (int i = 0; i < 10; i++)
+            world.Ask(ResourceWorld.Set($"k{i}", 1_000));
+        SnapshotStep snapshot = world.Replica.Context.Applier.Snapshots!.Step;
+        world.RunUntil(() => snapshot.IsBegun);
+        world.Run(100);
+
+        world.Apply.IsHeld = true;
+        world.Send(ResourceWorld.Set("k", 1));
+        world.Run(4_000);
+
+        Assert.True(snapshot is { IsBegun: true, IsComplete: false, Piece: null }, "the next piece is not asked for");
+        Assert.True(world.Replica.NextWorkMicros > world.Clock.MonotonicMicros, "the loop sleeps");
+    }
+
+    [Fact]
     public void A_sleep_that_ends_early_counts_only_the_ticks_that_have_passed()
     {
         var ticks = new TickSchedule(Options, 0);

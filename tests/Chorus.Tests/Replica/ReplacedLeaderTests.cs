@@ -1,3 +1,4 @@
+using Chorus.Common.Replica;
 using Chorus.Raft;
 
 namespace Chorus.Tests.Replica;
@@ -42,6 +43,14 @@ public sealed class ReplacedLeaderTests : IDisposable
         Assert.Contains(_node.SentTo("new"), message => message is AppendRejected);
         Assert.Contains(_node.SentTo("new"), message => message is AppendAccepted { Match.Value: 9 });
         Assert.Contains(_node.SentTo("new"), message => message is HeartbeatResponse);
+    }
+
+    [Fact]
+    public void The_follower_stops_if_the_successor_leads_and_refuses_it_as_an_old_copy()
+    {
+        _node.Hear(from: 9, until: 10, commit: 8, term: 2);
+
+        Assert.True(Assert.Throws<ReplicaStoppedException>(_node.HearRefusal).IsOfCopy);
     }
 
     [Fact]

@@ -16,7 +16,6 @@ namespace Chorus.Tests.Replica;
 internal sealed class SessionWorld : IDisposable
 {
     private readonly Clients _clients = new();
-    private readonly Steps _apply = new();
     private readonly bool _onThread;
     private SnapshotOptions? _snapshots;
     private readonly SlotStateMachineOptions? _slots;
@@ -61,6 +60,9 @@ internal sealed class SessionWorld : IDisposable
 
     /// <summary>The disk; held, nothing is committed.</summary>
     public Steps Disk { get; } = new();
+
+    /// <summary>The applying thread, if the replica has one.</summary>
+    public Steps Apply { get; } = new();
 
     /// <summary>The data directory.</summary>
     public MemoryStorage Storage { get; } = new();
@@ -164,7 +166,7 @@ internal sealed class SessionWorld : IDisposable
     public void BeginAgain()
     {
         _log.Dispose();
-        _apply.Jobs.Clear();
+        Apply.Jobs.Clear();
         Disk.Jobs.Clear();
         (_log, Replica, Machine) = Start();
     }
@@ -189,7 +191,7 @@ internal sealed class SessionWorld : IDisposable
             Clock.MonotonicMicros += 1_000;
             Replica.DoWork();
             Disk.Run();
-            _apply.Run();
+            Apply.Run();
         }
     }
 
@@ -245,7 +247,7 @@ internal sealed class SessionWorld : IDisposable
             Peers = new NoPeers(),
             Clients = _clients,
             Clock = Clock,
-            Apply = _onThread ? _apply : null,
+            Apply = _onThread ? Apply : null,
             Snapshots = port,
         };
         return (log, new Chorus.Common.Replica.Replica(options, log, machine, ports, Heard), machine);

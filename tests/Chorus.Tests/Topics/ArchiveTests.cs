@@ -172,6 +172,24 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal([.. Numbers(0, 3), "gap to 6", .. Numbers(6, 12)], Read(second));
     }
 
+    [Fact]
+    public void One_wait_covers_all_damaged_files_of_another_logger()
+    {
+        Archive first = Open("a");
+        Publish(15);
+        first.CatchUp();
+        Trim(12);
+        Damage(first.Storage, 0);
+        Damage(first.Storage, 6);
+        Archive second = Open("b");
+
+        // A wait takes 30 seconds.
+        for (long end = MonotonicMicros + 45_000_000; MonotonicMicros < end; MonotonicMicros += 1_000_000)
+            second.Mirror.Work(["replica"], ["a"]);
+
+        Assert.Equal(["gap to 3", .. Numbers(3, 6), "gap to 9", .. Numbers(9, 15)], Read(second));
+    }
+
     [Theory]
     [InlineData(25, 0)]
     [InlineData(35, 6)]
@@ -423,6 +441,23 @@ public sealed class ArchiveTests : IMessageSink, IClock
         _openError = null;
 
         Assert.Contains(Open("a", logger.Storage).State.Damaged, extent => extent.Key == KeyOf(3));
+    }
+
+    [Fact]
+    public void Without_an_index_a_file_that_a_killed_logger_has_put_into_a_gap_is_synced()
+    {
+        Archive logger = Open("a");
+        Publish(12);
+        logger.CatchUp();
+        _directories[logger.Storage].Delete(ArchiveFile.Index);
+        logger = Open("a", logger.Storage);
+        // The killed process has left this file in the page cache.
+        string name = KeyOf(3).FileName;
+        logger.Disk.DirtyBytes[name] = logger.Disk.Read(name).Length;
+
+        logger.CatchUp();
+
+        Assert.DoesNotContain(name, logger.Disk.DirtyBytes.Keys);
     }
 
     [Fact]

@@ -95,6 +95,23 @@ public sealed class FetchTests : IDisposable
         Assert.NotEqual(0ul, Leader.Replica.Store.Topics!.MissingBytes);
     }
 
+    // The first page was chosen without a proof of freshness, so it could hold values that a pass has removed.
+    [Fact]
+    public void A_page_is_chosen_again_if_its_topic_becomes_compacted_while_its_file_is_read()
+    {
+        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Compaction)) };
+        Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
+        _world[Leader].IsHung = true;
+        Func<ReadResult?> read = Begin(new TopicFetch { TopicId = _topicId, BytesMax = 1 }, isCall: false);
+        _world.Cluster.Run(10);
+
+        _world.Do(new TopicStep(TopicCommand.StepToSet(new() { Compact = true })) { Topic = "t" });
+        Assert.Null(read());
+        _world[Leader].IsHung = false;
+
+        Assert.True(Await(read).Page.Head.Compacted);
+    }
+
     [Fact]
     public void A_call_ends_although_the_loop_has_stopped()
     {

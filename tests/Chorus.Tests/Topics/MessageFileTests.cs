@@ -3,10 +3,12 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
+using Chorus.Raft;
 using Chorus.Tests.Replica;
 using Google.Protobuf;
 using static Chorus.Tests.Topics.MessageWorld;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+using Member = Chorus.Raft.Member;
 using Node = Chorus.Tests.Replica.ResourceWorld.Node;
 
 namespace Chorus.Tests.Topics;
@@ -206,6 +208,28 @@ public sealed class MessageFileTests
         Assert.Equal(world[leader].Read(name), world[node].Read(name));
     }
 
+    // Otherwise it would offer a state whose files are gone to a member that it needs to commit the trim again.
+    [Fact]
+    public void A_replica_that_has_deleted_a_trimmed_file_applies_the_trim_after_a_restart_without_a_majority()
+    {
+        using var world = new MessageWorld(3) { GraceMicros = 0 };
+        foreach (Node node in world.Cluster.Nodes)
+            world.Restart(node);
+        world.Cluster.Run(2_000);
+        Node leader = world.Cluster.Leader;
+        world.Do(Publish("orders", 100));
+        world.RunUntil(() => world[leader].Files.Length == 1);
+
+        Response trim = leader.Ask(Write(new TopicStep { Kind = Kind.Trim, Topic = "orders", Offset = 1 }));
+        world.RunUntil(() => world[leader].Files.Length == 0);
+        foreach (Node follower in world.Cluster.Followers)
+            follower.Stop();
+        world.Restart(leader);
+        world.Cluster.Run(100);
+
+        Assert.Equal(trim.Index, leader.Replica.AppliedIndex.Value);
+    }
+
     [Fact]
     public void Members_with_the_only_good_copies_leave_after_the_last_voter_has_found_its_damage_and_repaired_it()
     {
@@ -237,6 +261,51 @@ public sealed class MessageFileTests
         Assert.True(RefusalReason.IsVerifying(waiting.Code, waiting.Payload.Span));
         Assert.EndsWith($"first: {slow.Name} has 1 MiB left", waiting.Message);
         Assert.Equal(Code.Ok, leader.Ask(remove).Code);
+    }
+
+    [Fact]
+    public void A_removal_that_has_waited_for_the_voters_does_not_hit_the_members_successor()
+    {
+        using var world = new MessageWorld(3);
+        world.Do(Publish("orders", 100));
+        Node leader = world.Cluster.Leader;
+        Node leaving = world.Cluster.Followers[0];
+        RaftNode raft = leader.Replica.Node;
+        Member old = raft.Configuration.Find(new NodeId(leaving.Name))!;
+        Member successor = old with { Incarnation = 2, Kind = MemberKind.Learner };
+        leaving.Stop();
+        ulong removal = leader.Send(Remove(leaving));
+        world.Cluster.Run(1);
+
+        // Before the leader looks at the request again, its repetition is carried out, and a new directory joins.
+        Assert.Equal(ConfigurationProposal.Accepted, raft.TryProposeConfiguration(raft.Configuration.Without(old.Id)));
+        world.RunUntil(() => raft.Commit >= raft.ConfigurationIndex);
+        Assert.Equal(ConfigurationProposal.Accepted, raft.TryProposeConfiguration(raft.Configuration.With(successor)));
+        world.RunUntil(() => leader.Answers.ContainsKey(removal));
+
+        Assert.Equal(successor, raft.Configuration.Find(old.Id));
+        Assert.Equal(Code.NotFound, leader.Answers[removal].Code);
+        Assert.Contains("has left and joined again", leader.Answers[removal].Message);
+    }
+
+    [Fact]
+    public void A_removal_does_not_rely_on_what_was_verified_for_another_member()
+    {
+        using var world = new MessageWorld(3, Often);
+        string name = PublishAndCutLog(world);
+        world.Cluster.Run(5_000);
+        Node staying = world.Cluster.Leader;
+        Node[] followers = world.Cluster.Followers;
+        byte[] whole = world[staying].Read(name);
+        // The leader verifies its files for this removal, which the hung disk leaves unfinished.
+        world[followers[0]].IsHung = true;
+        Assert.Equal(Code.Overloaded, staying.Ask(Remove(followers[1])).Code);
+        world[followers[0]].IsHung = false;
+        world[staying].Damage(name, "changed");
+
+        Assert.Equal(Code.Ok, staying.Ask(Remove(followers)).Code);
+
+        Assert.Equal(whole, world[staying].Read(name));
     }
 
     [Fact]
@@ -335,7 +404,7 @@ public sealed class MessageFileTests
         world.Do(new TopicStep { Kind = Kind.Trim, Topic = "orders", Offset = 2 });
         Assert.Equal(1UL, SummaryOf(node).Lags[0].Lag);
 
-        var logger = new Chorus.Raft.Member(new("log"), 1, Chorus.Raft.MemberKind.Observer, "log:1", "");
+        var logger = new Member(new("log"), 1, MemberKind.Observer, "log:1", "");
         node.Replica.Store.Topics!.Use(node.Replica.Node.Configuration.With(logger));
         world.Cluster.Run(300);
 
