@@ -34,9 +34,69 @@ public sealed class BucketRunTests
         Assert.Contains("other history", run.Watch.Counts.Keys);
     }
 
-    [Fact]
-    public void A_Logger_that_fills_a_hole_does_not_claim_objects_that_were_lost_since_its_listing() =>
-        Assert.Contains("claim after a loss", Run(seed: 82).Watch.Counts.Keys);
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void After_a_gap_in_the_log_a_Logger_serves_the_messages_in_the_bucket_only_if_they_are_of_its_history(
+        bool isSetBack)
+    {
+        var earlier = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        earlier.RunCalmly(seconds: 5);
+        // An equal run has the same history, unless other writes come in between.
+        var run = new BucketRun(seed: 1) { Options = earlier.Options };
+        run.RunCalmly(seconds: 1);
+        var random = new SeededRandom(2);
+        for (int i = 0; isSetBack && i < 5; i++)
+            run.Cluster.Write(random, run.UnixMicros);
+        run.RunCalmly(seconds: 5);
+        run.Bucket.Stored = _ => { };
+        foreach (ListedObject listed in run.Bucket.List(""))
+            run.Bucket.Lose(listed.Key);
+        foreach (ListedObject listed in earlier.Bucket.List(""))
+            run.Bucket.Put(listed.Key, earlier.Bucket.Get(listed.Key)!);
+        var late = new UploadingLogger(run, keepBytes: null, new SeededRandom(1));
+        late.BeginRecord(after: run.Cluster.Last.Index.Value);
+        late.Start();
+
+        late.UploadLog();
+        Exception? error = Record.Exception(() => late.Keeper!.Work());
+
+        Assert.Equal(!isSetBack, late.Stored!.IsListed);
+        Assert.Equal(isSetBack, error is not null);
+        Assert.Equal(isSetBack, late.Uploader!.HasOtherHistory);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_Logger_that_fills_a_hole_does_not_claim_objects_that_were_lost_since_its_listing(bool isBehind)
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 5);
+        string[] keys = [.. run.Bucket.List($"{ModelCluster.Id}/log/").Select(listed => listed.Key)];
+        var late = new UploadingLogger(run, keepBytes: null, new SeededRandom(1));
+        void RecordAll() => run.Cluster.Records.ForEach(_ => late.Record());
+
+        late.Start();
+        late.Record();
+        if (!isBehind)
+            RecordAll();
+        run.Bucket.Lose(keys[^10]);
+        late.UploadLog();
+        Assert.Equal(isBehind, late.Uploader!.IsBucketAhead);
+
+        // The uploader has listed this object, and has yet to pass over it.
+        run.Bucket.Lose(keys[^5]);
+        RestoreClaim claim = late.Keeper!.Claim;
+        claim.Audit(run.Watch.Folder, BaseObject.Empty, after: 0);
+        RecordAll();
+        for (int round = 0; round < 5; round++)
+            late.Uploader.Work(isLast: true);
+
+        RestorePoint restorable = FolderListing.Reach(new FolderListing(run.Watch.Folder).Log, BaseObject.Empty.Point);
+        Assert.Equal(run.Cluster.Last.Index.Value, claim.Point?.Index);
+        Assert.Equal(claim.Point, restorable);
+    }
 
     [Fact]
     public void Retention_whose_floor_is_lost_does_not_delete_the_base_with_which_another_Logger_begins_again()
