@@ -24,6 +24,7 @@ internal sealed class SimulatedRun
     // Longer than a member waits for a dead leader's answer to what it has passed on.
     private const long ServiceMicros = 15_000_000;
 
+    private readonly SimulationOptions _options;
     private readonly SimulationContext _context;
     private readonly Cluster _cluster;
     private readonly Operator _operator;
@@ -42,6 +43,7 @@ internal sealed class SimulatedRun
 
     private SimulatedRun(RunId id, SimulationOptions options)
     {
+        _options = options;
         _context = new SimulationContext(id, options.Live);
         _cluster = new Cluster(_context);
         _operator = new Operator(_cluster);
@@ -167,6 +169,8 @@ internal sealed class SimulatedRun
 
     private void TidyAndPass()
     {
+        if (_topics is not null && _context.Events.Now > _options.TopicRunSecondsMax * 1e6)
+            throw new Violation("work ends", $"not within {_options.TopicRunSecondsMax} s");
         _operator.Tidy();
         RunUntil(_context.Events.Now + 50_000);
     }
@@ -286,4 +290,6 @@ internal sealed class SimulatedRun
 /// <summary>How runs differ beside their seed.</summary>
 /// <param name="Live">Where everything is printed as it happens; null for silence.</param>
 /// <param name="BitFlips">Whether bits flip on disks, too.</param>
-internal sealed record SimulationOptions(TextWriter? Live = null, bool BitFlips = false);
+/// <param name="TopicRunSecondsMax">The simulated time at which a run of one cluster with topics fails early.</param>
+internal sealed record SimulationOptions(
+    TextWriter? Live = null, bool BitFlips = false, double? TopicRunSecondsMax = null);

@@ -10,6 +10,7 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
 {
     private const int WrongUsage = 2;
     private const int FailureLengthMax = 200;
+    private const double UsualSeconds = 12;
     private const string SummaryPrefix = "mutants: ";
     private static readonly SeedRange DefaultSeeds = new(1, 1_500);
     private static readonly TimeSpan ProgressInterval = TimeSpan.FromSeconds(30);
@@ -17,6 +18,7 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
     private readonly SortedDictionary<string, RunId> _lastFinds = table.Read();
     private readonly SeedRange? _seeds = arguments.NewSeeds is { } count ? SeedRange.Draw(count) : arguments.Seeds;
     private readonly ConcurrentBag<string> _found = [];
+    private readonly Dictionary<RunId, double> _soundSeconds = [];
     private readonly Stopwatch _sinceProgress = Stopwatch.StartNew();
 
     private sealed record Share(Scenario Scenario, string[] Mutants);
@@ -142,10 +144,16 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
         }
         MutantSwitches.Select(mutants);
         TextWriter? live = arguments.Verbose && mutants.Length == 1 ? output : null;
-        string? failure = SimulatedRun.Run(run, new SimulationOptions(live, arguments.BitFlips)).Failure;
-        if (failure is not null && mutants.Length == 0)
-            output.WriteLine($"FAILED without a mutant: {failure}\n  replay: {Scenario.ReplayOf(run)}");
-        return failure;
+        // A run with topics that is stuck takes very long to reach its deadline. With several mutants it may give up
+        // early, because that failure only makes the search try them separately.
+        double? secondsMax = mutants.Length > 1 ? _soundSeconds.GetValueOrDefault(run, UsualSeconds) * 1.5 : null;
+        SimulationResult result = SimulatedRun.Run(run, new SimulationOptions(live, arguments.BitFlips, secondsMax));
+        if (mutants.Length > 0)
+            return result.Failure;
+        _soundSeconds[run] = result.Summary.SimulatedSeconds;
+        if (!result.IsClean)
+            output.WriteLine($"FAILED without a mutant: {result.Failure}\n  replay: {Scenario.ReplayOf(run)}");
+        return result.Failure;
     }
 
     private void Report(string mutant, RunId run, string failure)
