@@ -71,10 +71,8 @@ internal sealed class FollowerReads(NodeState state, ulong firstTicket)
         if (m.Ticket <= question.Granted || m.Ticket > question.Asked)
             return;
         // What came behind the question is not covered by its answer.
-        ulong until = m.Ticket;
-        question.Granted = until;
-        question.Asked = Math.Max(question.Asked, until);
-        state.Effects.Reads.Add(new ReadGrant(m.Kind, until, m.Index));
+        question.Granted = m.Ticket;
+        state.Effects.Reads.Add(new ReadGrant(m.Kind, m.Ticket, m.Index));
         // The log equals that of this very leader up to Verified: so the answer spares the wait for its next message.
         state.NoteLeaderCommit(m.Index);
         state.AdvanceCommit(LogIndex.Min(m.Index, state.Verified));

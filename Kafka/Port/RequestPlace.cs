@@ -1,5 +1,3 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Kafka.Port;
 
 /// <summary>Where a request stands among the requests and responses of its connection.</summary>

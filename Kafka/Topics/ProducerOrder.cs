@@ -35,6 +35,7 @@ internal sealed class ProducerOrder
     {
         if (batch.Producer == 0)
             return true;
+        // Nothing precedes a first batch, but its retry may repeat one that was stored and has been forgotten since.
         if (batch.Sequence == 0)
             return !IsRetry(lane, batch);
         return Find(lane, batch).Stored is { } stored && AreAdjacent(stored, batch);

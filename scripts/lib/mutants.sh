@@ -3,20 +3,24 @@
 #
 # tests/Mutants mirrors the tree. FILE.patch there changes FILE, and a C# file there is added to the copy as it is.
 #
-# The copy is a git repository without commits. Its index holds the copy as it was prepared or last saved, so
-# "git diff" there shows the unsaved edits, and an update touches only the files that differ. That keeps its builds
-# incremental. A second index holds the same sources without mutants, which is what the patches are compared with.
+# The copy is a git repository without commits. Its index "saved" holds the copy as it was prepared or last saved. That
+# reveals unsaved edits, and lets an update touch only the files that differ, which keeps builds incremental. The index
+# "plain" holds the same sources without mutants, together with the patches that the copy was made from.
 
 : "${root:?scripts/lib/stages.sh sets it}"
 patches=$root/tests/Mutants
 mutants=$root/artifacts/mutants
 
-copy_git() { git -C "$mutants" "$@"; }
+# Many people have told git to ignore .rej files everywhere.
+copy_git() { git -C "$mutants" -c core.excludesFile=/dev/null "$@"; }
 
-# index_git NAME ARGUMENT...: git with another index of the copy.
+# index_git NAME ARGUMENT...: git with that index of the copy.
 index_git() { GIT_INDEX_FILE=$mutants/.git/$1.index copy_git "${@:2}"; }
 
-edited_files() { copy_git ls-files --modified --others --exclude-standard; }
+# tree_git ARGUMENT...: git on the real sources, with the index "plain".
+tree_git() { index_git plain -C "$root" --git-dir="$mutants/.git" --work-tree=. "$@"; }
+
+edited_files() { index_git saved ls-files --modified --others --exclude-standard; }
 
 # prepare_mutants: brings the copy up to date. Fails if that would lose edits, or if a patch needs repair.
 prepare_mutants() {
@@ -28,8 +32,9 @@ prepare_mutants() {
     echo "Keep them with scripts/simulate --save-mutants, or discard them with rm -rf artifacts/mutants." >&2
     return 1
   fi
-  GIT_INDEX_FILE=$mutants/.git/plain.index git -C "$root" --git-dir="$mutants/.git" --work-tree=. add --all -- . ':!tests/Mutants'
+  tree_git add --all
   index_git next read-tree "$(index_git plain write-tree)"
+  index_git next rm --cached --force --quiet -r tests/Mutants
   while IFS= read -r file; do
     blob=$(copy_git hash-object -w "$file")
     index_git next update-index --add --cacheinfo "100644,$blob,${file#"$patches"/}"
@@ -37,7 +42,7 @@ prepare_mutants() {
   while IFS= read -r file; do
     index_git next apply --cached "$file" 2>/dev/null || stale+=("$file")
   done < <(find "$patches" -name '*.patch')
-  copy_git read-tree --reset -u "$(index_git next write-tree)"
+  index_git saved read-tree --reset -u "$(index_git next write-tree)"
   ((${#stale[@]} > 0)) || return 0
 
   echo "simulate: the code has changed under some patches of tests/Mutants:" >&2
@@ -71,16 +76,25 @@ save_mutants() {
     return 1
   fi
   plain=$(index_git plain write-tree)
-  copy_git add --all
+  while IFS= read -r file; do
+    [ -n "$(tree_git ls-files --modified --others -- "tests/Mutants/$file"{,.patch})" ] || continue
+    echo "simulate: tests/Mutants has changed for $file since the copy was made, and saving would undo that." >&2
+    echo "Move artifacts/mutants elsewhere, run scripts/simulate --edit-mutants, and repeat your edits in the new copy." >&2
+    return 1
+  done <<<"$edited"
+  index_git next read-tree "$(index_git saved write-tree)"
+  index_git next add --all
   while IFS= read -r file; do
     mkdir -p "$(dirname "$patches/$file")"
     rm -f "$patches/$file" "$patches/$file.patch"
     if ! copy_git cat-file -e "$plain:$file" 2>/dev/null; then
       [ ! -f "$mutants/$file" ] || cp "$mutants/$file" "$patches/$file"
-    elif ! copy_git diff-index --cached --quiet "$plain" -- "$file"; then
+    elif ! index_git next diff-index --cached --quiet "$plain" -- "$file"; then
       # The hashes of the files and the headings of the hunks would only cause conflicts.
-      copy_git diff-index --cached -U1 "$plain" -- "$file" | sed -E '1,2d; s/^(@@ [^@]* @@).*/\1/' >"$patches/$file.patch"
+      index_git next diff-index --cached -U1 "$plain" -- "$file" | sed -E '1,2d; s/^(@@ [^@]* @@).*/\1/' >"$patches/$file.patch"
     fi
+    tree_git update-index --add --remove -- "tests/Mutants/$file"{,.patch}
+    index_git saved update-index --add --remove -- "$file"
     echo "saved the mutants of $file"
   done <<<"$edited"
 }

@@ -34,7 +34,7 @@ stage() {
   # A dot every ten seconds shows that it goes on. What it leaves behind must keep neither our output nor a lock open.
   (while sleep 10 >/dev/null 2>&1; do printf .; done) 9>&- &
   ticker=$!
-  "$@" >"$log" 2>&1 </dev/null || code=$?
+  "$@" >"$log" 2>&1 </dev/null 8>&- || code=$?
   kill "$ticker" 2>/dev/null
   wait "$ticker" 2>/dev/null || true
   if ((code == 0)); then

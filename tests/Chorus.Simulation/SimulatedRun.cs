@@ -105,7 +105,7 @@ internal sealed class SimulatedRun
         }
         catch (Exception error)
         {
-            failure = $"the simulator itself: {error}";
+            return simulation.Result($"the simulator itself: {error}") with { HasCrashed = true };
         }
         return simulation.Result(failure);
     }

@@ -16,6 +16,9 @@ internal sealed record SimulationResult(
     Situations Situations)
 {
     public bool IsClean => Failure is null;
+
+    /// <summary>Whether the failure is an unexpected exception, and not the verdict of a check.</summary>
+    public bool HasCrashed { get; init; }
 }
 
 /// <summary>What a run was like, so that an idle one does not pass for a test.</summary>

@@ -13,6 +13,7 @@ internal static class BucketScenario
         var run = new BucketRun(id.Seed) { Live = options.Live };
         options.Live?.WriteLine($"seed {id.Seed}: {run.Options}");
         string? failure = null;
+        bool hasCrashed = false;
         try
         {
             if (hasReader)
@@ -24,6 +25,7 @@ internal static class BucketScenario
         }
         catch (Exception error)
         {
+            hasCrashed = error is not Violation;
             failure = error is Violation ? error.Message : $"a Logger or the simulator: {error}";
         }
         var summary = new RunSummary
@@ -32,6 +34,9 @@ internal static class BucketScenario
             Committed = run.Cluster.Last.Index.Value,
             Restored = run.Watch.Counts.GetValueOrDefault("restore"),
         };
-        return new SimulationResult(id, failure, (ulong)run.MonotonicMicros, summary, [], new Situations());
+        return new SimulationResult(id, failure, (ulong)run.MonotonicMicros, summary, [], new Situations())
+        {
+            HasCrashed = hasCrashed,
+        };
     }
 }

@@ -99,17 +99,22 @@ internal sealed class KafkaWorld
     public SimulationResult ResultOf(Action play, Func<RunSummary> summarize)
     {
         string? failure = null;
+        bool hasCrashed = false;
         try
         {
             play();
         }
         catch (Exception error)
         {
+            hasCrashed = error is not Violation;
             failure = error is Violation ? error.Message : $"a client, a door or the simulator: {error}";
         }
         RunSummary summary = summarize() with { SimulatedSeconds = Events.Now / 1e6, Events = Events.Executed };
         return new SimulationResult(
-            Store.World.Run, failure, Trace.Hash, summary, failure is null ? [] : [.. Trace.Tail()], Seen);
+            Store.World.Run, failure, Trace.Hash, summary, failure is null ? [] : [.. Trace.Tail()], Seen)
+        {
+            HasCrashed = hasCrashed,
+        };
     }
 
     /// <summary>Waits in simulated time.</summary>

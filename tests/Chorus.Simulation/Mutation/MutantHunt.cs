@@ -46,6 +46,8 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
     {
         var watch = Stopwatch.StartNew();
         Share[] shares = Divide(ChooseMutants());
+        if (shares.Length == 0)
+            throw new InvalidDataException("that scenario has no mutants; see tests/Mutants/seeds.tsv");
         bool isSound = shares.Length == 1 ? HuntHere(shares[0]) : HuntInChildren(shares);
         string[] missing = [.. shares.SelectMany(share => share.Mutants).Except(_found)];
         string rest = missing.Length == 0 ? "none missing" : $"NOT FOUND: {string.Join(",", missing)}";
@@ -57,6 +59,8 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
     {
         if (arguments.Mutants is ["all"])
         {
+            if (_lastFinds.Keys.Except(MutantSwitches.Names).FirstOrDefault() is { } lost)
+                throw new InvalidDataException($"{lost} has no public switch; declare one, or remove its row");
             IReadOnlyList<Scenario> scenarios =
                 arguments is { Scenarios: null, Seeds: null } ? Scenario.All : arguments.ChooseScenarios();
             return MutantSwitches.Names.Where(mutant => scenarios.Contains(ScenarioOf(mutant))).ToLookup(ScenarioOf);
@@ -148,6 +152,12 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
         // early, because that failure only makes the search try them separately.
         double? secondsMax = mutants.Length > 1 ? _soundSeconds.GetValueOrDefault(run, UsualSeconds) * 1.5 : null;
         SimulationResult result = SimulatedRun.Run(run, new SimulationOptions(live, arguments.BitFlips, secondsMax));
+        if (mutants is [string mutant] && result.HasCrashed)
+        {
+            // A badly repaired patch may throw without breaking its rule.
+            output.WriteLine($"mutant {mutant}: seed {run.Seed} does not count: {Shorten(result.Failure!)}");
+            return null;
+        }
         if (mutants.Length > 0)
             return result.Failure;
         _soundSeconds[run] = result.Summary.SimulatedSeconds;
@@ -161,8 +171,10 @@ internal sealed class MutantHunt(Arguments arguments, MutantTable table, TextWri
         _found.Add(mutant);
         if (arguments.SavesSeeds)
             table.Save(mutant, run);
-        if (!arguments.Verbose)
-            failure = string.Concat(failure.TakeWhile(letter => letter != '\n').Take(FailureLengthMax));
-        output.WriteLine($"{FindOf(mutant)}seed {run.Seed} of {Scenario.Of(run.Kind)}: {failure}");
+        output.WriteLine($"{FindOf(mutant)}seed {run.Seed} of {Scenario.Of(run.Kind)}: {Shorten(failure)}");
     }
+
+    private string Shorten(string failure) => arguments.Verbose
+        ? failure
+        : string.Concat(failure.TakeWhile(letter => letter != '\n').Take(FailureLengthMax));
 }

@@ -1,4 +1,3 @@
-using Chorus.Simulation.Checks;
 using Chorus.Simulation.Clients;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Network;
@@ -82,6 +81,7 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
             Settle();
             copies.Strike(victim);
         }
+        Await("the copy is back", () => victim.IsImpaired);
         Pass(20 * ElectionMicros);
         Await("the restarts end", () => cluster.Leader is not null);
     }
@@ -140,7 +140,7 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
         while (!condition())
         {
             if (!_context.Events.RunNext(deadline))
-                throw new Violation("a script can be played", $"not within {PatienceMicros / 1_000_000} s: {what}");
+                throw new TimeoutException($"not within {PatienceMicros / 1_000_000} s: {what}");
         }
     }
 }

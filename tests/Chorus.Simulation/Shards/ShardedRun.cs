@@ -39,6 +39,7 @@ internal sealed class ShardedRun
         {
             ShardedRun run = new(id, options);
             string? failure = null;
+            bool hasCrashed = false;
             try
             {
                 options.Live?.WriteLine($"seed {id.Seed}: {run}");
@@ -46,9 +47,10 @@ internal sealed class ShardedRun
             }
             catch (Exception error)
             {
+                hasCrashed = error is not Violation;
                 failure = error is Violation ? error.Message : $"a client, the mover or the simulator: {error}";
             }
-            result = run.Result(id, failure);
+            result = run.Result(id, failure) with { HasCrashed = hasCrashed };
         });
         return result!;
     }

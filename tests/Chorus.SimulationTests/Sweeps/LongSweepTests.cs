@@ -16,6 +16,7 @@ public sealed class LongSweepTests
     [Theory]
     [InlineData(RunKind.Topics, 221)]
     [InlineData(RunKind.Compaction, 100)]
+    [InlineData(RunKind.Timers, 200)]
     [InlineData(RunKind.ShardedTopics, 40)]
     [InlineData(RunKind.KafkaGroups, 60)]
     [InlineData(RunKind.KafkaClients, 200)]

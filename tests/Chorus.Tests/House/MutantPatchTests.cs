@@ -25,6 +25,16 @@ public sealed class MutantPatchTests
     }
 
     [Fact]
+    public void No_hunk_could_apply_in_the_wrong_place() => Repository.Expect(
+        "The lines of this hunk occur more than once. Move the mutant, or tell the places apart by a comment.",
+        from patch in FilesEndingIn(".patch")
+        let source = Repository.Read(patch[(Folder.Length + 1)..^".patch".Length])
+        from hunk in Repository.Read(patch).Split("\n@@").Skip(1).Select(hunk => hunk.Split('\n'))
+        let oldLines = hunk.Skip(1).Where(line => line is [' ' or '-', ..]).Select(line => line[1..])
+        where source.AsSpan().Count($"\n{string.Join('\n', oldLines)}\n") > 1
+        select $"{patch}: @@{hunk[0]}");
+
+    [Fact]
     public void Every_mutant_has_a_switch_a_patch_and_a_seed()
     {
         string[] declared = NamesIn(".cs", @"^[^/\n]*?(\w+) = false");

@@ -32,6 +32,7 @@ internal sealed class KafkaBeats(KafkaGroup group, ulong version, long roomBytes
         if (!HasRoom(step, known))
             return Error.GroupMaxSizeReached;
         KafkaMember member = step.Caller.Generation == 0 ? Join(step, known) : known!;
+        // A mere grant raises the epoch too, so that a late commit from before it does not count for the partition.
         member.Epoch = NextEpoch();
         member.PreviousEpoch = step.Caller.Generation;
         member.Revision = version;

@@ -98,6 +98,7 @@ internal sealed class KafkaGroup(KafkaGroupInfo info)
     /// <summary>Whether a caller may commit. Members do so before they join, when they give partitions up.</summary>
     public Error CheckCommit(KafkaCaller caller, IEnumerable<KafkaPartitionSet> partitions)
     {
+        // The phase can be Empty while the group has members of the consumer protocol.
         bool isEmpty = info.Members.Count == 0;
         if (caller.Generation < 0 && isEmpty)
             return Error.None;

@@ -1,4 +1,3 @@
-using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Common.KeyValue;

@@ -227,6 +227,7 @@ internal sealed class ShardSteps(KvStore store, GroupSlots slots, Func<IEnumerab
         // A value that had expired at the source must not come back here. The mover repeats the step.
         if (store.TimeMicros < release.TimeMicros)
             return null;
+        // The versions of the keys must go on rising from where the source has left them.
         long offset = unchecked((long)(release.Version - index.Value));
         slots.Use(Table.With(new ShardProgress { Release = release, VersionOffset = offset }));
         return null;

@@ -195,7 +195,7 @@ internal sealed class ShardTable
     }
 
     /// <summary>The route of a moving slot after the move. Only the target knows the version offset.</summary>
-    public ShardRoute RouteAfterMove(int slot) => new()
+    private ShardRoute RouteAfterMove(int slot) => new()
     {
         Slot = (uint)slot,
         Group = Layout.Group(Move!.Target),

@@ -73,6 +73,7 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
             return true;
         if (!isPermitted && !table!.State.Unbound)
             return Refuse(target, ShardRefusal.Unconfirmed);
+        // A step that may release the slot is in the log. Until it is applied, neither a write nor "moved" is safe.
         if (_lastFence > applied && read.Slot is var slot && _fences[slot] > applied)
             return Refuse(target, ShardRefusal.Changing);
         return table?.JudgeWrite(read) is not { } refusal || Refuse(target, refusal);

@@ -1,6 +1,5 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;

@@ -1,5 +1,4 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Common.Store;

@@ -35,6 +35,7 @@ internal static class TopicCatalogs
             TopicInfo info = topic.Describe(withConsumers: false);
             foreach (Partition partition in topic.Partitions)
             {
+                // Loggers copy files, which begin after the blocks that compaction has kept for readers.
                 ulong first = partition.FirstOriginal;
                 info.Partitions[partition.Number].First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
                 info.Partitions[partition.Number].TableFirst = topic.IsCompacted ? partition.First : 0;

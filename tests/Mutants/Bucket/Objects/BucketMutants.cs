@@ -1,4 +1,4 @@
-namespace Chorus.Bucket;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the rules of the bucket, which the simulator must find.</summary>
 internal static class BucketMutants

@@ -1,4 +1,4 @@
-namespace Chorus.Raft;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the safety rules of the core, which the simulator must find.</summary>
 internal static class Mutants

@@ -1,4 +1,4 @@
-namespace Chorus.Raft;
+namespace Chorus;
 
 /// <summary>As <see cref="Mutants"/>, for the rules that keep a cluster going on slow disks and links.</summary>
 internal static class SlowMutants

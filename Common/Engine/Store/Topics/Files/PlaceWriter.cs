@@ -1,6 +1,5 @@
 using System.Buffers;
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 

@@ -1,5 +1,3 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Common.KeyValue;
 
 /// <summary>Counts which extents have how many bytes in each linked segment. It is derived from their lists.</summary>

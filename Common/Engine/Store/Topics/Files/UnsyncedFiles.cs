@@ -1,5 +1,4 @@
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 

@@ -12,6 +12,8 @@ internal static class KeepSteps
         CompactionProgress progress = partition.Compaction ?? new CompactionProgress();
         bool begins = keep.Horizon > 0;
         ulong horizon = begins ? keep.Horizon : progress.Horizon;
+        // A step names its predecessor, so that one of a former leader is refused. A pass that is under way cannot
+        // begin again with a later horizon, or a value before its cursor would outlive its tombstone.
         return partition.Topic.Settings.Compact
             && keep.After == progress.LastIndex
             && begins != progress.HasCursor

@@ -1,4 +1,3 @@
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 

@@ -1,4 +1,4 @@
-namespace Chorus.Common.Health;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the rules of health, which the simulator must find.</summary>
 internal static class HealthMutants

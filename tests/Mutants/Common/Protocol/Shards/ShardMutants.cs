@@ -1,4 +1,4 @@
-namespace Chorus.Common.Protocol;
+namespace Chorus;
 
 /// <summary>
 /// Deliberate breakages of the rules of sharding, like the <c>Mutants</c> of the Raft core, which clients cannot see.

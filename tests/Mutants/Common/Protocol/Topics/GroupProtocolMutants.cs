@@ -1,4 +1,4 @@
-namespace Chorus.Common.Protocol;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of Kafka's consumer protocol (KIP-848), which the simulator must find.</summary>
 internal static class GroupProtocolMutants

@@ -1,4 +1,4 @@
-namespace Chorus.Common.Protocol;
+namespace Chorus;
 
 /// <summary>
 /// Deliberate breakages of the rules for what Kafka's clients hold while the cluster changes, which the simulator must

@@ -1,4 +1,4 @@
-namespace Chorus.Common.Protocol;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the rules of timers, which the simulator must find.</summary>
 internal static class TimerMutants

@@ -1,4 +1,4 @@
-namespace Chorus.Common.Client;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the rules of reading, which the simulator must find.</summary>
 internal static class ReadMutants
