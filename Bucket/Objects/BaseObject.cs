@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Bucket;
@@ -59,6 +60,12 @@ internal readonly record struct BaseObject(
         [.. folder.List(Folder).Select(listed => Parse(listed.Key)).OfType<BaseObject>().OrderBy(one => one.Index)];
 
     /// <summary>Downloads the list of its extents; null if that is missing or damaged.</summary>
-    public List<ExtentObject>? ReadExtents(IBucket folder) =>
-        folder.GetMessage(Key, ExtentList.Parser)?.Extents.Select(ExtentObject.Of).ToList();
+    public BaseContents? ReadContents(IBucket folder) => folder.GetMessage(Key, ExtentList.Parser) is { } list
+        ? new BaseContents([.. list.Extents.Select(ExtentObject.Of)], [.. list.EmptyPartitions.Select(ExtentKey.Of)])
+        : null;
 }
+
+/// <summary>The messages that a cluster had at a base.</summary>
+/// <param name="Extents">The extents that its snapshot needs.</param>
+/// <param name="EmptyPartitionEnds">The ends of the other partitions. Bases from before 0.8.0 have none.</param>
+internal sealed record BaseContents(List<ExtentObject> Extents, List<ExtentKey> EmptyPartitionEnds);

@@ -11,7 +11,7 @@ internal sealed record RestorePoint(ulong Index, long TimeMicros);
 internal sealed class FolderListing
 {
     private readonly IBucket _folder;
-    private readonly Dictionary<BaseObject, List<ExtentObject>?> _lists = [];
+    private readonly Dictionary<BaseObject, BaseContents?> _lists = [];
     private ILookup<ExtentKey, ExtentObject>? _byExtent;
 
     /// <summary>Lists bases, snapshots and messages.</summary>
@@ -98,11 +98,17 @@ internal sealed class FolderListing
     }
 
     /// <summary>The extents that a base needs, without erased ones; null if its list cannot be read.</summary>
-    public List<ExtentObject>? ExtentsOf(BaseObject one)
+    public List<ExtentObject>? ExtentsOf(BaseObject one) => ContentsOf(one)?.Extents;
+
+    /// <summary>The same with the ends of its empty partitions.</summary>
+    public BaseContents? ContentsOf(BaseObject one)
     {
-        if (!_lists.TryGetValue(one, out List<ExtentObject>? extents))
-            _lists[one] = extents = one.ReadExtents(_folder)?.FindAll(extent => !Starts.IsErased(extent.Extent.Files));
-        return extents;
+        if (_lists.TryGetValue(one, out BaseContents? contents))
+            return contents;
+        contents = one.ReadContents(_folder);
+        contents?.Extents.RemoveAll(extent => Starts.IsErased(extent.Extent.Files));
+        _lists[one] = contents;
+        return contents;
     }
 
     /// <summary>An object that a base needs, or else a longer one of its extent; null if there is neither.</summary>

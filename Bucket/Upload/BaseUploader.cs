@@ -207,7 +207,8 @@ internal sealed class BaseUploader(
                 folder.PutVerified(key, buffer.AsMemory(0, file.Read(position, buffer)));
             position += bytes;
         }
-        folder.PutMessage(made.Key, new ExtentList { Extents = { extents } });
+        var list = new ExtentList { Extents = { extents }, EmptyPartitions = { EmptyPartitions(snapshot, extents) } };
+        folder.PutMessage(made.Key, list);
         _newest = (made, log.UploadedBytes);
         claim.Add(made);
         _isNewestDamaged = false;
@@ -215,6 +216,17 @@ internal sealed class BaseUploader(
         _pauseMicros = 0;
         Show(dueSinceMicros: null);
         return true;
+    }
+
+    // Other Loggers compare their files with the ends of the partitions, which for these no extent shows.
+    private IEnumerable<ExtentInfo> EmptyPartitions(SnapshotInfo snapshot, List<ExtentInfo> extents)
+    {
+        HashSet<(ulong, uint)> withExtents = [.. extents.Select(extent => (extent.Files, extent.Partition))];
+        foreach (TopicRecord record in SnapshotExtents.ReadRecords(source.Storage, snapshot.Name))
+        {
+            if (record.Partition is { } partition && !withExtents.Contains((partition.Files, partition.Number)))
+                yield return new ExtentKey(partition.Files, (int)partition.Number, partition.End).Describe();
+        }
     }
 
     // Gives each extent its highest time, which is a part of its key.

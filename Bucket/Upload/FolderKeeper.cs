@@ -168,7 +168,7 @@ internal sealed class FolderKeeper
             _log.ListAgain();
         Bases.Take(listing);
         if (newest is { } one)
-            Messages.Base = new NewestBase(one.TimeMicros, listing.ExtentsOf(one)!);
+            Messages.Base = new NewestBase(one.TimeMicros, listing.ContentsOf(one)!);
         return new Audit(listing, newest, isFull, startMicros, requests);
     }
 

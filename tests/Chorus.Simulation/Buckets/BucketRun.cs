@@ -1,5 +1,6 @@
 using Chorus.Bucket;
 using Chorus.Common.Replica;
+using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
@@ -135,23 +136,34 @@ internal sealed class BucketRun : IClock
     /// Runs a Logger, without faults, that has message files of an abandoned history, while another one writes the
     /// first base of the new history. Their chains then match, so only a comparison of the files can stop the upload.
     /// </summary>
-    public void RunWithAbandonedFiles()
+    /// <param name="leavesPartitionsEmpty">Whether the new history has topics, but no messages.</param>
+    public void RunWithAbandonedFiles(bool leavesPartitionsEmpty = false)
     {
         _isCalm = true;
         var stale = new UploadingLogger(this, null, _random.Fork());
         var fresh = new UploadingLogger(this, null, _random.Fork());
         stale.Start();
+        int beforeMessages = 0;
         for (int written = 0; written < 36; written++)
         {
             MonotonicMicros += Second / 4;
             Cluster.Write(_random, UnixMicros);
+            if (beforeMessages == written && Cluster.Partitions.All(partition => partition.End == 0))
+                beforeMessages++;
             stale.Record();
             stale.Archive();
         }
-        Cluster = new ModelCluster(Cluster.Records.Take(12));
+        Cluster = new ModelCluster(Cluster.Records.Take(leavesPartitionsEmpty ? beforeMessages : 12));
+        long forkMicros = Cluster.Last.TimeMicros;
+        long setBackMicros = UnixMicros;
         MonotonicMicros += Second;
         for (int written = 0; written < 4; written++)
-            Cluster.Write(_random, UnixMicros);
+        {
+            if (leavesPartitionsEmpty)
+                Cluster.Write(CommandVersions.Enable(CommandVersions.Newest), UnixMicros);
+            else
+                Cluster.Write(_random, UnixMicros);
+        }
         foreach (UploadingLogger logger in (UploadingLogger[])[fresh, stale])
         {
             logger.BeginRecord(after: Cluster.Last.Index.Value);
@@ -165,8 +177,14 @@ internal sealed class BucketRun : IClock
                 logger.Keep();
             }
         }
-        if (!stale.Uploader!.HasOtherHistory)
+        // Messages that the new history has trimmed or deleted cannot be told apart; see docs/design/bucket.md.
+        if (new FolderListing(Watch.Folder).Extents.Any(one => IsAbandoned(one) && !IsGone(one)))
             throw new Violation("two histories are never mixed", "a Logger has uploaded abandoned messages");
+
+        bool IsAbandoned(ExtentObject one) => one.LastMicros > forkMicros && one.LastMicros <= setBackMicros;
+
+        bool IsGone(ExtentObject one) => !Cluster.Partitions.Any(partition => partition.Topic.Files == one.Extent.Files
+            && partition.Number == one.Extent.Partition && one.End > partition.First);
     }
 
     /// <summary>Runs a Logger, without faults, while the cluster commits ten commands a second.</summary>

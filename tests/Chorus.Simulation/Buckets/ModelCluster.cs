@@ -48,9 +48,12 @@ internal sealed class ModelCluster
     public RecordHeader HeaderAt(ulong index) => index == 0 ? default : RecordCodec.Header(Records[(int)index - 1]);
 
     /// <summary>Commits a command. Topics are small, so that they are soon trimmed.</summary>
-    public void Write(SeededRandom random, long timeMicros)
+    public void Write(SeededRandom random, long timeMicros) =>
+        Write(Records.Count == 0 ? CommandVersions.Enable(CommandVersions.Newest) : NextCommand(random), timeMicros);
+
+    /// <summary>Commits this command.</summary>
+    public void Write(byte[] command, long timeMicros)
     {
-        byte[] command = Records.Count == 0 ? CommandVersions.Enable(CommandVersions.Newest) : NextCommand(random);
         byte[] record = new byte[RecordHeader.SizeBytes + command.Length];
         RecordCodec.Encode(record, Last.Index.Next, new Term(1), Last.Chain, timeMicros, RecordKind.Command, command);
         Commit(record);

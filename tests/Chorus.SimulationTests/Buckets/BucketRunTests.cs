@@ -24,12 +24,15 @@ public sealed class BucketRunTests
             happened);
     }
 
-    [Fact]
-    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another(
+        bool leavesPartitionsEmpty)
     {
         var run = new BucketRun(seed: 1);
 
-        run.RunWithAbandonedFiles();
+        run.RunWithAbandonedFiles(leavesPartitionsEmpty);
 
         Assert.Contains("other history", run.Watch.Counts.Keys);
     }
