@@ -1,4 +1,5 @@
 using Chorus.Simulation.Clients;
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.Faults;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
@@ -8,7 +9,7 @@ namespace Chorus.Simulation.Scripted;
 
 /// <summary>
 /// Plays one exact sequence of faults and requests on three otherwise healthy voters. Among random faults, each of
-/// these sequences needs hundreds or thousands of seeds. The usual checks judge the outcome.
+/// these sequences is rare. The usual checks judge the outcome.
 /// </summary>
 internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
 {
@@ -20,7 +21,8 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
     private readonly SeededRandom _random = cluster.Context.Run.Random("details of the script");
 
     private Action Script => _context.Run.Pick<Action>(
-        "script", [DelayAnswerToFollowerRead, StopLeaderAfterClockRead, RestartOldCopy, LoseUnpinnedFounder]);
+        "script",
+        [DelayAnswerToFollowerRead, StopLeaderAfterClockRead, RestartOldCopy, LoseUnpinnedFounder, DamageLogsInTurn]);
 
     private long ElectionMicros => _context.Plan.ElectionMicros;
 
@@ -100,6 +102,22 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
         ignorant.Start();
         @operator.TryReplace(lost);
         Pass(10 * ElectionMicros);
+    }
+
+    // A log may be damaged only while all other nodes are sound, which other faults seldom allow.
+    private void DamageLogsInTurn()
+    {
+        for (int round = 0; round < 8; round++)
+        {
+            for (int i = 0; i < 10; i++)
+                Write();
+            Settle();
+            SimulatedNode victim = _random.Pick([cluster.Leader!, .. Followers()]);
+            victim.LosePower();
+            victim.DamageLog(_random.Pick([LogDamageKind.FlippedBit, LogDamageKind.LostSectors]));
+            victim.Start();
+            Await("the log is repaired", () => !victim.IsImpaired);
+        }
     }
 
     private SimulatedNode[] Followers() => [.. cluster.Nodes.Where(node => !node.IsRetired && node != cluster.Leader)];

@@ -57,7 +57,11 @@ public sealed class DeterminismTests
     [Fact]
     public void Runs_are_not_idle()
     {
-        RunSummary[] runs = [.. Enumerable.Range(1, 44).Select(seed => Seeds.ResultOf(RunKind.Cluster, seed).Summary)];
+        RunSummary[] runs =
+        [
+            .. Enumerable.Range(1, 44).Select(seed => Seeds.ResultOf(RunKind.Cluster, seed).Summary),
+            .. Enumerable.Range(1, 20).Select(seed => Seeds.ResultOf(RunKind.Scripted, seed).Summary),
+        ];
 
         Assert.True(runs.Sum(run => run.Writes) > 2_000, "writes are acknowledged");
         Assert.True(runs.Sum(run => run.Reads) > 1_000, "reads are answered");
