@@ -39,6 +39,13 @@ internal static class KvstoreProcess
                         options.Kafka?.Limits.AddTo(status);
                     },
                 },
+                OtherPorts =
+                [
+                    .. ProcessHealth.PortsOf(
+                        options.Process.Tls, ("-kafka", options.Kafka?.Advertised),
+                        ("-memcached", options.Memcached?.Endpoint)),
+                    .. ProcessHealth.PortsOf(tls: null, ("-cs733", options.Cs733)),
+                ],
                 Beside = replica => FrontDoors.Open(options, replica, CountKeys),
                 ShardWorkers = replica => [ShardWorker.Mover(replica), ShardWorker.Sentry(replica, Table, permit)],
             },

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
+using Chorus.Common.Protocol;
 using Chorus.Kafka.Hosts;
 using Chorus.Logger.Recording;
 using Chorus.Web;
@@ -39,7 +40,9 @@ internal static class LoggerProcess
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
-            host = host with { DescribeProcess = () => ProcessHealth.Describe(tls) };
+            AdvertisedPort[] ports = ProcessHealth.PortsOf(
+                options.Tls, [("-http", options.Http), .. options.Kafka.Select(port => ("-kafka", port.Advertised))]);
+            host = host with { DescribeProcess = () => ProcessHealth.Describe(tls, ports) };
             return new LoggerHost(host, daemon.Loggers) { Opened = scribe.Add, View = view }.Run(stop);
         });
     }

@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 502, 520, 521 and 4004.</summary>
+/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 502, 520, 521, 4004 and 9607.</summary>
 internal static partial class WebLog
 {
     [LoggerMessage(500, LogLevel.Information, "HTTP at {Address}")]
@@ -19,6 +19,10 @@ internal static partial class WebLog
 
     [LoggerMessage(521, LogLevel.Error, "a {Protocol} connection failed unexpectedly: please report this line")]
     public static partial void ConnectionFailed(this ILogger logger, Exception error, string protocol);
+
+    [LoggerMessage(9607, LogLevel.Warning,
+        "closes new connections at {Protocol}, because only its reserve of file descriptors is left. {Cure}")]
+    public static partial void ShortOfDescriptors(this ILogger logger, string protocol, string cure);
 
     [LoggerMessage(4004, LogLevel.Warning,
         "-http at {Address} serves only /livez and /readyz to other machines, because tokens need TLS there. Add "

@@ -12,6 +12,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Options;
 using BadHttpRequestException = Microsoft.AspNetCore.Http.BadHttpRequestException;
 
 namespace Chorus.Web;
@@ -68,6 +69,12 @@ public sealed class WebServer : IDisposable
         // By default each connection may buffer 1 MiB that no route has asked for, outside the memory budget.
         builder.WebHost.UseSockets(sockets => sockets.MaxReadBufferSize = 128 << 10);
         builder.WebHost.UseSockets(sockets => sockets.CreateBoundListenSocket = Listen);
+        // Kestrel prefers the transport that was added last.
+        builder.Services.AddSingleton<IConnectionListenerFactory>(services => new ReservingTransport(
+            new SocketTransportFactory(
+                services.GetRequiredService<IOptions<SocketTransportOptions>>(),
+                services.GetRequiredService<ILoggerFactory>()),
+            loggers.CreateLogger("web")));
         builder.Services.AddRoutingCore();
         // The usual one listens for SIGTERM too, and would end HTTP before the leadership is handed over.
         builder.Services.AddSingleton<IHostLifetime, NoLifetime>();

@@ -209,6 +209,7 @@ internal sealed class FolderKeeper
         AuditedMicros = audit.StartMicros;
         // A clock that jumps ahead must not empty the bucket, so both this machine and the cluster must agree.
         long agreedMicros = Math.Min(_clock.UnixMicros, _view.Extent!.Limit.TimeMicros);
+        Pruner.LagSkippedAtMicros = _view.Extent.LagSkippedAtMicros;
         Pruner.Plan(audit.Listing, agreedMicros, noticeMicros: 2 * AuditPauseMicros, audit.IsFull);
         if (audit.IsFull)
             _fullAuditAtMicros = _clock.MonotonicMicros + _options.BaseMicros;

@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Replica;
 
 namespace Chorus.Bucket;
@@ -32,6 +33,9 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
 
     /// <summary>The objects that it has yet to delete. Any thread.</summary>
     public int Waiting { get; private set; }
+
+    /// <summary>See <see cref="LagSkip"/>; 0 if none is known.</summary>
+    public long LagSkippedAtMicros { get; set; }
 
     /// <summary>Moves the starts of partitions, and decides what to delete.</summary>
     /// <param name="listing">Recent.</param>
@@ -111,15 +115,20 @@ internal sealed class Pruner(StoredMessages stored, UploadOptions options, ICloc
 
     private Floor? FindFloor(FolderListing listing, long nowMicros)
     {
-        if (options.KeepMicros is not { } keep)
+        if (options.KeepMicros is not { } keep || LagSkip.Suspends(LagSkippedAtMicros, keep, nowMicros))
             return null;
         // The newest base before the window serves its beginning, and the one before it a restore that is under way.
         if (listing.CompleteBases(one => one.TimeMicros < nowMicros - keep).Take(2).ToArray() is not [.., var floor])
             return null;
         return new Floor(
             floor, listing.ExtentsOf(floor)!.ToDictionary(one => one.Extent),
-            nowMicros - options.HistoryMicros ?? long.MinValue, stored.FindCompanions());
+            HistoryFromMicros(nowMicros), stored.FindCompanions());
     }
+
+    private long HistoryFromMicros(long nowMicros) =>
+        options.HistoryMicros is { } history && !LagSkip.Suspends(LagSkippedAtMicros, history, nowMicros)
+            ? nowMicros - history
+            : long.MinValue;
 
     private void MoveStarts(long noticeMicros)
     {

@@ -189,7 +189,9 @@ internal sealed class TopicCommands(CommandContext context)
                 {
                     string name = parsed.GetRequiredValue(_topic);
                     var trim = new TopicStep { Kind = TopicStep.Types.Kind.Trim };
-                    TopicResult[] results = await topics.Topic(name)
+                    TopicClient topic = topics.Topic(name);
+                    await LagCheck.WarnAsync(topics, topic.Name, parsed.GetValue(before)).ConfigureAwait(false);
+                    TopicResult[] results = await topic
                         .MoveAsync(trim, parsed.GetValue(before)!, parsed.GetValue(partition), topics.Stop)
                         .ConfigureAwait(false);
                     if (results.Sum(result => (long)result.DroppedJobs) is > 0 and long jobs)

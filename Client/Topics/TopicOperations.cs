@@ -40,6 +40,7 @@ internal sealed record TopicOperations(
             Warn(CreatedNote(step.Topic));
         if (step.Kind.IsTimer())
         {
+            await LagCheck.WarnAsync(this, step).ConfigureAwait(false);
             Answer.Tell(TimerCommands.TextOf(step, result), () => TimerRequests.JsonOf(step, result));
             return ExitCodes.Ok;
         }

@@ -1,4 +1,5 @@
 using Chorus.Common.Health;
+using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 
 namespace Chorus.Common.Hosting;
@@ -8,7 +9,8 @@ internal static class ProcessHealth
 {
     /// <summary>The facts as of now. Any thread.</summary>
     /// <param name="tls">The server's certificate; null if it has none.</param>
-    public static ProcessFacts Describe(ServerTls? tls)
+    /// <param name="ports">From <see cref="PortsOf"/>.</param>
+    public static ProcessFacts Describe(ServerTls? tls, IReadOnlyList<AdvertisedPort> ports)
     {
         TlsProblem? problem = tls?.Problem;
         return new ProcessFacts
@@ -17,8 +19,27 @@ internal static class ProcessHealth
             TlsCure = problem?.Cure ?? "",
             IsTlsInvalid = problem is { IsInvalid: true },
             HeapShare = (double)LiveBytes() / MemoryBudget.LimitBytes,
+            TlsReloadFailure = tls?.ReloadFailure ?? "",
+            DescriptorShare = DescriptorReserve.UsedShare,
+            HasRefusedConnections = DescriptorReserve.HasRefused,
+            IsOutOfDescriptors = DescriptorReserve.IsExhausted,
+            Ports = ports,
         };
     }
+
+    /// <summary>Describes those ports that are open.</summary>
+    /// <param name="tls">Null if they speak plain text.</param>
+    /// <param name="ports">Their flags, and where clients connect.</param>
+    public static AdvertisedPort[] PortsOf(TlsFiles? tls, params (string Flag, HostEndpoint? Address)[] ports) =>
+    [
+        .. ports.Where(port => port.Address is not null).Select(port => new AdvertisedPort
+        {
+            Flag = port.Flag,
+            Address = $"{port.Address}",
+            Tls = tls is not null,
+            NeedsClientCertificate = tls?.ClientCa is not null,
+        }),
+    ];
 
     // Only a full collection tells live objects from garbage, and the heap may have shrunk since the last one.
     private static long LiveBytes()

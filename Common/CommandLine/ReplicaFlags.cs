@@ -39,8 +39,8 @@ public sealed class ReplicaFlags
         "restored", "the data directory was restored from an older copy: do not vote until it has caught up; for one "
             + "start");
     private readonly FlagOption<bool> _trustClock = Flag.Switch(
-        "trust-clock", "if the time of the log is behind the voters' clocks, catch up at once and delete what has "
-            + "expired by them; for one start");
+        "trust-clock", "if the time of the log is behind the voters' clocks, catch up at once and delete the keys "
+            + "that have expired by them; messages are kept; for one start");
     private readonly FlagOption<string?> _logFolder = Flag.Text(
         "logfolder", "FOLDER", "also write each applied command to a log in this folder, and flush it before "
             + "responding");

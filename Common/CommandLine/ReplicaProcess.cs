@@ -53,10 +53,12 @@ public static class ReplicaProcess
                 if (tls?.Problem is { } problem)
                     (status.TlsProblem, status.TlsCure) = (problem.Cause, problem.Cure);
             }
+            Protocol.AdvertisedPort[] ports =
+                [.. ProcessHealth.PortsOf(options.Tls, ("-http", options.Http)), .. options.OtherPorts];
             ReplicaHostOptions described = host with
             {
                 AddToStatus = host.AddToStatus + Describe,
-                DescribeProcess = () => ProcessHealth.Describe(tls),
+                DescribeProcess = () => ProcessHealth.Describe(tls, ports),
             };
             return new ReplicaHost(described, openLogged, daemon.Loggers)
             {
@@ -126,6 +128,9 @@ public sealed record ReplicaProcessOptions
 
     /// <summary>The TLS files of the HTTP and memcached ports; null: they speak plain text.</summary>
     internal TlsFiles? Tls { get; init; }
+
+    /// <summary>The ports that the program opens beside those of ZeroMQ and HTTP.</summary>
+    internal IReadOnlyList<Protocol.AdvertisedPort> OtherPorts { get; init; } = [];
 
     /// <summary>Whether the HTTP and memcached ports require a token.</summary>
     internal bool RequiresTokens { get; init; }

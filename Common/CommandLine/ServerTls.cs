@@ -59,6 +59,9 @@ internal sealed partial class ServerTls : IDisposable
     /// <summary>What is wrong with them, as of the last check; null if nothing is.</summary>
     public TlsProblem? Problem { get; private set; }
 
+    /// <summary>Why the files cannot be loaded as they are now; null if they can.</summary>
+    public string? ReloadFailure { get; private set; }
+
     private X509Certificate2 Certificate => _credentials.Server.TargetCertificate;
 
     /// <summary>As the constructor; null without files.</summary>
@@ -143,6 +146,7 @@ internal sealed partial class ServerTls : IDisposable
                 Announce();
             }
             _failures = default;
+            ReloadFailure = null;
         }
         catch (Exception error)
         {
@@ -150,7 +154,10 @@ internal sealed partial class ServerTls : IDisposable
             string cause = Failures.Sentences(Failures.Explain(error));
             _failures = (cause, cause == _failures.Cause ? _failures.Count + 1 : 1);
             if (_failures.Count == FailuresBeforeWarning || isRequested)
+            {
+                ReloadFailure = cause.TrimEnd('.');
                 ReloadFailed(_logger, cause);
+            }
         }
         finally
         {

@@ -18,6 +18,10 @@ internal static class ReleasedTexts
     public static bool SaysVerifying(Code code, string cure) =>
         code == Code.Overloaded && cure == TopicRules.VerifyingCure;
 
+    /// <summary>Whether a join was refused because the node belongs to another cluster.</summary>
+    public static bool SaysOtherCluster(JoinReply reply) => reply.Code == Code.BadRequest
+        && reply.Message.EndsWith(" has the data of another cluster", StringComparison.Ordinal);
+
     /// <summary>Whether a Logger before 0.7.0 has deleted history for lack of space.</summary>
     public static bool SaysLoggerHasDeleted(Following following) =>
         following.Notice.Contains("-unattended has deleted old log or messages", StringComparison.Ordinal);

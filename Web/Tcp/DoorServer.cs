@@ -4,6 +4,7 @@ using System.Net.Sockets;
 using System.Security.Authentication;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
+using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
 using SocketType = System.Net.Sockets.SocketType;
 
@@ -117,6 +118,13 @@ internal sealed class DoorServer : IDisposable
 
     private async Task ServeAsync(Socket socket)
     {
+        if (DescriptorReserve.Contains(socket.SafeHandle.DangerousGetHandle()))
+        {
+            socket.Dispose();
+            if (DescriptorReserve.NoteRefusal())
+                _logger.ShortOfDescriptors(_protocol, DescriptorReserve.Cure);
+            return;
+        }
         // The next one is accepted meanwhile.
         await Task.Yield();
         using Socket owned = socket;

@@ -3,7 +3,9 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Shards;
 using Chorus.Common.Client;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 
@@ -52,11 +54,19 @@ internal static class CommandVersionCommand
             .Does(async (parsed, stop) =>
             {
                 Answer answer = context.AnswerFor(parsed);
-                byte? target = TargetOf(parsed.GetValue(wanted), parsed.GetValue(confirmed));
+                (byte? target, string consequences) = TargetOf(parsed.GetValue(wanted), parsed.GetValue(confirmed));
                 await using ClusterAccess cluster = context.Open(parsed, stop);
+                TextWriter warnings = context.Terminal.Error;
+                if (target is not null && !parsed.GetValue(confirmed))
+                {
+                    await TryNameLoggersAsync(cluster, warnings, stop).ConfigureAwait(false);
+                    throw ChorusException.Usage(
+                        $"command version {target} cannot be switched off again. {consequences}",
+                        $"Upgrade those programs, and then run: Client command-version {target} -yes");
+                }
                 try
                 {
-                    List<GroupVersion> groups = await RunAsync(cluster, target, stop).ConfigureAwait(false);
+                    List<GroupVersion> groups = await RunAsync(cluster, target, warnings, stop).ConfigureAwait(false);
                     IEnumerable<string> lines = groups.Select(one => LineOf(one, isSwitch: target is not null));
                     answer.Tell(string.Join('\n', lines), () => JsonOf(groups));
                     return ExitCodes.Ok;
@@ -83,27 +93,47 @@ internal static class CommandVersionCommand
             : $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
     }
 
-    private static byte? TargetOf(string? version, bool isConfirmed)
+    private static (byte? Target, string Consequences) TargetOf(string? version, bool isConfirmed)
     {
         if (version is null && !isConfirmed)
-            return null;
-        (byte target, string consequences) = version switch
+            return (null, "");
+        return version switch
         {
             "5" => (CommandVersions.Settings, ConsequencesOf5),
             "6" => (CommandVersions.Jobs, ConsequencesOf6),
             "7" => (CommandVersions.JobErrors, ConsequencesOf7),
             _ => throw ChorusException.Usage("this program can switch on the versions 5, 6 and 7", "Name one"),
         };
-        if (!isConfirmed)
-        {
-            throw ChorusException.Usage(
-                $"command version {target} cannot be switched off again. {consequences}",
-                $"Upgrade those programs, and then run: Client command-version {target} -yes");
-        }
-        return target;
     }
 
-    private static async Task<List<GroupVersion>> RunAsync(ClusterAccess cluster, byte? target, CancellationToken stop)
+    private static async Task TryNameLoggersAsync(ClusterAccess cluster, TextWriter warnings, CancellationToken stop)
+    {
+        try
+        {
+            if (cluster.Groups is not null)
+                await RunAsync(cluster, target: null, warnings, stop).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is ShardException or ChorusException)
+        {
+            // The consequences can be read without a cluster.
+        }
+    }
+
+    private static async Task NameLoggersAsync(ClusterAccess cluster, Status replica, TextWriter warnings)
+    {
+        var status = new ClusterStatus { Nodes = [new NodeStatus(replica.Id, "", replica)] };
+        status = await status.WithLoggersAsync(cluster.Describe).ConfigureAwait(false);
+        foreach (Finding outdated in SetupAdvice.OutdatedLoggers(status))
+            warnings.WriteLine(KeyText.Printable($"warning: {outdated.Advice}"));
+        foreach (LoggerStatus silent in status.Loggers.Where(logger => logger.Description?.Following is null))
+        {
+            warnings.WriteLine(KeyText.Printable(
+                $"warning: the Logger {silent.Id} does not report its version. Make sure that it is upgraded"));
+        }
+    }
+
+    private static async Task<List<GroupVersion>> RunAsync(
+        ClusterAccess cluster, byte? target, TextWriter warnings, CancellationToken stop)
     {
         var calls = new ShardCalls(cluster.Groups!, stop);
         Status first = await calls.StatusAsync(null).ConfigureAwait(false);
@@ -120,6 +150,8 @@ internal static class CommandVersionCommand
                     "refused", $"{status.Id} has no command version to switch on",
                     "Install Kvstore 0.5.0 or later on every member first");
             }
+            if (status.EnabledCommandVersion < status.CommandVersion)
+                await NameLoggersAsync(cluster, status, warnings).ConfigureAwait(false);
             if (target is { } version && status.EnabledCommandVersion < version)
             {
                 if (status.CommandVersion < version)

@@ -4,13 +4,15 @@ using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 
 namespace Chorus.Client.Commands;
 
-/// <summary>Whether the ports that members name can be reached from this machine.</summary>
+/// <summary>Whether the ports that members name can be used from this machine.</summary>
 internal sealed record PortProbe
 {
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(4);
+    /// <summary>How long all ports have to respond.</summary>
+    public TimeSpan Patience { get; init; } = TimeSpan.FromSeconds(4);
 
     /// <summary>Looks a name up.</summary>
     public Func<string, CancellationToken, Task<IPAddress[]>> LookUp { get; init; } = Dns.GetHostAddressesAsync;
@@ -23,31 +25,72 @@ internal sealed record PortProbe
     {
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(stop);
         patience.CancelAfter(Patience);
-        Task<Finding?>[] looks =
-        [
-            .. from node in status.Answered
-               from port in PortsOf(node.Status!)
-               select LookAsync(node.Status!.Id, port.Flag, port.Address, patience.Token),
-        ];
+        Target[] targets =
+            [.. status.Answered.SelectMany(node => PortsOf(node.Status!)), .. status.Loggers.SelectMany(PortsOf)];
+        Task<Finding?>[] looks = [.. targets.Select(target => LookAsync(target, patience.Token))];
         Finding?[] findings = await Task.WhenAll(looks).ConfigureAwait(false);
         stop.ThrowIfCancellationRequested();
         // A name that leads nowhere is one finding, whatever ports it stands before.
-        return [.. findings.OfType<Finding>().Distinct()];
+        return [.. findings.OfType<Finding>().Distinct(), .. SharedKafkaAddresses(status)];
     }
 
-    private static IEnumerable<(string Flag, string Address)> PortsOf(Status node)
+    private static IEnumerable<Target> PortsOf(Status node)
     {
-        if (node.Members.FirstOrDefault(member => member.Member.Id == node.Id)?.Member is { } self)
-        {
-            yield return ("-port", self.ClientAddress);
-            yield return ("-raft", self.PeerAddress);
-        }
-        yield return ("-hrecov", node.TransferAddress);
-        yield return ("-feed", node.FeedAddress);
+        Member self = node.Members.FirstOrDefault(member => member.Member.Id == node.Id)?.Member ?? new Member();
+        ServerDetails details = FindingCodec.DecodeDetails(node.Details);
+        return
+        [
+            new(node.Id, "-port", self.ClientAddress),
+            new(node.Id, "-raft", self.PeerAddress),
+            new(node.Id, "-hrecov", node.TransferAddress),
+            new(node.Id, "-feed", node.FeedAddress),
+            new(node.Id, "-hjoin", ForOthers(node.JoinAddress, self.ClientAddress)),
+            // A server before 0.8.0 names only this one of its other ports, and does not say whether it uses TLS.
+            new(node.Id, ProtocolProbe.KafkaFlag, details.Ports.Count == 0 ? node.KafkaAddress : ""),
+            .. PortsOf(node.Id, details, self.ClientAddress),
+        ];
     }
 
-    private async Task<Finding?> LookAsync(string node, string flag, string address, CancellationToken stop)
+    private static IEnumerable<Target> PortsOf(LoggerStatus logger)
     {
+        if (logger is not { Id: { } id, Following: { } following })
+            return [];
+        Member? self = logger.Description?.Members.FirstOrDefault(member => member.Id == id);
+        return
+        [
+            new(id, "-feed", self is null ? "" : MemberAddresses.FeedOf(self)),
+            .. PortsOf(id, FindingCodec.DecodeDetails(following.Details), logger.Address),
+        ];
+    }
+
+    private static IEnumerable<Target> PortsOf(string node, ServerDetails details, string nodeAddress) =>
+        from port in details.Ports
+        let address = port.Flag == ProtocolProbe.KafkaFlag ? port.Address : ForOthers(port.Address, nodeAddress)
+        select new Target(node, port.Flag, address, port);
+
+    // Where others reach a listening address; empty if a server on a network keeps the port to its own machine.
+    private static string ForOthers(string address, string nodeAddress)
+    {
+        if (!HostEndpoint.TryParse(address, out HostEndpoint at, out _)
+            || !HostEndpoint.TryParse(nodeAddress, out HostEndpoint node, out _)
+            || (at.IsLoopback && !node.IsLoopback))
+            return "";
+        return at.IsWildcard ? $"{node with { Port = at.Port }}" : address;
+    }
+
+    // Each of them answers a probe, but a client that is sent to the leader may arrive at another.
+    private static IEnumerable<Finding> SharedKafkaAddresses(ClusterStatus status) =>
+        from node in status.Answered
+        where node.Status!.KafkaAddress.Length > 0
+        group node.Status!.Id by node.Status!.KafkaAddress into same
+        where same.Count() > 1
+        select FindingCatalogue.PortUnusable.Of(
+            $"{string.Join(", ", same)} advertise the same Kafka address, {same.Key}",
+            "Give each a -kafka-advertise that leads to that server alone");
+
+    private async Task<Finding?> LookAsync(Target target, CancellationToken stop)
+    {
+        (string node, string flag, string address, AdvertisedPort? protocol) = target;
         if (!HostEndpoint.TryParse(address, out HostEndpoint at, out _))
             return null;
         IPAddress[] found;
@@ -64,16 +107,27 @@ internal sealed record PortProbe
         try
         {
             await Connect(found, at.Port, stop).ConfigureAwait(false);
-            return null;
         }
         catch (Exception error) when (error is SocketException or OperationCanceledException)
         {
             return FindingCatalogue.PortUnreachable.At(
                 node, $"{node}: {at}, its {flag}, does not accept connections from this machine",
-                at.IsLoopback
-                    ? $"Only its own machine reaches a loopback address. Run this there, or give {flag} another host"
-                    : "Open the port in the firewall for this machine and for all members");
+                CureOfUnreachable(flag, at));
         }
+        if (protocol is null)
+            return null;
+        return await ProtocolProbe.TryAsync(found, at, protocol, stop).ConfigureAwait(false) is { } fault
+            ? FindingCatalogue.PortUnusable.At(node, $"{node}: {at}, its {flag}, {fault.Cause}", fault.Cure)
+            : null;
+    }
+
+    private static string CureOfUnreachable(string flag, HostEndpoint at)
+    {
+        if (flag == ProtocolProbe.KafkaFlag)
+            return "Kafka's clients are sent there. Correct -kafka-advertise, or open the port in the firewall";
+        return at.IsLoopback
+            ? $"Only its own machine reaches a loopback address. Run this there, or give {flag} another host"
+            : "Open the port in the firewall for this machine and for all members";
     }
 
     private static async Task ConnectAsync(IPAddress[] addresses, int port, CancellationToken stop)
@@ -81,4 +135,6 @@ internal sealed record PortProbe
         using var client = new TcpClient();
         await client.ConnectAsync(addresses, port, stop).ConfigureAwait(false);
     }
+
+    private sealed record Target(string Node, string Flag, string Address, AdvertisedPort? Protocol = null);
 }

@@ -20,7 +20,28 @@ internal static class SetupAdvice
     [
         .. Voters(status), .. Limits(status), .. Quotas(status), .. History(status), .. Versions(status),
         .. status.Answered.SelectMany(node => OfNode(node.Status!)), .. RoundTrips(status.Leader?.Status),
+        .. OutdatedLoggers(status),
     ];
+
+    /// <summary>The Loggers that answer, and are older than the newest replica.</summary>
+    public static IEnumerable<Finding> OutdatedLoggers(ClusterStatus status)
+    {
+        Version? newest = status.Answered.Max(node => ReleaseOf(node.Status!.Version));
+        foreach (LoggerStatus logger in status.Loggers)
+        {
+            if (logger.Description?.Following is not { } following)
+                continue;
+            // Loggers report their version since 0.7.0.
+            if ((ReleaseOf(following.Version) ?? new Version(0, 6)) >= newest)
+                continue;
+            string id = logger.Description.Id;
+            string version = following.Version.Length > 0 ? following.Version : "0.6.0 or earlier";
+            yield return FindingCatalogue.LoggerOutdated.At(
+                id, $"the Logger {id} runs version {version}, which is older than the replicas",
+                "Upgrade it before you switch the command version. After the switch it refuses the snapshots, and its "
+                    + "bucket gets no new bases");
+        }
+    }
 
     /// <summary>Servers that answer without keys let everybody in; an old key is trusted until somebody removes it.
     /// </summary>
@@ -179,7 +200,8 @@ internal static class SetupAdvice
                 FindingCatalogue.TopicsExceedDisk,
                 $"the size limits of the topics add up to {FindingText.Size(topics.LimitBytes)}, but beside the log "
                     + $"its disk has room for {FindingText.Size(topics.RoomBytes)}, after which publishes are refused",
-                "Lower them with Client topic set NAME -size SIZE, lower -keep, or enlarge the disk");
+                "Enlarge the disk, or lower -keep. Or lower the limits with Client topic set NAME -size SIZE, which "
+                    + "deletes the oldest messages beyond that size");
     }
 
     private static IEnumerable<Finding> Versions(ClusterStatus status)
@@ -190,6 +212,10 @@ internal static class SetupAdvice
                 "This is supported during an upgrade. Finish the upgrade: new commands are unavailable until all "
                     + "members support them");
     }
+
+    // Without the third number, which brings no command version.
+    private static Version? ReleaseOf(string version) =>
+        Version.TryParse(string.Join('.', version.Split('.').Take(2)), out Version? release) ? release : null;
 
     private static IEnumerable<Finding> RoundTrips(Status? leader) =>
         from member in leader?.Members ?? []

@@ -174,5 +174,6 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         Code.Refused, default, 0,
         $"the servers belong to two clusters: {one.Endpoint} to {one.Cluster}, {other.Endpoint} to {other.Cluster}; "
             + "nothing was done",
-        "List servers of one cluster only. A node that was started without -join has created a separate cluster");
+        "List servers of one cluster only. A node that was started without -join has created a separate cluster, "
+            + "perhaps because its volume is missing");
 }

@@ -142,6 +142,30 @@ internal static class FindingCatalogue
         Alert = "ChorusCertificateInvalid",
     });
 
+    public static readonly FindingKind OtherClusterCalls = Add(new(
+        "other_cluster_calls", Severity.Warning, FindingSource.Server, "Nodes of another cluster call a replica.",
+        "Within the last hour, a node with the data of another cluster has taken a replica for one of its members. "
+            + "That replica may have started without its volume, and founded an empty cluster.")
+    {
+        HoldsWait = false,
+    });
+
+    public static readonly FindingKind ConnectionsRefused = Add(new(
+        "connections_refused", Severity.Warning, FindingSource.Server, "A server has too many connections.",
+        "A replica or Logger has only its reserve of file descriptors left, or has closed a connection for that "
+            + "within 30 seconds. Established clients go on.")
+    {
+        HoldsWait = false,
+    });
+
+    public static readonly FindingKind CertificateNotReloaded = Add(new(
+        "certificate_not_reloaded", Severity.Warning, FindingSource.Server, "A server cannot load its TLS files.",
+        "The TLS files of a replica or Logger have changed and cannot be used. It goes on with the previous ones, but "
+            + "would not start again.")
+    {
+        HoldsWait = false,
+    });
+
     public static readonly FindingKind VoterDown = Add(new(
         "voter_down", Severity.Warning, FindingSource.Comparison, "A voter does not answer.",
         "A voter does not respond to the machine that asks.")
@@ -332,6 +356,15 @@ internal static class FindingCatalogue
         "After a garbage collection, the heap of a replica or Logger takes 90 % of the memory that it may "
             + "use."));
 
+    public static readonly FindingKind DescriptorsLow = Add(new(
+        "descriptors_low", Severity.Notice, FindingSource.Server, "A server is short of file descriptors.",
+        "A replica or Logger uses 80 % of the file descriptors that connections may take."));
+
+    public static readonly FindingKind HardLinksRefused = Add(new(
+        "hard_links_refused", Severity.Notice, FindingSource.Server, "A replica writes large batches twice.",
+        "The file system of a replica has refused a hard link to its log, which about halves the speed of large "
+            + "streams."));
+
     public static readonly FindingKind DiskSlow = Add(new(
         "disk_slow", Severity.Notice, FindingSource.Server, "A disk is slow.",
         "Most recent flushes of a replica or Logger took 100 ms or longer.")
@@ -441,6 +474,10 @@ internal static class FindingCatalogue
         "versions_differ", Severity.Notice, FindingSource.Doctor, "Members run different versions.",
         "An upgrade is under way, or was not finished."));
 
+    public static readonly FindingKind LoggerOutdated = Add(new(
+        "logger_outdated", Severity.Notice, FindingSource.Doctor, "A Logger runs an older version.",
+        "A Logger is older than the replicas. After a switch of the command version it would refuse their snapshots."));
+
     public static readonly FindingKind LimitsDiffer = Add(new(
         "limits_differ", Severity.Notice, FindingSource.Doctor, "Limits differ between members.",
         "A flag such as `-valuemax` differs, so what clients see changes with the leader. Memory quotas count "
@@ -494,6 +531,11 @@ internal static class FindingCatalogue
     public static readonly FindingKind PortUnreachable = Add(new(
         "port_unreachable", Severity.Notice, FindingSource.Doctor, "A port is unreachable.",
         "A port of a member does not accept connections from this machine."));
+
+    public static readonly FindingKind PortUnusable = Add(new(
+        "port_unusable", Severity.Notice, FindingSource.Doctor, "Clients cannot use a port.",
+        "An HTTP, Kafka or memcached address accepts connections, but its TLS handshake or a first request fails; or "
+            + "several members advertise the same Kafka address."));
 
     public static IReadOnlyList<FindingKind> All => Kinds;
 

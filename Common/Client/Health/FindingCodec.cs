@@ -23,6 +23,14 @@ internal static class FindingCodec
         },
     }.ToByteString();
 
+    /// <summary>Adds to <see cref="Status.Details"/>. Protobuf merges messages that follow each other.</summary>
+    public static void AddDetails(this Status status, ServerDetails details) =>
+        status.Details = ByteString.CopyFrom([.. status.Details.Span, .. details.ToByteArray()]);
+
+    /// <summary>Reads <see cref="Status.Details"/>, which are empty before 0.8.0.</summary>
+    public static ServerDetails DecodeDetails(ByteString bytes) =>
+        ServerDetails.Parser.ParseOrNull(bytes.Span) ?? new ServerDetails();
+
     /// <summary>Null if the server has not examined itself, because it is older than 0.7.0.</summary>
     public static IReadOnlyList<Finding>? Decode(ByteString bytes)
     {

@@ -1,10 +1,18 @@
 using System.Globalization;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Health;
 
 /// <summary>Quantities in the sentences of findings.</summary>
 internal static class FindingText
 {
+    /// <summary>A server stops counting keys here, so that its loop is not held up.</summary>
+    public const int KeysCountedMax = 100_000;
+
+    /// <summary>Such a count.</summary>
+    public static string Keys(long count) =>
+        (count >= KeysCountedMax ? "at least " : "") + Plural.Grouped(count, "key");
+
     public static string Invariant(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 
     /// <summary>In milliseconds or seconds.</summary>

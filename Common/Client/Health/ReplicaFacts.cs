@@ -27,6 +27,9 @@ internal sealed record ReplicaFacts
     public IReadOnlyDictionary<string, MemberProgress> Members { get; init; } =
         new Dictionary<string, MemberProgress>();
 
+    /// <summary>The nodes of other clusters that have called it within the last hour.</summary>
+    public IReadOnlyList<string> ForeignCallers { get; init; } = [];
+
     public ProcessFacts Process { get; init; } = new();
 
     /// <summary>As much of this as the status of a replica before 0.7.0 shows.</summary>

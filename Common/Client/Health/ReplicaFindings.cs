@@ -15,6 +15,11 @@ internal static class ReplicaFindings
     /// <summary>From this share of a memory quota on, the quota is near.</summary>
     public const double QuotaNearShare = 0.8;
 
+    /// <summary>What to do at a node that is called by another cluster.</summary>
+    public const string OtherClusterCure =
+        "If this node has started without its volume, stop it and start it with its data; what clients have written to "
+        + "it meanwhile is not in that data. Otherwise stop the callers, or correct their -join and -peer";
+
     private const double QuotaReachedShare = 0.95;
     private const long UnheardMicrosMax = 2_500_000;
     private const long MemberStallMicrosMax = 10_000_000;
@@ -60,6 +65,14 @@ internal static class ReplicaFindings
             yield return FindingCatalogue.LeaderUnknown.At(
                 id, $"{id} knows no leader", "Check that a majority of the voters runs, and that it reaches them");
         }
+        if (facts.ForeignCallers.Count > 0)
+        {
+            yield return FindingCatalogue.OtherClusterCalls.At(
+                id,
+                $"{id}: within the last hour, {string.Join(", ", facts.ForeignCallers)} took it for a member of "
+                    + "another cluster",
+                OtherClusterCure);
+        }
         if (facts.IsUnheard)
         {
             yield return FindingCatalogue.NotHeardByLeader.At(
@@ -82,7 +95,8 @@ internal static class ReplicaFindings
         else if (ShardSummaries.Of(status) is { Home.IsEmpty: true })
             yield return FindingCatalogue.GroupNotBound.Of(
                 "this cluster is a restored group of a sharded store, and serves nothing yet",
-                "When all groups run, run Client shards rebind");
+                "When all groups run, run Client shards rebind; if the home was restored too, Client shards rebind "
+                    + "-no-other-groups. The writes of a group that is left out are lost");
     }
 
     private static IEnumerable<Finding> OfReads(Status status, ReplicaFacts facts)
@@ -127,7 +141,7 @@ internal static class ReplicaFindings
         }
         if (leads && (status.DiskHangs || facts.ApplyStallMicros >= ApplyStallMicrosMax))
         {
-            string cause = status.DiskHangs
+            string cause = status.DiskHangs && !facts.Process.IsOutOfDescriptors
                 ? $"the disk of {status.Id} does not respond"
                 : $"{status.Id} does not apply them";
             yield return FindingCatalogue.LeaderStalled.Of(
@@ -175,12 +189,18 @@ internal static class ReplicaFindings
             yield return FindingCatalogue.MessagesMissing.At(
                 id, $"{id} lacks {FindingText.Size(topics.MissingBytes)} of messages, and is trying to fetch them",
                 "Start the members and Loggers that have them. If none has, its log names the files, and Client topic "
-                    + "trim gives the messages up");
+                    + "trim deletes the messages for good, with all earlier ones of their partition");
+        }
+        if (topics.LinkRefused)
+        {
+            yield return FindingCatalogue.HardLinksRefused.At(
+                id, $"{id} cannot make hard links from its folder topics to its log, so it writes large batches twice",
+                "Keep the whole data directory on one file system that has hard links");
         }
         if (!topics.AtReserve)
             yield break;
         string cure = "Free space on that disk or enlarge it. Trimming or deleting topics frees up to "
-            + FindingText.Size(topics.Bytes);
+            + $"{FindingText.Size(topics.Bytes)}, and their messages are lost: Client topic delete TOPIC";
         yield return leads
             ? FindingCatalogue.PublishesRefused.Of(
                 $"publishes are refused: the leader {id} has no disk space left for messages", cure)

@@ -1,12 +1,16 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Storage;
+
 namespace Chorus.Common.Health;
 
-/// <summary>The rules that replicas and Loggers share: disks, certificates, memory and clocks.</summary>
+/// <summary>The rules that replicas and Loggers share: disks, certificates, memory, files and clocks.</summary>
 internal static class ServerFindings
 {
     /// <summary>A clock may differ from the time in the log by so much.</summary>
     public const long ClockDifferenceMaxMs = 1_000;
 
     private const double HeapShareMax = 0.9;
+    private const double DescriptorShareMax = 0.8;
 
     public static IEnumerable<Finding> Of(string id, ServerFacts facts) =>
         [.. OfDisk(id, facts), .. OfProcess(id, facts.Process), .. OfClock(id, facts.ClockAheadMs)];
@@ -18,7 +22,12 @@ internal static class ServerFindings
             yield return FindingCatalogue.DiskFull.At(
                 id, $"the disk of {id} is full", "Make room on it, or enlarge it; the node resumes without a restart");
         }
-        if (facts.DiskHangs)
+        if (facts is { DiskHangs: true, Process.IsOutOfDescriptors: true })
+        {
+            yield return FindingCatalogue.DiskHangs.At(
+                id, $"{id} cannot open its files: it has no file descriptor left", DescriptorReserve.Cure);
+        }
+        else if (facts.DiskHangs)
         {
             string file = facts.HungFile.Length > 0 ? $": it waits for {facts.HungFile}" : "";
             yield return FindingCatalogue.DiskHangs.At(
@@ -39,6 +48,24 @@ internal static class ServerFindings
             FindingKind kind =
                 process.IsTlsInvalid ? FindingCatalogue.CertificateInvalid : FindingCatalogue.CertificateExpires;
             yield return kind.At(id, $"{id}: {process.TlsProblem}", process.TlsCure);
+        }
+        if (process.TlsReloadFailure.Length > 0)
+        {
+            yield return FindingCatalogue.CertificateNotReloaded.At(
+                id, $"{id} cannot reload its TLS files, and uses the previous ones: {process.TlsReloadFailure}",
+                "Correct the files before its next start, which would fail. It loads them without a restart");
+        }
+        if (process.HasRefusedConnections || process.DescriptorShare >= 1)
+        {
+            yield return FindingCatalogue.ConnectionsRefused.At(
+                id, $"{id} closes new connections: only a reserve of its file descriptors is left",
+                DescriptorReserve.Cure);
+        }
+        else if (process.DescriptorShare >= DescriptorShareMax)
+        {
+            string percent = FindingText.Invariant($"{process.DescriptorShare * 100:0} %");
+            yield return FindingCatalogue.DescriptorsLow.At(
+                id, $"{id} uses {percent} of the file descriptors that connections may take", DescriptorReserve.Cure);
         }
         if (process.HeapShare >= HeapShareMax)
         {
@@ -91,4 +118,19 @@ internal sealed record ProcessFacts
 
     /// <summary>The share of its memory limit that the heap took after the last full garbage collection.</summary>
     public double HeapShare { get; init; }
+
+    /// <summary>Why the TLS files cannot be loaded as they are now; empty if they can.</summary>
+    public string TlsReloadFailure { get; init; } = "";
+
+    /// <inheritdoc cref="DescriptorReserve.UsedShare"/>
+    public double DescriptorShare { get; init; }
+
+    /// <inheritdoc cref="DescriptorReserve.HasRefused"/>
+    public bool HasRefusedConnections { get; init; }
+
+    /// <inheritdoc cref="DescriptorReserve.IsExhausted"/>
+    public bool IsOutOfDescriptors { get; init; }
+
+    /// <summary>The ports that do not speak ZeroMQ, for <c>doctor</c> to try.</summary>
+    public IReadOnlyList<AdvertisedPort> Ports { get; init; } = [];
 }

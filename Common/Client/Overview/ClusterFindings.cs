@@ -7,6 +7,9 @@ namespace Chorus.Common.Overview;
 /// <summary>Collects the findings of a cluster's servers, and adds what only a comparison shows.</summary>
 internal static class ClusterFindings
 {
+    // -trust-clock leaves a smaller lag alone.
+    private const long TrustedLagMsMin = 60_000;
+
     private const string RemoveCure = "Start it again. If it will not return, remove it: Client members remove";
 
     /// <summary>All findings but those that only <c>doctor</c> looks for, the most severe first.</summary>
@@ -104,12 +107,13 @@ internal static class ClusterFindings
         {
             return FindingCatalogue.NoLeader.Of(
                 "there is no leader",
-                "An election takes about a second. If this lasts, check the voters' logs and the network between them");
+                "An election takes about a second. If this lasts, check the voters' logs and the network between them. "
+                    + "If their addresses have changed, give each the new ones with -peer or -join");
         }
         return FindingCatalogue.NoMajority.Of(
             $"there is no leader, and {running} of {voters.Length} voters answer",
             $"Start voters until {majority} of {voters.Length} run: the members cannot be changed without a majority. "
-                + "If their data is lost for good, see Client force-recovery -h");
+                + "If their data is lost for good, see Client force-recovery -h; that can lose acknowledged writes");
     }
 
     private static IEnumerable<Finding> SilentServers(ClusterStatus status) =>
@@ -175,7 +179,7 @@ internal static class ClusterFindings
         yield return FindingCatalogue.StatesDiffer.Of(
             $"{one.Id} and {other.Id} applied index {index} and hold different states",
             "Keep the data directories of both, and report it. If a third member shows which one is wrong, "
-                + "replace that one: Client members replace NAME");
+                + "stop that one, move its directory away, run Client members replace NAME, and start it with -join");
     }
 
     // Each node reckons the log's time by itself, so until the log is right, differences say nothing about clocks.
@@ -190,7 +194,20 @@ internal static class ClusterFindings
             $"the time in the log is {ShardClocks.Lead(ms)} the clocks of its members",
             "Check their clocks first. If they are right, one was wrong earlier or a single voter was off for days, "
                 + $"and the log corrects itself in {ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted"
-                + (ms < 0 ? "; docs/operations.md says how to catch up at once with -trust-clock" : ""));
+                + (ms < -TrustedLagMsMin ? $", and timers with dates are late. {TrustAdvice(status)}" : ""));
+    }
+
+    // Only a leader of 0.8.0 or later counts the keys. An earlier one also lets messages expire.
+    private static string TrustAdvice(ClusterStatus status)
+    {
+        const string Advice = "To catch up at once, restart each voter once with -trust-clock. That deletes";
+        ServerDetails? details = status.Leader is { } leader
+            ? FindingCodec.DecodeDetails(leader.Status!.Details)
+            : null;
+        bool isOneRelease = status.Answered.DistinctBy(node => node.Status!.Version).Count() == 1;
+        return details is { HasKeysExpiringInLag: true } && isOneRelease
+            ? $"{Advice} {FindingText.Keys(details.KeysExpiringInLag)} whose time is then over, and no message"
+            : $"{Advice} the keys whose time is then over and, with servers before 0.8.0, even new messages";
     }
 
     // A replica counts stalls and losses only since its own start, so one that has just restarted must not hide them.

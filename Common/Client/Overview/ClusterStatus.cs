@@ -198,7 +198,8 @@ public sealed record ClusterStatus
             throw ChorusException.Failed(
                 "wrong_cluster", $"the servers belong to {clusters.Length} clusters: {string.Join("; ", clusters)}",
                 "List servers of one cluster only. A node that was started without -join has created a separate "
-                    + "cluster; Client status -only -servers ADDRESS shows one node");
+                    + "cluster, perhaps because its volume is missing. Client status -only -servers ADDRESS shows one "
+                    + "node");
         }
     }
 

@@ -6,6 +6,8 @@ namespace Chorus.Common.Overview;
 /// <summary>The rules for consumers, whose alerts have the same thresholds, and for their topics.</summary>
 internal static class ConsumerFindings
 {
+    private const string DeletionWarning = "Deleting a consumer gives up the messages that it has not finished";
+
     private static readonly TimeSpan StallMax = TimeSpan.FromMinutes(15);
     private static readonly TimeSpan JobAgeMax = TimeSpan.FromHours(1);
     private static readonly TimeSpan NewLetterAge = TimeSpan.FromDays(1);
@@ -45,7 +47,7 @@ internal static class ConsumerFindings
         string words = $"{consumer.Topic} {consumer.Consumer}";
         ConsumerProgress progress = consumer.Progress ?? new();
         foreach (ConsumerTrouble limit in progress.Limits)
-            yield return FindingCatalogue.ConsumerAtLimit.Of(limit.Text, limit.Cure);
+            yield return FindingCatalogue.ConsumerAtLimit.Of(limit.Text, $"{limit.Cure}. {DeletionWarning}");
         if (progress.Paused)
         {
             yield return FindingCatalogue.ConsumerPaused.Of(
@@ -73,7 +75,7 @@ internal static class ConsumerFindings
                 $"{name} is stalled: it has finished nothing{where} for {TextOf(stall)}, with a lag of "
                     + Plural.Grouped(consumer.Lag, "message"),
                 "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
-                    + $"{words} shows where it stands");
+                    + $"{words} shows where it stands. {DeletionWarning}");
         }
 
         TimeSpan age = consumer.Jobs?.AgeOfOldest(logTime) ?? TimeSpan.Zero;
@@ -82,7 +84,8 @@ internal static class ConsumerFindings
             yield return FindingCatalogue.OldJob.Of(
                 $"the oldest job of {name} is {TextOf(age)} old; the topic keeps all later messages, and "
                     + "refuses publishes when it is full",
-                $"Run its workers, or delete the consumer. Client consumer jobs {words} shows the retries");
+                $"Run its workers, or delete the consumer. Client consumer jobs {words} shows the retries. "
+                    + DeletionWarning);
         }
 
         TimeSpan letterAge = logTime - DateTimeOffset.FromUnixTimeMilliseconds(progress.DeadMicros / 1_000);

@@ -94,14 +94,14 @@ internal static class LoggerFindings
         {
             yield return FindingCatalogue.BucketDamaged.At(
                 id, $"{id} has {Plural.Grouped(Count(LoggerStatus.DamagedObjects), "damaged object")} in its bucket",
-                "Logger verify -deep names them. Put good copies back, or delete them");
+                "Logger verify -deep names them. Put good copies back; deleting them gives up what they held");
         }
         if (Count(LoggerStatus.MissingMessages) > 0)
         {
             yield return FindingCatalogue.MessagesLost.At(
                 id, $"{id} has lost messages ({following.Notice})",
-                "Start a Logger that has them, or put the bucket's objects back. To give them up, run Client topic "
-                    + "accept-loss TOPIC");
+                "Start a Logger that has them, or put the bucket's objects back. To give them up for good, run Client "
+                    + "topic accept-loss TOPIC");
         }
     }
 }

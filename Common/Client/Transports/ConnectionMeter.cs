@@ -33,6 +33,9 @@ internal sealed class ConnectionMeter(
     private readonly Dictionary<int, Line> _byDescriptor = [];
     private readonly List<Line> _lines = [];
 
+    // Those that use reserved descriptors, the oldest first.
+    private readonly List<Line> _reserved = [];
+
     // Of connections that are not known: those of a library or a system that does not tell.
     private readonly ConnectionTraffic _unknown = new();
     private bool _isTold;
@@ -77,6 +80,8 @@ internal sealed class ConnectionMeter(
         line = new Line(descriptor, cookie) { Place = _lines.Count };
         _byDescriptor.Add(descriptor, line);
         _lines.Add(line);
+        if (DescriptorReserve.Contains(descriptor))
+            _reserved.Add(line);
         return line;
     }
 
@@ -102,6 +107,11 @@ internal sealed class ConnectionMeter(
     /// <param name="isSettled">Whether every message that was whole at the look before has been taken.</param>
     internal void Look(long nowMs, bool isSettled)
     {
+        while (_reserved.Count > DescriptorReserve.PortShare)
+        {
+            DescriptorReserve.NoteRefusal();
+            End(_reserved[0], $"took one of the last file descriptors. {DescriptorReserve.Cure}");
+        }
         for (int i = Math.Min(_lines.Count, LinesPerLook); i > 0 && _lines.Count > 0; i--)
         {
             _next = (_next + 1) % _lines.Count;
@@ -195,6 +205,7 @@ internal sealed class ConnectionMeter(
         _waiting -= line.Waiting;
         _unfinished -= line.Unfinished;
         _byDescriptor.Remove(line.Descriptor);
+        _reserved.Remove(line);
         line.Traffic.IsEnded = true;
         Line last = _lines[^1];
         _lines[line.Place] = last;

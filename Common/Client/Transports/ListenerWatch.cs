@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using Chorus.Common.Replica;
+using Chorus.Common.Storage;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Messaging;
@@ -63,6 +64,7 @@ internal sealed class ListenerWatch : IDisposable
         _bytesBetweenLooks = limits.WaitingBytesInAllMax / 2;
         IConnectionGauge gauge = socket.Direct ?? (IConnectionGauge)new SystemGauge(endpoint.Port);
         _meter = new ConnectionMeter(gauge, limits, NoteCut);
+        socket.Direct?.IsScarce = DescriptorReserve.Contains;
     }
 
     /// <summary>Where the socket listens.</summary>

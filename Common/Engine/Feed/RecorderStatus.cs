@@ -17,7 +17,8 @@ internal sealed class RecorderStatus(
 
     /// <summary>The fix for <see cref="RemovedWhy"/>.</summary>
     public const string RemovedCure =
-        "Start it again with -join to rejoin: it resumes where it stopped. Or remove its folder";
+        "Start it again with -join to rejoin: it resumes where it stopped. Or remove its folder, which deletes the "
+            + "history that it has recorded";
 
     /// <summary>The fix for a gap in a record.</summary>
     public const string GapCure =
@@ -29,7 +30,8 @@ internal sealed class RecorderStatus(
         "It begins a new log with a snapshot as soon as its bucket has the current one";
 
     private const string ForeignCure =
-        "Start a replica of its own cluster. To record a restored or a new cluster, start it with another -logfolder";
+        "Start a replica of its own cluster; one may have started without its volume. To record a restored or a new "
+            + "cluster, start it with another -logfolder, and keep this one, which may be the last copy";
 
     private const string IsolatedCure =
         "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "

@@ -123,6 +123,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>What the previous process has stored with its hard state; null: nothing.</summary>
     internal RunRecord? PreviousRun => _hardState.PreviousRun;
 
+    /// <summary>See <see cref="LagSkip"/>; 0 if none is known.</summary>
+    internal long LagSkippedAtMicros => _hardState.LagSkippedAtMicros;
+
     /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
     internal SegmentCheck Skipped { get; }
 
@@ -246,6 +249,15 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>Sets what hard states store for the next process from now on.</summary>
     internal void NoteRun(RunRecord run) => _hardState.NoteRun(run);
 
+    /// <summary>Stores a <see cref="LagSkip"/> if it is new; durable before anything queued later.</summary>
+    internal void NoteLagSkip(long atMicros)
+    {
+        if (atMicros <= LagSkippedAtMicros)
+            return;
+        _hardState.LagSkippedAtMicros = atMicros;
+        SaveHardStateAgain();
+    }
+
     /// <summary>Drops entries from an index on, in memory at once, on disk in order.</summary>
     public void Truncate(LogIndex from)
     {
@@ -315,10 +327,13 @@ public sealed class RecordLog : ILogSizes, IDisposable
                     + "an older copy. Keep this data directory: it may hold the only copy of acknowledged writes. Then "
                     + "replace the node and start it with an empty one.");
             isFirst = false;
+            RecordHeader header = RecordCodec.Header(record);
+            if (header.Kind == RecordKind.NoOp)
+                NoteLagSkip(LagSkip.ReadPayload(record[RecordHeader.SizeBytes..]));
             TailChunk chunk = _tail.Allocate(record.Length);
             int start = chunk.Used;
             record.CopyTo(chunk.Bytes.AsSpan(start));
-            Added(chunk, start, RecordCodec.Header(record));
+            Added(chunk, start, header);
             records = records[record.Length..];
         }
     }
@@ -500,7 +515,10 @@ public sealed class RecordLog : ILogSizes, IDisposable
                 ? _extent.Segments
                 : PlacesUpTo(limit.Index.Value);
         _extentVersion = _catalog.Version;
-        _extent = new LogExtent(_catalog.ClusterId, FirstIndex, limit, places);
+        _extent = new LogExtent(_catalog.ClusterId, FirstIndex, limit, places)
+        {
+            LagSkippedAtMicros = LagSkippedAtMicros,
+        };
         return _extent;
     }
 

@@ -7,18 +7,21 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>The machine's clocks.</summary>
 /// <remarks>
-/// Leases need a monotonic clock that goes on while the machine sleeps. On Linux that is CLOCK_BOOTTIME. Elsewhere it
-/// is what <see cref="Stopwatch"/> reads: on Windows it goes on, on macOS it stands still.
+/// Leases need a monotonic clock that goes on while the machine sleeps. On Linux that is CLOCK_BOOTTIME, on macOS
+/// CLOCK_MONOTONIC_RAW, and on Windows what <see cref="Stopwatch"/> reads.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed partial class SystemClock : IClock
 {
     private const long TicksPerMicrosecond = 10;
-    private const int BootTime = 7;
+    private const int BootTimeLinux = 7;
+    private const int MonotonicRawMac = 4;
+
+    private static readonly int BootTime = OperatingSystem.IsMacOS() ? MonotonicRawMac : BootTimeLinux;
 
     // A 32-bit C library has other lengths in the structure, or two of them.
-    private static readonly bool HasBootTime =
-        OperatingSystem.IsLinux() && Environment.Is64BitProcess && GetTime(BootTime, out _) == 0;
+    private static readonly bool HasBootTime = (OperatingSystem.IsLinux() || OperatingSystem.IsMacOS())
+        && Environment.Is64BitProcess && GetTime(BootTime, out _) == 0;
 
     /// <inheritdoc/>
     public long MonotonicMicros

@@ -33,6 +33,8 @@ internal static partial class LibC
     private const int StatusBytes = 256;
     private const int OpenFilesLimitLinux = 7;
     private const int OpenFilesLimitMac = 8;
+    private const int GetDescriptorFlags = 1;
+    private const long OverlayType = 0x794c_7630;
 
     /// <summary>How many files this process may have open.</summary>
     public static ulong OpenFilesMax
@@ -93,6 +95,9 @@ internal static partial class LibC
         if (!OperatingSystem.IsLinux() || !Environment.Is64BitProcess)
             return false;
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Write, path);
+        // There the call succeeds and starts nothing, because the pages belong to the file in the layer below.
+        if (IsOnOverlay(file))
+            return false;
         // It must not wait for the writes: that would take their errors away from the next sync.
         if (Uninterrupted(() => SyncRange(file, 0, 0, StartWrite)) == 0)
             return true;
@@ -100,6 +105,9 @@ internal static partial class LibC
             ? false
             : throw Failure("sync_file_range", path, Marshal.GetLastPInvokeError());
     }
+
+    /// <summary>Whether a number is that of an open file or socket. Not on Windows.</summary>
+    public static bool IsOpen(int descriptor) => Control(descriptor, GetDescriptorFlags) >= 0;
 
     /// <summary>Makes names in a directory durable.</summary>
     /// <returns>False where the file system does that for no directory: it syncs files only.</returns>
@@ -307,6 +315,19 @@ internal static partial class LibC
     // Answers with the error number.
     [LibraryImport("libc", EntryPoint = "posix_fallocate")]
     private static partial int Reserve(SafeFileHandle file, long offset, long length);
+
+    // The type is the first field of struct statfs.
+    private static bool IsOnOverlay(SafeFileHandle file)
+    {
+        Span<long> status = stackalloc long[StatusBytes / sizeof(long)];
+        return FileSystemStatus(file, status) == 0 && status[0] == OverlayType;
+    }
+
+    [LibraryImport("libc", EntryPoint = "fstatfs")]
+    private static partial int FileSystemStatus(SafeFileHandle file, Span<long> status);
+
+    [LibraryImport("libc", EntryPoint = "fcntl")]
+    private static partial int Control(int descriptor, int command);
 
     [LibraryImport("libc", EntryPoint = "fdatasync", SetLastError = true)]
     private static partial int DataSync(SafeFileHandle file);

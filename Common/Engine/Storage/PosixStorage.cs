@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Chorus.Common.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Common.Log;
@@ -221,6 +222,7 @@ public sealed class PosixStorage : IStorage
             }
             catch (IOException error) when (IsOutOfDescriptors(error))
             {
+                DescriptorReserve.NoteExhaustion();
                 if (!IoRetry.TryRest(error))
                     throw;
             }

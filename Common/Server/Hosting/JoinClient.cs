@@ -79,21 +79,39 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     }
 
     /// <summary>
-    /// Shows a node that has data already to the cluster that it is told to join, once: a cluster that it does not
-    /// belong to refuses it, one that has removed it takes it in again, one that knows it under another address notes
-    /// the new one. No answer is no obstacle: the cluster may be down as a whole, and this node be what it waits for.
+    /// Shows a node that has data already to the cluster that it is told to join, once: a cluster that has removed it
+    /// takes it in again, and one that knows it under another address notes the new one. No answer is no obstacle: the
+    /// cluster may be down as a whole, and this node be what it waits for.
     /// </summary>
+    /// <remarks>
+    /// Another cluster refuses it. That may be a member which has lost its volume and founded an empty cluster, so the
+    /// node goes on with the other voters of its own. Only a single voter stops, and so does its Logger.
+    /// </remarks>
+    /// <param name="target">Join socket of any member.</param>
+    /// <param name="request">The node as it wants to be named.</param>
+    /// <param name="members">Its cluster as it last knew it; empty if that is lost.</param>
     /// <exception cref="ChorusException">The cluster refuses.</exception>
     /// <returns>The cluster's welcome; null when there was none.</returns>
-    public JoinReply? Confirm(Endpoint target, JoinRequest request)
+    public JoinReply? Confirm(Endpoint target, JoinRequest request, IReadOnlyList<Raft.Member> members)
     {
         JoinReply? reply = Ask(target, request.ToByteArray(), ConfirmTimeoutMs, out string trouble);
+        if (reply is not null && ReleasedTexts.SaysOtherCluster(reply))
+        {
+            // Servers before 0.8.0 advise the holder of the data to begin without it.
+            reply.Cure = JoinRequestHandler.OtherClusterCure(request.Member);
+            Raft.Member[] voters = [.. members.Where(member => member.Kind == Raft.MemberKind.Voter)];
+            bool isLogger = request.Member.Kind == Member.Types.Kind.Observer;
+            if (voters is [{ } only] && (isLogger || only.Id.Value == request.Member.Id))
+                ThrowIfRefused(target, reply);
+            logger.JoinReachesOtherCluster(target.ToString(), reply.Cure);
+            return null;
+        }
         bool isNonVoter = request.ProtocolVersion == JoinRequestHandler.NonVoterVersion;
         if (isNonVoter && reply is { Code: Code.BadRequest })
         {
             // The leader may be of 0.3.0. It can note new addresses, but must not admit the node as a future voter.
             const uint Version = JoinRequestHandler.ProtocolVersion;
-            return Confirm(target, new JoinRequest(request) { ProtocolVersion = Version, Moved = true });
+            return Confirm(target, new JoinRequest(request) { ProtocolVersion = Version, Moved = true }, members);
         }
         ThrowIfRefused(target, reply);
         if (isNonVoter && reply?.Members.Any(member => member.Id == request.Member.Id && !member.Held) == true)

@@ -71,6 +71,10 @@ internal static partial class LogMessages
         "starting from local data; {Target} did not confirm the membership: {Why}")]
     public static partial void JoinUnconfirmed(this ILogger logger, string target, string why);
 
+    [LoggerMessage(9606, LogLevel.Warning,
+        "-join {Target} leads to another cluster, so this node goes on with the members that it knows. {Cure}")]
+    public static partial void JoinReachesOtherCluster(this ILogger logger, string target, string cure);
+
     [LoggerMessage(119, LogLevel.Warning,
         "-nonvoter applies when a node joins, and {Id} has joined with a vote. Client members demote takes it away")]
     public static partial void NonVoterVotes(this ILogger logger, string id);

@@ -185,7 +185,10 @@ public sealed class ReplicaHost(
         // A directory that has lost its votes cannot start. Its request would cancel the member's replacement.
         if (directory is not null && bootstrap is null && !isNew && options.JoinEndpoint is { } target
             && storage.Exists(HardStateFile.Name) && HardStateFile.TryRead(storage, out _))
-            Know(new JoinClient(context, _logger).Confirm(At(target), RequestFor(node.Incarnation, node.ClusterId)));
+        {
+            JoinRequest request = RequestFor(node.Incarnation, node.ClusterId);
+            Know(new JoinClient(context, _logger).Confirm(At(target), request, MembersFile.Load(storage)));
+        }
         _node = node;
         return RunLoop(node, bootstrap, directory, storage, sockets, wakeup, stop);
     }
@@ -326,6 +329,9 @@ public sealed class ReplicaHost(
         _hasStarted = true;
         new IoRetry(() => !stop.IsCancellationRequested).Enter();
         MemoryTrimmer? trimmer = _inUse?.Find<IStateSize>() is { } size ? new(size, MemoryTrimmer.Collect) : null;
+        using MemberSearch? search = options.JoinEndpoint is { } join
+            ? new MemberSearch(sockets.Context, join, RequestFor(_node!.Incarnation, _node.ClusterId))
+            : null;
         RunWhile(GoesOn, replica, wakeup, poller);
         TakeLastSnapshot(replica, wakeup, poller);
         if (replica.Installed is null && replica.Node.Role == Role.Leader)
@@ -335,6 +341,7 @@ public sealed class ReplicaHost(
         {
             members.Update(replica.Node, _clock.MonotonicMicros);
             sockets.Fetch.LookAfter();
+            search?.Work(isLost: replica.Node.Leader.IsNone, _clock.MonotonicMicros);
             trimmer?.Work(_clock.MonotonicMicros);
             TakeLostFiles(replica);
             ShardTable? shards = stop.IsCancellationRequested ? null : replica.Store.Shards;
@@ -420,6 +427,7 @@ public sealed class ReplicaHost(
         JoinAddress = options.JoinListenEndpoint is not { } join ? ""
             : join.At(join.IsWildcard ? options.AdvertisedPeerEndpoint.Host : options.AdvertisedHost).ToString(),
         Bootstrap = bootstrap,
+        GivenPeers = options.Peers.ToDictionary(peer => peer.Id, peer => peer.Address.ToString()),
         IsRestored = options.Restored && !_hasStarted,
         TrustsClock = options.TrustClock && !_hasStarted,
         Raft = options.Raft,
@@ -606,8 +614,8 @@ public sealed class ReplicaHost(
             ExitCodes.Corruption, "log_begins_late",
             $"the log in {options.DataDirectory} begins at index {log.FirstIndex}: earlier entries are missing, and "
                 + "the state cannot be rebuilt without them",
-            "Remove this node from the cluster, move the directory away, and join again with an empty one; or restore "
-                + "the missing snapshots or segment files from a copy");
+            "Restore the missing snapshots or segment files from a copy. Or, if a majority of the other voters has the "
+                + "data, remove this node from the cluster, move the directory away, and join again with an empty one");
     }
 
     private void CheckStateBase(Identity node)
@@ -617,7 +625,7 @@ public sealed class ReplicaHost(
         throw ChorusException.Usage(
             $"the data in {options.DataDirectory} started from '{node.StateBase}', not from '{options.StateBase}'",
             "Use the same program, and the same -preload or -slots and -slotsize, as at the first start; or use "
-                + "another -data");
+                + "another -data, which begins without this data");
     }
 
     private void Announce()

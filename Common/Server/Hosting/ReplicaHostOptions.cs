@@ -79,8 +79,9 @@ public sealed record ReplicaHostOptions
     public bool Restored { get; init; }
 
     /// <summary>
-    /// Lets the time of the log jump to the voters' clocks when this node leads, however far behind it is. Whatever has
-    /// expired by those clocks is then deleted. Set it for one start. Default false.
+    /// Lets the time of the log jump to the voters' clocks when this node leads, however far behind it is. Keys that
+    /// have expired by those clocks are then deleted. The age of stored messages counts from the jump. Set it for one
+    /// start. Default false.
     /// </summary>
     public bool TrustClock { get; init; }
 

@@ -37,7 +37,8 @@ internal sealed class OpenedObserver : IDisposable
     {
         State = "repairing",
         Why = "its log is damaged, and it is fetching the missing part from other members",
-        Cure = "Its server log names the file. If no member keeps that part, start it with another -logfolder",
+        Cure = "Its server log names the file. If no member keeps that part, start it with another -logfolder, "
+            + "and keep this one: the new one lacks its history",
     };
 
     private readonly DiskThread _disk;
@@ -88,7 +89,7 @@ internal sealed class OpenedObserver : IDisposable
         {
             var target = new Endpoint(join.Host, join.Port);
             welcome = hasRecord
-                ? client.Confirm(target, request)
+                ? client.Confirm(target, request, MembersFile.Load(directory.Storage))
                 : client.Join(target, request, stop, TimeSpan.MaxValue);
             if (welcome is null && !hasRecord)
                 return null;

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using Chorus.Common.Chaos;
 using Chorus.Common.Feed;
+using Chorus.Common.Health;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
@@ -9,6 +10,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 using Member = Chorus.Raft.Member;
 
@@ -300,9 +302,10 @@ internal sealed class RecordedCluster : IDisposable
         if (description.Following is not { } following || _following.Newest is not { } report)
             return;
         following.Version = ProgramVersion.Text;
+        ProcessFacts process = _host.DescribeProcess?.Invoke() ?? new();
+        following.Details = new ServerDetails { Ports = { process.Ports } }.ToByteString();
         following.Findings = LoggerFindings.Encode(
-            description, report, _host.DescribeProcess?.Invoke() ?? new(), _topics?.Disks.Oldest,
-            _shortage is { HasDeleted: true });
+            description, report, process, _topics?.Disks.Oldest, _shortage is { HasDeleted: true });
     }
 
     private NodeDirectory OpenDirectory()
@@ -432,8 +435,8 @@ internal sealed class RecordedCluster : IDisposable
         bool isLost = _following.Newest is { State: "searching" or "stalled" or "gap" or "ahead of sources" };
         if (_search.Work(isLost, _clock.MonotonicMicros) is not { } members)
             return;
-        _announced = members;
-        _recorder!.Announce(members);
+        _announced = [.. members.Select(OpenedObserver.ToMember)];
+        _recorder!.Announce(_announced);
     }
 
     private void StoreMembers()

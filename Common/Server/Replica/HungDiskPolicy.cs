@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Storage;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -68,10 +69,18 @@ internal sealed partial class HungDiskPolicy(ReplicaContext replica, LeadershipT
         PendingFileCall? oldest = replica.Ports.Disks?.Oldest;
         PendingFileCall? hung = oldest?.Micros >= LimitMicros ? oldest : null;
         if (hung is { } call && Hung is null)
-            DiskHangs(replica.Logger, call, call.Micros / 1_000);
+            Report(call);
         else if (hung is null && Hung is not null)
             DiskResponds(replica.Logger);
         Hung = hung;
+    }
+
+    private void Report(PendingFileCall call)
+    {
+        if (DescriptorReserve.IsExhausted)
+            LacksDescriptors(replica.Logger, call, DescriptorReserve.Cure);
+        else
+            DiskHangs(replica.Logger, call, call.Micros / 1_000);
     }
 
     private void HandOver(long nowMicros)
@@ -98,6 +107,9 @@ internal sealed partial class HungDiskPolicy(ReplicaContext replica, LeadershipT
         "its disk does not respond: {Call} has not returned for {Ms} ms. It leaves the leadership to other voters "
         + "while that lasts. Check the disk and the kernel's log")]
     private static partial void DiskHangs(ILogger logger, PendingFileCall call, long ms);
+
+    [LoggerMessage(9608, LogLevel.Warning, "{Call} waits, because the process has no file descriptor left. {Cure}")]
+    private static partial void LacksDescriptors(ILogger logger, PendingFileCall call, string cure);
 
     [LoggerMessage(691, LogLevel.Information, "its disk responds again")]
     private static partial void DiskResponds(ILogger logger);

@@ -99,8 +99,18 @@ internal static partial class LogMessages
     [LoggerMessage(7000, LogLevel.Warning,
         "the time in the log is {Days} days behind the clocks, and catches up only by 15 s a minute, so that nothing "
             + "is deleted at once. If the clocks are wrong, correct them. If they are right, you can restart each "
-            + "voter once with -trust-clock: all that is stored then ages by those days, and may expire")]
+            + "voter once with -trust-clock: that deletes the keys that expire within those days, which Client doctor "
+            + "counts, and no message")]
     public static partial void LogTimeLags(this ILogger logger, NodeId node, long days);
+
+    [LoggerMessage(9600, LogLevel.Warning,
+        "the clocks of a majority have stepped ahead by {Minutes} min, as after a pause of their machines. The time in "
+            + "the log follows them, and what was due meanwhile expires")]
+    public static partial void PauseSkipped(this ILogger logger, NodeId node, long minutes);
+
+    [LoggerMessage(9601, LogLevel.Warning,
+        "the time in the log jumps by {Minutes} min to the voters' clocks. The age of stored messages counts from now")]
+    public static partial void LagSkipped(this ILogger logger, NodeId node, long minutes);
 
     [LoggerMessage(21, LogLevel.Information, "its clock and the time in the log agree again")]
     public static partial void ClockAgrees(this ILogger logger, NodeId node);

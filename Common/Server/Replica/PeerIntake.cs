@@ -31,6 +31,9 @@ internal sealed class PeerIntake(
     /// <summary>Takes the wall clocks that messages carry.</summary>
     public VoterClocks? Clocks { get; init; }
 
+    /// <summary>Is told of the calls from other clusters.</summary>
+    public ForeignCallers? ForeignCallers { get; init; }
+
     /// <summary>Decodes a message; false when it is dropped.</summary>
     /// <param name="frame">As it came.</param>
     /// <param name="node">Says whom this node leads and follows.</param>
@@ -48,6 +51,8 @@ internal sealed class PeerIntake(
         if (envelope.ClusterId != options.ClusterId && !isNew)
         {
             counters.PeerFramesForeign++;
+            if (envelope.ClusterId != Guid.Empty)
+                ForeignCallers?.Note(envelope.From.Value, envelope.PeerAddress);
             Say(ref _saidForeign,
                 $"{envelope.From} belongs to cluster {envelope.ClusterId}, this node to {options.ClusterId}: "
                 + "correct the address by which it reaches this node");

@@ -131,9 +131,11 @@ internal sealed class PeerLink
     }
 
     /// <summary>Sends a join or a request on to the leader, or its reply back.</summary>
-    public void SendForwarded(NodeId to, PeerMessageType type, ulong correlation, ReadOnlySpan<byte> body)
+    /// <remarks>If the receiver is the leader, it may have replaced the member that the configuration names.</remarks>
+    public void SendForwarded(
+        NodeId to, PeerMessageType type, ulong correlation, ReadOnlySpan<byte> body, bool isLeader = false)
     {
-        string address = PeerAddressOf(to);
+        string address = (isLeader ? Returns.OfLeader(to) : null) ?? PeerAddressOf(to);
         if (address.Length == 0)
             return;
         int length = PeerCodec.EncodeForwarded(EnvelopeTo(to), type, correlation, _header);
@@ -281,6 +283,11 @@ internal sealed class PeerLink
         }
         int length = PeerCodec.Encode(EnvelopeTo(message.To), message, _header);
         _transport.Send(address, _header.AsSpan(0, length), records);
+        // If a majority has moved, no leader can correct the configuration. A pre-vote binds nobody, so it may also go
+        // to the address in -peer. The receiver learns this node's address from it, and responds from its own.
+        if (message is PreVoteRequest && _options.GivenPeers?.GetValueOrDefault(message.To) is { } given
+            && given != address)
+            _transport.Send(given, _header.AsSpan(0, length), records);
     }
 
     // Before the first hard state of this process is durable nothing tells it from the one before.

@@ -73,6 +73,7 @@ internal sealed class ProgressWatch(ReplicaContext replica)
             IsUnheard = _unheardReports is { } reports
                 && reports.LastMicros - reports.FirstMicros >= UnheardConfirmationMicros,
             DiskRefusalMicros = now - (_diskRefusedSinceMicros ?? now),
+            ForeignCallers = replica.ForeignCallers.Recent,
             RefusesAtQuota = _lastQuotaRefusal is not null,
             Members = _members.ToDictionary(
                 member => member.Key.Value,

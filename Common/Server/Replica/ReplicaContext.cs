@@ -17,6 +17,9 @@ internal sealed record ReplicaContext(
     /// <summary>What is replicated.</summary>
     public IStateMachine Machine => Applier.State.Machine;
 
+    /// <summary>The nodes of other clusters that have called this one.</summary>
+    public ForeignCallers ForeignCallers { get; } = new(Ports.Clock, Logger);
+
     /// <summary>Starts the core from a log that was just recovered.</summary>
     public static ReplicaContext Open(
         ReplicaOptions options, RecordLog log, IStateMachine machine, ReplicaPorts ports, ILogger logger)
@@ -33,6 +36,7 @@ internal sealed record ReplicaContext(
             NearEntries = 2 * options.CatchUpLagEntries,
         };
         var node = new RaftNode(options.Id, options.Incarnation, recovered, raft, log, options.Seed);
+        time.InFlightMicros = () => node.ElectionTimeoutTicks * options.TickMicros;
         var link = new PeerLink(ports.Peers, options, log) { Clock = clock };
         link.HardStateQueued(hardStates);
 
@@ -57,6 +61,7 @@ internal sealed record ReplicaContext(
         node.HoldsCampaignsAt = voters.DiskHangs;
         var survey = new MemberSurvey(options, node, state, forwarding, clock, logger)
         {
+            Log = log,
             Resources = voters,
             Learners = size is null ? null : new LearnerQuotas(node, applier, size, voters, logger),
         };

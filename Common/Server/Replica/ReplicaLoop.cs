@@ -40,6 +40,7 @@ internal sealed class ReplicaLoop
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
     private readonly RunKeeper _run;
+    private readonly JumpRecords _jumps;
     private readonly PeerLiveness _liveness;
     private readonly LeaderConnection _leaderConnection;
     private readonly MembershipChangeHandler _membership;
@@ -75,10 +76,12 @@ internal sealed class ReplicaLoop
         Processes = new ProcessGate(_log.DurableStarts?.Heard ?? []);
         _starts = new StartKeeper(_log, _link, Processes);
         _run = new RunKeeper(context);
+        _jumps = new JumpRecords(context);
         _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
         _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger)
         {
             Clocks = _time.Voters,
+            ForeignCallers = context.ForeignCallers,
         };
         _liveness = new PeerLiveness(_clock);
         _leaderConnection = new LeaderConnection(_node);
@@ -97,7 +100,10 @@ internal sealed class ReplicaLoop
         _operators = new OperatorRequestHandler(
             _node, _membership, _leadershipTransfers, context.Forwarding, context.Survey, _link, _ports.Faults);
         _joins = new JoinRequestHandler(
-            _options, _node, _ports.Joins, context.Forwarding, _membership, _link, new AccessLog(_logger, _clock));
+            _options, _node, _ports.Joins, context.Forwarding, _membership, _link, new AccessLog(_logger, _clock))
+        {
+            ForeignCallers = context.ForeignCallers,
+        };
         _addresses = new AddressUpdater(_options, _node, _membership, context.Forwarding, _link, _logger);
 
         (_quota, _disks) = LimitWrites();
@@ -210,6 +216,7 @@ internal sealed class ReplicaLoop
     {
         bool worked = _joins.Receive();
         CarryInTime();
+        _jumps.Work();
         _context.Filter.Work();
         _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;
@@ -220,7 +227,9 @@ internal sealed class ReplicaLoop
         _telemetry.Appended(begin, before, _log.LastIndex, isLeader: true);
         _context.Outcomes.Work(_applier.AppliedTerm);
         _due.Work();
-        _extension.Propose();
+        // Timers publish messages, which a jump would age like those of clients.
+        if (_node.Role != Role.Leader || !_time.HoldsWrites)
+            _extension.Propose();
         _disks?.Work(_responder.NowMicros);
         _requests.Operate();
         _operators.Work();

@@ -49,6 +49,9 @@ public sealed record ReplicaOptions
     /// </summary>
     public IReadOnlyList<string> KnownSources { get; init; } = [];
 
+    /// <summary>The addresses in <c>-peer</c>, which may be newer than those in the configuration.</summary>
+    internal IReadOnlyDictionary<NodeId, string>? GivenPeers { get; init; }
+
     /// <summary>Whether the data directory was restored from an older copy (<see cref="Rejoin"/>).</summary>
     internal bool IsRestored { get; init; }
 

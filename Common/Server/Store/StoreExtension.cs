@@ -22,6 +22,8 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly JobErrorQuota? _jobErrors;
     private readonly ClientWatchers? _watchers;
     private readonly KafkaSessions? _kafkaSessions;
+    private readonly LagExpiries? _lagExpiries;
+    private readonly TopicMachine? _topicMachine;
 
     /// <summary>Starts the services.</summary>
     /// <param name="replica">No record has been applied yet.</param>
@@ -41,7 +43,10 @@ internal sealed class StoreExtension : IReplicaExtension
                 Groups = () => Shards?.Layout.Groups,
             };
         }
-        if (replica.Machine.Find<TopicMachine>()?.State is not { } topics)
+        if (replica.Machine.Find<KeyMachine>() is { } keys)
+            _lagExpiries = new LagExpiries(replica, keys);
+        _topicMachine = replica.Machine.Find<TopicMachine>();
+        if (_topicMachine?.State is not { } topics)
             return;
         if (topicPort is null)
         {
@@ -147,6 +152,8 @@ internal sealed class StoreExtension : IReplicaExtension
         _topicAdmission?.BeginDue(applied);
         _kafkaSessions?.BeginDue();
         Topics?.BeginDue();
+        _lagExpiries?.BeginDue();
+        _topicMachine?.LagSkippedAtMicros = _replica.Log.LagSkippedAtMicros;
     }
 
     public bool IsOutdated(byte[] due) => new StoreCommand(due) is { Part: StorePart.KafkaGroups } command
@@ -172,5 +179,6 @@ internal sealed class StoreExtension : IReplicaExtension
         _shardStatus.AddTo(status);
         status.EnabledCommandVersion = _versions?.Enabled ?? 0;
         Topics?.AddTo(status);
+        _lagExpiries?.AddTo(status);
     }
 }

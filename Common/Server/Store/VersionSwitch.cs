@@ -42,6 +42,14 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
             return true;
         if (KvCommandView.OperationOf(command) == KvCommand.Types.Operation.EnableVersion)
         {
+            if (FindOutdatedLogger(version) is { } logger)
+            {
+                return Refuse(
+                    target, Code.Refused,
+                    $"the Logger {logger.Id} supports command versions up to {VersionOf(logger)}, and would refuse "
+                        + "the snapshots",
+                    $"Upgrade {logger.Id} first, or remove it from the cluster");
+            }
             // A member that is down may come back with the older program, and could then never catch up.
             Code code = replica.Survey.Check(version, out string message, out string cure, needsAllAnswers: true);
             return code == Code.Ok || Refuse(target, code, message, cure);
@@ -59,6 +67,13 @@ internal sealed class VersionSwitch(ReplicaContext replica, TopicState state)
             target, Code.Refused, $"this needs command version {version}, which is not switched on in this cluster",
             $"Upgrade all servers, backup jobs and change readers, and then run: Client command-version {version}");
     }
+
+    /// <summary>A Logger that keeps an operator from switching a version on; null if there is none.</summary>
+    /// <remarks>Released scripts switch the versions up to 7 on beside older Loggers, so that stays possible.</remarks>
+    public Member? FindOutdatedLogger(byte version) => version <= CommandVersions.SingleSwitch
+        ? null
+        : replica.Node.Configuration.All.FirstOrDefault(
+            member => member.Kind == MemberKind.Observer && VersionOf(member) < version);
 
     /// <summary>Once a round of the loop.</summary>
     /// <returns>Whether it has appended a command.</returns>

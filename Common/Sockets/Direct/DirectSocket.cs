@@ -47,6 +47,9 @@ internal sealed class DirectSocket : ISocketDriver, IConnectionGauge
     /// <summary>Guards all that belongs to the socket.</summary>
     internal object Gate { get; } = new();
 
+    /// <summary>Whether a descriptor is one of the last of the process. Connections are then accepted slowly.</summary>
+    internal Func<nint, bool>? IsScarce { get; set; }
+
     /// <summary>Its options.</summary>
     internal SocketSettings Settings { get; } = new();
 

@@ -12,9 +12,13 @@ internal sealed class Listener(DirectSocket socket, string address, int descript
     // Where no more files can be opened, asking again at once would only fail again.
     private const int PauseMs = 100;
 
+    // The owner closes connections that take scarce descriptors, and needs time to keep up with a flood of them.
+    private const int ScarcePerPauseMax = 8;
+
     private const int ConnectionGone = 103;
 
     private uint _awaited;
+    private int _scarce;
 
     internal string Address => address;
 
@@ -29,7 +33,7 @@ internal sealed class Listener(DirectSocket socket, string address, int descript
             {
                 int accepted = LinuxSockets.Accept(descriptor);
                 if (accepted >= 0)
-                    socket.Accept(address, accepted);
+                    Take(accepted);
                 else if (LinuxSockets.IsNothing(accepted))
                     return;
                 else if (accepted != -ConnectionGone)
@@ -61,9 +65,22 @@ internal sealed class Listener(DirectSocket socket, string address, int descript
         to.Watch(descriptor, this, 0, _awaited);
     }
 
+    private void Take(int accepted)
+    {
+        socket.Accept(address, accepted);
+        if (socket.IsScarce?.Invoke(accepted) == true && ++_scarce == ScarcePerPauseMax)
+            Pause();
+    }
+
     private void Pause(int error)
     {
         socket.Tell(SocketEventKind.AcceptFailed, error);
+        Pause();
+    }
+
+    private void Pause()
+    {
+        _scarce = 0;
         Await(0);
         ResumeAtMs = Environment.TickCount64 + PauseMs;
         socket.TendAt(ResumeAtMs);

@@ -238,6 +238,36 @@ public sealed class BucketRunTests
     }
 
     [Theory]
+    [InlineData(1, false, false)]
+    [InlineData(3, true, false)]
+    [InlineData(5, true, true)]
+    public void Retention_counts_from_a_jump_over_a_lag(int daysLater, bool losesLog, bool losesMessages)
+    {
+        const long Day = TimeSpan.MicrosecondsPerDay;
+        var run = new BucketRun(seed: 1)
+        {
+            Options = new() { EveryMicros = 100_000, CallsMax = 1, BaseMicros = 2_000_000 },
+        };
+        run.RunCalmly(seconds: 20);
+        var stored = new StoredMessages(run.Bucket.Copy(), ModelCluster.Id);
+        var before = new FolderListing(stored.Folder);
+        long jumpMicros = run.UnixMicros + (9 * Day);
+        var pruner = new Pruner(stored, run.Options with { KeepMicros = 2 * Day, HistoryMicros = 4 * Day }, run)
+        {
+            LagSkippedAtMicros = jumpMicros,
+        };
+        int logObjects = before.Log.Count;
+
+        pruner.Plan(before, jumpMicros + (daysLater * Day), noticeMicros: 0, isFull: true);
+        while (pruner.Work())
+        {
+        }
+
+        Assert.Equal(losesLog, new FolderListing(stored.Folder).Log.Count < logObjects);
+        Assert.Equal(losesMessages, before.Extents.Any(pruner.IsExpired));
+    }
+
+    [Theory]
     [InlineData("log/")]
     [InlineData("topics/")]
     [InlineData("catalog/")]

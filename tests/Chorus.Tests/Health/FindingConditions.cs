@@ -33,6 +33,14 @@ internal static class FindingConditions
             scene.AddConsumer(new() { Limits = { new ConsumerTrouble { Text = "it is full", Cure = "Run it" } } }),
         ["certificate_invalid"] = scene => scene.LoggerProcess =
             new() { TlsProblem = "it has expired", TlsCure = "Replace it", IsTlsInvalid = true },
+        ["other_cluster_calls"] = scene => scene.FollowerFacts = new() { ForeignCallers = ["x at x:1"] },
+        ["connections_refused"] = scene => scene.LoggerProcess = new() { HasRefusedConnections = true },
+        ["certificate_not_reloaded"] = scene => scene.LoggerProcess = new() { TlsReloadFailure = "it is empty" },
+        ["descriptors_low"] = scene => scene.FollowerFacts = new() { Process = new() { DescriptorShare = 0.8 } },
+        ["hard_links_refused"] = scene =>
+            scene.Follower.Topics = new TopicSummary { LinkRefused = true }.ToByteString(),
+        ["logger_outdated"] = scene => scene.Replicas.Values.ToList().ForEach(one => one.Version = "0.8.0"),
+        ["port_unusable"] = scene => scene.Leader.KafkaAddress = scene.Follower.KafkaAddress = "balancer:9092",
         ["voter_down"] = scene => scene.Replicas.Remove("c"),
         ["learner_down"] = scene => scene.Replicas.Remove("d"),
         ["disk_full"] = scene => scene.Follower.DiskFull = true,

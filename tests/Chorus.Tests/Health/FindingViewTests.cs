@@ -19,6 +19,7 @@ public sealed class FindingViewTests : IDisposable
     private static readonly string[] OnlyOfNewServers =
     [
         "certificate_invalid", "not_heard_by_leader", "replica_starting", "memory_low", "disk_slow",
+        "other_cluster_calls", "connections_refused", "certificate_not_reloaded", "descriptors_low",
     ];
 
     // These depend on the flags or on the keyring of Client, and have tests of their own below.
@@ -101,6 +102,18 @@ public sealed class FindingViewTests : IDisposable
         Assert.Equal(4, Run("status", "-check"));
         Assert.Contains("the disk of log does not respond: it waits for topics/7", _scene.Program.Error);
         Assert.Equal([ReadyChecks.Logger], _scene.FailingChecks());
+    }
+
+    [Fact]
+    public void A_lack_of_descriptors_is_not_blamed_on_the_disk()
+    {
+        _scene.Leader.DiskHangs = true;
+        _scene.LeaderFacts = new() { Process = new() { IsOutOfDescriptors = true } };
+        _scene.Start();
+
+        Assert.Equal(4, Run("doctor"));
+        Assert.Contains("no file descriptor left", _scene.Program.Out);
+        Assert.DoesNotContain("the disk of", _scene.Program.Out);
     }
 
     [Fact]

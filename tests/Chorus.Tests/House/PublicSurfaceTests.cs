@@ -11,6 +11,13 @@ public sealed class PublicSurfaceTests
         ["Protocol", "Sockets", "Client.Core", "Engine", "Client", "Server", "Testing"];
 
     [Fact]
+    public void The_renamed_repair_desk_still_declares_its_released_method()
+    {
+        Type desk = Assembly.Load("Chorus.Server").GetType("Chorus.Common.Replica.RepairDesk")!;
+        Assert.Equal(desk, desk.GetMethod("DoWork", [typeof(string)])!.DeclaringType);
+    }
+
+    [Fact]
     public void Every_public_type_is_either_listed_as_supported_or_hidden()
     {
         string listed = Repository.Read("docs/dotnet.md").Split("\n## Supported types\n")[1].Split("\n## ")[0];

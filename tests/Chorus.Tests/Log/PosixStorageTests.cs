@@ -10,6 +10,16 @@ public sealed class PosixStorageTests : IDisposable
 
     public void Dispose() => _temporary.Dispose();
 
+    [LinuxFact]
+    public void Write_back_is_not_taken_for_started_on_an_overlay()
+    {
+        using IStorageFile file = new PosixStorage(_temporary.Path).Create("file");
+        file.Write(0, new byte[4096]);
+
+        bool isOverlay = new DriveInfo(_temporary.Path).DriveFormat.StartsWith("overlay");
+        Assert.Equal(Environment.Is64BitProcess && !isOverlay, file.TryStartWriteBack());
+    }
+
     [Fact]
     public void A_log_on_a_real_disk_and_thread_comes_back()
     {

@@ -5,6 +5,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.Recovery;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Raft.Member;
 
@@ -120,6 +121,16 @@ internal sealed class CatchUpNode : IDisposable
         Work();
     }
 
+    /// <summary>The speaker responds to the last forwarded request that has reached it; false if none has.</summary>
+    public bool TryRespond(Status status)
+    {
+        if (!_peers.Asked.Remove($"{Speaker.Host}:12000", out ulong asked))
+            return false;
+        int length = PeerCodec.EncodeForwarded(SpeakersEnvelope(), PeerMessageType.ForwardedResponse, asked, _header);
+        _peers.Arriving.Enqueue((_header[..length], new Response { Payload = status.ToByteString() }.ToByteArray()));
+        return true;
+    }
+
     public IEnumerable<Message> SentTo(string host) =>
         _peers.Sent.Where(sent => sent.Address == $"{host}:12000").Select(sent => sent.Message);
 
@@ -166,6 +177,8 @@ internal sealed class CatchUpNode : IDisposable
 
         public List<(string Address, Message Message)> Sent { get; } = [];
 
+        public Dictionary<string, ulong> Asked { get; } = [];
+
         public long DroppedTotal => 0;
 
         public bool TryReceive(out PeerFrame frame)
@@ -179,6 +192,8 @@ internal sealed class CatchUpNode : IDisposable
         {
             Assert.True(PeerCodec.TryDecode(header, records, out PeerMessage message, out string? error), error);
             Sent.Add((address, message.Message!));
+            if (message.Type == PeerMessageType.ForwardedRequest)
+                Asked[address] = message.Correlation;
         }
 
         public void Retain(IReadOnlyCollection<string> addresses)

@@ -25,7 +25,7 @@ public sealed class LogClockTests : IDisposable
 
     [Theory]
     [InlineData(900 * Second)]
-    [InlineData(24 * Hour)]
+    [InlineData(4 * Day)]
     [InlineData(-900 * Second)]
     public void A_session_that_is_in_use_outlives_a_step_of_the_clock(long step)
     {
@@ -288,6 +288,72 @@ public sealed class LogClockTests : IDisposable
             Assert.True(now >= last, $"{now} behind {last}");
             last = now;
         }
+    }
+
+    [Theory]
+    [InlineData(900 * Second, false)]
+    [InlineData(10 * Hour, true)]
+    [InlineData(4 * Day, false)]
+    public void The_time_follows_a_step_of_a_majority_that_looks_like_a_pause(long step, bool isFollowed)
+    {
+        LogClock time = Leading(Clock(voters: 3));
+        Pass(time, 2 * Second, 0, 0);
+        _clock.WallAheadMicros = step;
+        Pass(time, 2 * Second, step, 0);
+
+        Assert.InRange(time.NowMicros - _clock.MonotonicMicros - (isFollowed ? step : 0), 0, Second);
+        Assert.False(time.HoldsWrites);
+    }
+
+    [Fact]
+    public void Writes_wait_from_the_step_until_the_other_clocks_are_fresh()
+    {
+        LogClock time = Leading(Clock(voters: 3));
+        Pass(time, 2 * Second, 0, 0);
+        _clock.WallAheadMicros = 10 * Hour;
+        Assert.True(time.HoldsWrites);
+
+        // These may have been sent before a pause.
+        Hear(time, 0, 0);
+        Assert.True(Leading(time).HoldsWrites);
+
+        Pass(time, Second, 0, 0);
+        Assert.False(time.HoldsWrites);
+        Assert.Equal(_clock.MonotonicMicros, time.NowMicros);
+    }
+
+    [Fact]
+    public void Neither_a_pause_nor_late_messages_close_an_older_lag()
+    {
+        LogClock time = Leading(Clock(voters: 3));
+        _clock.WallAheadMicros = 2 * Day;
+        Pass(time, 2 * Second, 2 * Day, 2 * Day);
+        Pass(time, Second, Day, Day);
+        Pass(time, 2 * Second, 2 * Day, 2 * Day);
+        Assert.InRange(time.NowMicros - _clock.MonotonicMicros, 0, 5 * Second);
+
+        _clock.WallAheadMicros = 3 * Day;
+        Pass(time, 5 * Second, 3 * Day, 3 * Day);
+        Assert.InRange(time.NowMicros - _clock.MonotonicMicros, Day - Second, Day + (5 * Second));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_new_leader_skips_a_pause_unless_the_last_one_has_gone_on_writing_without_it(bool hasGoneOn)
+    {
+        LogClock time = Clock(voters: 3);
+        for (int second = 0; second < 20; second++)
+        {
+            _clock.MonotonicMicros += Second;
+            long ahead = _clock.WallAheadMicros = second < 3 ? 0 : Day;
+            if (ahead == 0 || hasGoneOn)
+                _log.Append(One, RecordKind.NoOp, _clock.MonotonicMicros, default);
+            Hear(time, ahead, ahead);
+            time.Work(LogIndex.Zero, leads: false);
+        }
+
+        Assert.Equal(_clock.MonotonicMicros + (hasGoneOn ? 0 : Day), Leading(time).NowMicros);
     }
 
     private LogClock Clock(int voters = 1)

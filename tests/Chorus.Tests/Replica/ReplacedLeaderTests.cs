@@ -64,6 +64,21 @@ public sealed class ReplacedLeaderTests : IDisposable
     }
 
     [Fact]
+    public void The_follower_asks_the_successor_for_a_transfer_address_that_it_cannot_guess()
+    {
+        _node.Add("elsewhere");
+        var leader = new Common.Protocol.MemberStatus
+        {
+            Member = new() { Id = "a", PeerAddress = "new:12000", TransferAddress = "elsewhere:14000" },
+        };
+
+        _node.Hear(from: 200, until: 201, commit: 200, term: 2);
+
+        _node.RunUntil(() => _node.TryRespond(new() { Members = { leader } }), "it asks");
+        _node.RunUntil(() => _node.Log.LastIndex.Value > 100, "it has fetched the entries");
+    }
+
+    [Fact]
     public void A_late_heartbeat_of_the_replaced_member_does_not_bring_its_address_back()
     {
         _node.Hear(from: 4, until: 10, commit: 8, term: 2);

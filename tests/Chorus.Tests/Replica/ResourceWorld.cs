@@ -43,6 +43,8 @@ internal sealed class ResourceWorld : IDisposable
 
     public IReadOnlyList<Node> Nodes { get; }
 
+    public ManualClock Clock => _clock;
+
     public long NowMicros => _clock.MonotonicMicros;
 
     public Node Leader => Nodes.Single(node => node is { IsUp: true, Replica.Node.Role: Role.Leader });

@@ -1,3 +1,4 @@
+using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -22,6 +23,8 @@ public sealed class LargeBatchTests : IDisposable
     private TopicSummary Summary => MessageWorld.SummaryOf(_node);
 
     private long LinkedBytes => Named(".segment").Sum(name => ExtentBytes.LengthOf(Disk, name));
+
+    private long CopiedBytes => Disk.Files.Sum(name => ExtentBytes.LengthOf(Disk, name));
 
     private bool IsWhole => (long)Summary.Bytes == ExtentKey.In(Disk)
         .Sum(key => ExtentReader.Verify(Disk, key, (int)ExtentReader.LengthOf(Disk, key)).Bytes);
@@ -57,6 +60,36 @@ public sealed class LargeBatchTests : IDisposable
 
         Assert.True(IsWhole);
         Assert.Empty(Named(".places"));
+        IEnumerable<FindingKind> findings = ReplicaFindings.Of(_node.Status()).Select(finding => finding.Kind);
+        Assert.Equal(!Disk.CanLink, findings.Contains(FindingCatalogue.HardLinksRefused));
+        Assert.Equal(Disk.CanLink ? 0 : 1, _node.Heard.Warnings.Count(line => line.Contains("hard links")));
+    }
+
+    [Theory]
+    [InlineData("stored")]
+    [InlineData("stored, and links fail now")]
+    [InlineData("deleted")]
+    public void A_start_on_a_tight_disk_needs_no_room_for_the_batches_that_it_replays(string batches)
+    {
+        Start(snapshotBytes: 1 << 30);
+        Publish(300, "a");
+        if (batches == "deleted")
+            Delete("a");
+        Disk.CanLink = batches != "stored, and links fail now";
+        _node.FillDisk();
+        _node.Storage.CapacityBytes += 2 * MessageWorld.ReserveBytes;
+        _node.YieldsToFullDisk = false;
+        long copiedBytes = CopiedBytes;
+
+        _world.Restart(_node);
+        _world.Cluster.Run(2_000);
+
+        Assert.Equal(copiedBytes, CopiedBytes);
+        Assert.Equal(_world.Cluster.Leader.Replica.AppliedIndex, _node.Replica.AppliedIndex);
+        Assert.True(IsWhole);
+        if (batches != "deleted")
+            Delete("a");
+        Assert.Equal(0u, Summary.Topics);
     }
 
     [Fact]
@@ -219,9 +252,9 @@ public sealed class LargeBatchTests : IDisposable
 
     private void Start(
         int voters = 3, byte version = 7, long linkedMicrosMax = TimeSpan.MicrosecondsPerDay,
-        int segmentBytes = 16 << 10, string[]? loggers = null)
+        int segmentBytes = 16 << 10, string[]? loggers = null, int snapshotBytes = 8 << 10)
     {
-        var snapshots = new SnapshotOptions { EveryBytes = 8 << 10, KeepBytes = 0, KeepMicros = 0 };
+        var snapshots = new SnapshotOptions { EveryBytes = snapshotBytes, KeepBytes = 0, KeepMicros = 0 };
         _world = new MessageWorld(voters, snapshots, loggers: loggers)
         {
             LargeBatchBytes = LargeBytes,

@@ -8,8 +8,8 @@ namespace Chorus.Common.Log;
 /// Term, vote and commit in the file <c>hard-state</c>: two slots of 4096 bytes, each with magic u32, crc32c u32,
 /// format u32, length of the vote u32, sequence u64, term u64, commit u64, vote (64 bytes, padded with zeros). Format 2
 /// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64. From
-/// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end a <see cref="RunRecord"/>. Older versions
-/// ignore both.
+/// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end a <see cref="LagSkip"/> and a
+/// <see cref="RunRecord"/>. Older versions ignore these.
 /// </summary>
 /// <remarks>
 /// Every state is written to both slots, one after the other, each durable before the next is touched: a crash
@@ -23,6 +23,7 @@ internal sealed class HardStateFile : IDisposable
     private const int BaseBytes = 104;
     private const int UsedBytes = 120;
     private const int RunAt = SlotBytes - RunRecord.SizeBytes;
+    private const int LagSkipAt = RunAt - LagSkip.StoredBytes;
     private const uint LostFlag = 1;
     private const uint Magic = 0x5348_4331; // "1CHS"
     private const uint BaseFormat = 1;
@@ -34,6 +35,7 @@ internal sealed class HardStateFile : IDisposable
     private HardState _state;
     private volatile StartNotes? _notes;
     private volatile RunRecord? _run;
+    private long _lagSkippedAtMicros;
 
     private HardStateFile(IStorageFile file) => _file = file;
 
@@ -54,6 +56,13 @@ internal sealed class HardStateFile : IDisposable
 
     /// <summary>What the previous process has stored; null if it stored nothing, or there was none.</summary>
     public RunRecord? PreviousRun { get; private set; }
+
+    /// <summary>The <see cref="LagSkip"/> that the following writes store. Any thread.</summary>
+    public long LagSkippedAtMicros
+    {
+        get => Volatile.Read(ref _lagSkippedAtMicros);
+        set => Volatile.Write(ref _lagSkippedAtMicros, value);
+    }
 
     /// <summary>Opens the file, or makes it where there is none.</summary>
     /// <param name="storage">The directory.</param>
@@ -186,6 +195,7 @@ internal sealed class HardStateFile : IDisposable
         Slot other = useFirst ? secondSlot : firstSlot;
         Starts = newest.Starts ?? (other.Sequence + 1 >= newest.Sequence ? other.Starts : null);
         _run = PreviousRun = RunRecord.Merge(firstSlot.Run, secondSlot.Run);
+        LagSkippedAtMicros = Math.Max(firstSlot.LagSkippedAtMicros, secondSlot.LagSkippedAtMicros);
         if (first && second && firstSlot.Sequence == secondSlot.Sequence)
             return null;
         int repaired = useFirst ? 1 : 0;
@@ -210,6 +220,7 @@ internal sealed class HardStateFile : IDisposable
         BinaryPrimitives.WriteUInt64LittleEndian(slot[32..], _state.Commit.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[4..], Crc32C.Compute(slot[8..BaseBytes]));
         Starts?.Encode(slot[UsedBytes..], _sequence);
+        LagSkip.Encode(LagSkippedAtMicros, slot[LagSkipAt..]);
         _run?.Encode(slot[RunAt..]);
         if (!isExtended)
             return;
@@ -244,10 +255,12 @@ internal sealed class HardStateFile : IDisposable
         ulong sequence = BinaryPrimitives.ReadUInt64LittleEndian(slot[16..]);
         found = new Slot(
             sequence, state, isExtended ? BinaryPrimitives.ReadUInt64LittleEndian(slot[112..]) : 0,
-            StartRecord.Decode(slot[UsedBytes..], sequence), RunRecord.Decode(slot[Math.Min(RunAt, slot.Length)..]));
+            StartRecord.Decode(slot[UsedBytes..], sequence), RunRecord.Decode(slot[Math.Min(RunAt, slot.Length)..]),
+            LagSkip.Decode(slot[Math.Min(LagSkipAt, slot.Length)..]));
         return true;
     }
 
     private readonly record struct Slot(
-        ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts, RunRecord? Run);
+        ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts, RunRecord? Run,
+        long LagSkippedAtMicros);
 }

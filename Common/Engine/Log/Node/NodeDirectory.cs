@@ -118,7 +118,7 @@ public sealed class NodeDirectory : IDisposable
         if (ClusterId != Guid.Empty && ClusterId != clusterId)
             throw new NodeDirectoryException(
                 $"The data directory {_storage.Location} belongs to cluster {ClusterId}, not to {clusterId}",
-                "Use another -data, or join a member of the directory's own cluster");
+                "Join a member of the directory's own cluster. With another -data the node begins without this data");
     }
 
     /// <summary>Lets other processes in.</summary>
@@ -166,13 +166,13 @@ public sealed class NodeDirectory : IDisposable
         {
             throw new NodeDirectoryException(
                 $"The data directory {storage.Location} cannot be written: {error.Message}",
-                "Run as the user who owns it, or give another -data");
+                "Run as the user who owns it. With another -data the node begins without this data");
         }
         catch (IOException error) when (PosixStorage.IsReadOnly(error))
         {
             throw new NodeDirectoryException(
                 $"The data directory {storage.Location} is on a read-only file system",
-                "Find the cause (dmesg), mount it writable again, or give another -data");
+                "Find the cause (dmesg), and mount it writable again. With another -data the node begins empty");
         }
     }
 

@@ -16,7 +16,11 @@ namespace Chorus.Common.Log;
 /// </param>
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record LogExtent(
-    Guid ClusterId, LogIndex First, RecordHeader Limit, IReadOnlyList<SegmentPlace> Segments);
+    Guid ClusterId, LogIndex First, RecordHeader Limit, IReadOnlyList<SegmentPlace> Segments)
+{
+    /// <summary>See <see cref="LagSkip"/>; 0 if none is known.</summary>
+    internal long LagSkippedAtMicros { get; init; }
+}
 
 /// <summary>A segment file as readers on other threads know it.</summary>
 /// <param name="Sequence">Number of the file; names it.</param>

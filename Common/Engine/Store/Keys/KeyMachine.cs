@@ -86,6 +86,14 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
         };
     }
 
+    /// <summary>Counts the keys that have expired at a time, up to a limit.</summary>
+    public int CountDue(long timeMicros, int countMax)
+    {
+        var due = new List<int>();
+        store.FindDue(timeMicros, countMax, due);
+        return due.Count;
+    }
+
     /// <summary>Adds the commands that remove expired keys.</summary>
     public void AddDue(long timeMicros, List<byte[]> commands)
     {

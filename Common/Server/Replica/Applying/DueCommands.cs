@@ -17,6 +17,7 @@ internal sealed class DueCommands(ReplicaContext replica, IReplicaExtension exte
     private LogIndex _last;
     private Term _term;
     private long _lookAt;
+    private long _lagSkippedAtMicros;
 
     /// <summary>Whether commands were found that the next round writes.</summary>
     public bool HasWork => _found.Count > 0;
@@ -34,6 +35,7 @@ internal sealed class DueCommands(ReplicaContext replica, IReplicaExtension exte
         if (_term == _node.Term && applied < _last)
             return;
         (_term, _lookAt) = (_node.Term, now + IntervalMicros);
+        _lagSkippedAtMicros = replica.Log.LagSkippedAtMicros;
         extension.BeginDue(applied);
         _found = replica.Machine.Due(replica.Time.NowMicros);
     }
@@ -41,6 +43,9 @@ internal sealed class DueCommands(ReplicaContext replica, IReplicaExtension exte
     /// <summary>Writes what was found, if this node still leads.</summary>
     public void Work()
     {
+        // An expiry that was planned before a jump over a lag would be applied with the time after it.
+        if (_lagSkippedAtMicros != replica.Log.LagSkippedAtMicros)
+            _found = [];
         if (_found.Count == 0)
             return;
         foreach (byte[] command in _found)

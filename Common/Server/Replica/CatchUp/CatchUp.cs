@@ -52,7 +52,7 @@ internal sealed class CatchUp
     {
         (_options, _node, _log, _transport) = (replica.Options, replica.Node, replica.Log, transport);
         (_snapshot, _counters, _logger) = (snapshot, replica.Counters, replica.Logger);
-        _sources = new CatchUpSources(_options, _node, replica.Link);
+        _sources = new CatchUpSources(_options, _node, replica.Link) { Inquiry = new(replica.Forwarding) };
         _watch = new LagWatch(
             _options.CatchUpLagEntries, WindowHeartbeats * _options.Raft.HeartbeatTicks * _options.TickMicros);
         _stream = new LogStream(transport, lane: 0, _options.CatchUpStream);
@@ -258,6 +258,7 @@ internal sealed class CatchUp
     {
         IsActive = false;
         _sources.End();
+        _sources.Inquiry?.Forget();
         _snapshot?.Cancel();
         CloseStream();
         _logger.CatchUpEnds(_options.Id, _records, _node.LastIndex, _node.LeaderCommit);

@@ -34,7 +34,22 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     private long? _failingSince;
     private long _leaderAskedAt;
 
-    private string LeaderAddress => node.Leader.IsNone ? "" : link.TransferAddressOf(node.Leader);
+    /// <summary>Finds the present members when the leader is not where this node expects it; null: never.</summary>
+    public SourceInquiry? Inquiry { get; init; }
+
+    private IEnumerable<CatchUpSource> Members => Inquiry?.Members ?? node.Configuration.All.Select(
+        member => new CatchUpSource(member.Id, member.Kind == MemberKind.Observer, MemberAddresses.TransferOf(member)));
+
+    private string LeaderAddress
+    {
+        get
+        {
+            if (node.Leader.IsNone)
+                return "";
+            CatchUpSource? told = Inquiry?.Members?.FirstOrDefault(member => member.Id == node.Leader);
+            return told?.TransferAddress ?? link.TransferAddressOf(node.Leader);
+        }
+    }
 
     /// <summary>
     /// Transfer address of the next source that has not offered a snapshot instead; empty when nobody can be asked now.
@@ -75,6 +90,8 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
             _failed.Clear();
         _failed[address] = nowMicros;
         _failingSince ??= nowMicros;
+        if (Inquiry is not null && !node.Leader.IsNone && address == LeaderAddress)
+            Inquiry.Ask();
     }
 
     /// <summary>A source brought records.</summary>
@@ -127,10 +144,10 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     private string[] Addresses(int rank)
     {
         List<string> addresses = [];
-        foreach (Member member in node.Configuration.All)
+        foreach (CatchUpSource member in Members)
         {
-            int own = member.Id == node.Leader ? LeaderRank : member.Kind == MemberKind.Observer ? 1 : 0;
-            string address = own == rank && member.Id != options.Id ? MemberAddresses.TransferOf(member) : "";
+            int own = member.Id == node.Leader ? LeaderRank : member.IsObserver ? 1 : 0;
+            string address = own == rank && member.Id != options.Id ? member.TransferAddress : "";
             if (address.Length > 0)
                 addresses.Add(address);
         }

@@ -10,4 +10,9 @@ namespace Chorus.Common.Replica;
 [Obsolete($"Use {nameof(RepairRequestHandler)}: it does the same.")]
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RepairDesk(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
-    : RepairRequestHandler(options, damaged, clients);
+    : RepairRequestHandler(options, damaged, clients)
+{
+    /// <inheritdoc cref="RepairRequestHandler.DoWork"/>
+    /// <remarks>Release 0.1.0 has declared it in this class.</remarks>
+    public new void DoWork(string repair) => base.DoWork(repair);
+}

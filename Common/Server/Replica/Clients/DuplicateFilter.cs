@@ -90,6 +90,12 @@ internal sealed class DuplicateFilter(
         SessionLimits limits = options.Sessions;
         var record = new SessionRecord(
             SessionAction.Open, (ulong)limits.TimeoutMicros, (ulong)limits.SessionsMax);
+        // The jump would end the new session at once.
+        if (clock.HoldsWrites)
+        {
+            responder.Fail(target, Code.Overloaded, "the leader's clock has just stepped", Responder.TryLater);
+            return;
+        }
         if (!IsReady(target) || !proposals.HasRoom(target, RecordBytes))
             return;
         LogIndex index = Append(record, out long time);

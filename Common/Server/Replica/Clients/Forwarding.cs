@@ -34,7 +34,7 @@ internal sealed class Forwarding(RaftNode node, PeerLink link, IClock clock)
         ulong correlation = ++_lastCorrelation;
         _order.Enqueue((correlation, clock.MonotonicMicros + PatienceMicros));
         _waiting[correlation] = answered;
-        link.SendForwarded(member, type, correlation, body);
+        link.SendForwarded(member, type, correlation, body, isLeader: member == node.Leader);
     }
 
     /// <summary>Whether a message is a question, or the answer to one that was passed on.</summary>

@@ -98,6 +98,7 @@ internal sealed class StatusReport(
         status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
         status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);
         facts = progress.Facts();
+        status.AddDetails(new ServerDetails { Ports = { facts.Process.Ports } });
         status.Findings = ReplicaFindings.Encode(status, facts);
         return status;
     }

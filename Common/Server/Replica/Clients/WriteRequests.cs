@@ -4,7 +4,9 @@ using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
 
-/// <summary>Takes the writes of clients to the leader's log, or holds them while the leadership changes.</summary>
+/// <summary>
+/// Takes the writes of clients to the leader's log, or holds them while the leadership changes or the time may jump.
+/// </summary>
 internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension extension)
 {
     private readonly RaftNode _node = replica.Node;
@@ -17,7 +19,9 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
 
     /// <summary>Whether writes that waited for a new leader's first entry can go on.</summary>
     public bool CanRelease =>
-        HoldsWrites && _node.TransferTarget.IsNone && _node.Role == Role.Leader && !extension.DefersWrites;
+        HoldsWrites && _node.TransferTarget.IsNone && _node.Role == Role.Leader && !MustWait;
+
+    private bool MustWait => extension.DefersWrites || replica.Time.HoldsWrites;
 
     /// <summary>Takes up the writes that wait, unless their clients could only be told to ask around.</summary>
     public void Release()
@@ -64,10 +68,14 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
         long patienceMicros = 3 * replica.Options.TickMicros * _node.TransferTimeoutTicks;
         bool isSettled = _node.Role == Role.Leader || !_node.Leader.IsNone
             || replica.Clock.MonotonicMicros - _held.SinceMicros > patienceMicros;
-        if (!_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && extension.DefersWrites))
+        if (!HoldsWrites || !_node.TransferTarget.IsNone || !isSettled || (_node.Role == Role.Leader && MustWait))
             return;
-        while (_held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command))
+        // If the clock steps meanwhile, the rest is held again in its order.
+        for (int left = _held.Count; left > 0; left--)
+        {
+            _held.TryTake(out ReplyTarget target, out SessionEnvelope envelope, out byte[] command);
             Resume(target, envelope, command);
+        }
     }
 
     // The leader and the members may have changed while it waited.
@@ -89,7 +97,7 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
         bool isDeferred = envelope == default && extension.DefersWrites;
         if (isDeferred && !_proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
             return;
-        if (!_node.TransferTarget.IsNone || isDeferred)
+        if (!_node.TransferTarget.IsNone || isDeferred || replica.Time.HoldsWrites)
         {
             if (!_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
                 _responder.Fail(target, Code.Overloaded,

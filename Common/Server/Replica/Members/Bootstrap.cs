@@ -132,7 +132,8 @@ internal sealed class Bootstrap
             {
                 Message = $"{member.From} at {member.PeerAddress} treats {Self} as a member of its cluster, but the "
                     + "data directory is empty",
-                Cure = $"Give {Self} its own -data. If that is lost, replace the member (Client members replace "
+                Cure = $"Is its volume missing? Give {Self} its own -data. "
+                    + "If that is lost, replace the member (Client members replace "
                     + $"{Self}), then start it again with -join. If the old cluster is not wanted, stop its nodes",
             };
         }

@@ -20,7 +20,7 @@ internal static partial class IntegrityMessages
     [LoggerMessage(653, LogLevel.Error,
         "does not follow {Leader}, which leads term {Term} on an older copy of its data directory. Keep this node's "
             + "data directory: it may hold the only copy of acknowledged writes. If no majority has its newest "
-            + "directories, use 'Client force-recovery'")]
+            + "directories, use 'Client force-recovery', which loses the writes that the chosen one lacks")]
     public static partial void CopyLeads(this ILogger logger, NodeId node, NodeId leader, Term term);
 
     [LoggerMessage(652, LogLevel.Error,

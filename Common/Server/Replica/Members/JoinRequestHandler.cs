@@ -21,6 +21,15 @@ internal sealed class JoinRequestHandler(
 
     private const int FramesPerRound = 16;
 
+    /// <summary>Is told of the calls from other clusters.</summary>
+    public ForeignCallers? ForeignCallers { get; init; }
+
+    /// <summary>What to do about a node whose join has reached another cluster.</summary>
+    public static string OtherClusterCure(Protocol.Member caller) =>
+        "Has the node at -join started without its volume, and founded an empty cluster? Then stop it, and start it "
+        + $"with its data. Otherwise correct -join. Only if {caller.Id} should begin without its data, give it another "
+        + (IsObserver(caller) ? "-logfolder" : "-data directory");
+
     /// <summary>Takes what has arrived on the join socket.</summary>
     public bool Receive()
     {
@@ -30,8 +39,11 @@ internal sealed class JoinRequestHandler(
             if (!joins.TryReceive(out ClientConnection connection, out ReadOnlySpan<byte> frame))
                 break;
             worked = true;
+            JoinRequest? request = Parse(frame);
             (Protocol.Member? member, string? caller, string? address) =
-                (Parse(frame)?.Member, connection.Caller?.Description, connection.Traffic?.Address);
+                (request?.Member, connection.Caller?.Description, connection.Traffic?.Address);
+            if (request is { Member: not null } && IsOfOtherCluster(request))
+                ForeignCallers?.Note(request.Member.Id, request.Member.PeerAddress);
             if (node.Role == Role.Leader)
                 Decide(frame, reply => Return(reply));
             else if (node.Leader.IsNone)
@@ -167,12 +179,9 @@ internal sealed class JoinRequestHandler(
         if (!isSound || member.Priority > 100)
             return new(Code.BadRequest, "the request has a malformed address or priority",
                 "Check -raft, -port, -hrecov, -feed and -priority");
-        if (!request.ClusterId.IsEmpty && !request.ClusterId.Span.SequenceEqual(options.ClusterId.ToByteArray()))
-        {
-            return new(Code.BadRequest, $"{member.Id} has the data of another cluster",
-                $"Start it with another {(IsObserver(member) ? "-logfolder" : "-data directory")}, or join it to its "
-                    + "own cluster");
-        }
+        // ReleasedTexts recognizes these words.
+        if (IsOfOtherCluster(request))
+            return new(Code.BadRequest, $"{member.Id} has the data of another cluster", OtherClusterCure(member));
         if (!IsObserver(member) && request.StateBase != options.StateBase)
         {
             return new(Code.BadRequest,
@@ -181,6 +190,9 @@ internal sealed class JoinRequestHandler(
         }
         return null;
     }
+
+    private bool IsOfOtherCluster(JoinRequest request) =>
+        !request.ClusterId.IsEmpty && !request.ClusterId.Span.SequenceEqual(options.ClusterId.ToByteArray());
 
     private bool IsName(string id) => NodeId.IsValidForNew(id)
         || (NodeId.IsValid(id) && node.Configuration.Find(new NodeId(id)) is not null);

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -40,6 +41,9 @@ internal sealed class MemberSurvey(
 
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
+
+    /// <summary>Has the <see cref="LagSkip"/> that the same requests pass on, because snapshots lack it.</summary>
+    public RecordLog? Log { get; init; }
 
     /// <summary>Judges the memory quotas of learners; null if the state is not measured.</summary>
     public LearnerQuotas? Learners { get; init; }
@@ -87,7 +91,7 @@ internal sealed class MemberSurvey(
             _said.Clear();
         }
         bool isUrgent = Resources is { IsUrgent: true } || Removals is { IsActive: true }
-            || Learners is { IsUrgent: true };
+            || Learners is { IsUrgent: true } || MayMissLagSkip();
         if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
         _askedMicros = clock.MonotonicMicros;
@@ -97,6 +101,7 @@ internal sealed class MemberSurvey(
         {
             StatusRequest question = Resources?.Request() ?? new StatusRequest();
             question.NotHeard = node.Peers.Any(peer => peer.Id == member.Id && !peer.RecentlyActive && !peer.IsAwaited);
+            question.LagSkippedAtMicros = Log?.LagSkippedAtMicros ?? 0;
             Action<Status>? answered = Removals?.Ask(member.Id, question);
             forwarding.Ask(
                 member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),
@@ -154,6 +159,10 @@ internal sealed class MemberSurvey(
         && (said.Incarnation == member.Incarnation || member.Incarnation == 0)
             ? said.CommandVersion
             : null;
+
+    // A member that needs a snapshot must hear of it before it can be elected.
+    private bool MayMissLagSkip() => Log is { LagSkippedAtMicros: > 0 }
+        && node.Peers.Any(peer => peer.RecentlyActive && peer.Match.Next < Log.FirstIndex);
 
     private IEnumerable<Member> Others() =>
         node.Configuration.All.Where(member => member.Id != options.Id && member.Kind != MemberKind.Observer);

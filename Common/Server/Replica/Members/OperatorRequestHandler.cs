@@ -72,9 +72,16 @@ internal sealed class OperatorRequestHandler(
             if (question.Envelope.From == node.Leader)
             {
                 survey.Resources?.Take(request.Status);
+                survey.Log?.NoteLagSkip(request.Status.LagSkippedAtMicros);
                 survey.AskedByLeader?.Invoke(request.Status);
             }
             Status status = survey.Describe(request.Status);
+            // For a member whose own configuration is too old to find a snapshot (SourceInquiry).
+            if (node.Role == Role.Leader)
+            {
+                status.Members.AddRange(node.Configuration.All.Select(
+                    member => new MemberStatus { Member = MemberMessage.Of(link.Locate(member)) }));
+            }
             forwarding.Answer(question, new Response { Payload = status.ToByteString() }.ToByteArray());
         }
         else

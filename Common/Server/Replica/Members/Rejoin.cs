@@ -45,7 +45,8 @@ internal sealed class Rejoin
                 $"-restored: the other voters that {log.Location} names are not a majority, so they cannot elect a "
                     + "leader from which this node could catch up",
                 "If the cluster has more voters by now, run 'Client members replace' and start with an empty data "
-                    + "directory. Otherwise start a new cluster from the newest data with 'Client force-recovery'",
+                    + "directory. Otherwise start a new cluster from the newest data with 'Client force-recovery', "
+                    + "which loses the writes that this data lacks",
                 null);
         }
         link.IsMarkWithheld = true;

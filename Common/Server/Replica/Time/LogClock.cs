@@ -10,10 +10,10 @@ namespace Chorus.Common.Replica;
 /// the loop's thread.
 /// </summary>
 /// <remarks>
-/// Keys, sessions and messages expire by this time, so a jump ahead deletes data. It therefore skips the pause before a
-/// start, but not a lag with which records have been written. A time that waits for a clock which was set back would
-/// keep all sessions and show no lag. A follower takes the time from records that come as they are made, so that it
-/// goes on from there when it leads. See <c>docs/design/time.md</c>.
+/// Keys, sessions and messages expire by this time, so a jump ahead deletes data. It therefore skips a pause, with or
+/// without a restart, but not a lag with which records have been written. A time that waits for a clock which was set
+/// back would keep all sessions and show no lag. A follower takes the time from records that come as they are made, so
+/// that it goes on from there when it leads. See <c>docs/design/time.md</c>.
 /// </remarks>
 internal sealed class LogClock
 {
@@ -35,8 +35,8 @@ internal sealed class LogClock
     public const long FarPatienceMicros = 600_000_000;
 
     /// <summary>
-    /// The longest pause that is believed without a majority of two or more clocks. It covers a weekend, and is less
-    /// than half of the default retention of topics.
+    /// The longest pause that is believed of running machines, or at a start without a majority of two or more clocks.
+    /// It covers a weekend, and is less than half of the default retention of topics.
     /// </summary>
     public const long PauseMicrosMax = 3 * DayMicros;
 
@@ -45,6 +45,9 @@ internal sealed class LogClock
     private const long JumpToleranceMicros = 1_000_000;
     private const long AimToleranceMicros = 10_000_000;
     private const long TravelMicrosMax = 500_000;
+
+    // How long a leader waits for the clocks of others after a step, and a follower for its leader's jump.
+    private const long StepPatienceMicros = 10_000_000;
 
     private const long DayMicros = 86_400_000_000;
     private const long AnchorMicros = 10_000;
@@ -55,6 +58,7 @@ internal sealed class LogClock
     private readonly IClock _clock;
     private readonly RecordLog _log;
     private readonly ILogger _logger;
+    private readonly ClockSteps _steps;
     private (long Time, long Monotonic)? _anchor;
     private (long Time, long Monotonic)? _heard;
 
@@ -64,6 +68,12 @@ internal sealed class LogClock
     private long _lookAt;
     private long? _farSince;
     private long? _saidAt;
+    private long _roundWallMicros;
+    private bool _led;
+
+    // On the monotonic clock: when the own clock has stepped, until the others are heard; and when a majority has.
+    private long? _ownStepAt;
+    private long? _majorityStepAt;
 
     /// <summary>Makes a clock that knows no time but the wall clock's and that of the last record.</summary>
     public LogClock(NodeId self, IClock clock, RecordLog log, ILogger logger)
@@ -71,6 +81,8 @@ internal sealed class LogClock
         (_self, _clock, _log, _logger) = (self, clock, log, logger);
         _seen = log.LastIndex;
         Voters = new VoterClocks(self, clock);
+        _steps = new ClockSteps(Voters);
+        _roundWallMicros = clock.UnixMicros;
     }
 
     /// <summary>The wall clocks of the voters.</summary>
@@ -80,6 +92,22 @@ internal sealed class LogClock
     /// Whether the operator vouches for the voters' clocks: the time then jumps to them when this node first leads.
     /// </summary>
     public bool TrustsClocks { get; set; }
+
+    /// <summary>For how long messages from before a pause may still arrive after it: the election timeout.</summary>
+    public Func<long> InFlightMicros { get; set; } = () => TravelMicrosMax;
+
+    /// <summary>
+    /// Whether writes must wait, because this node's clock has stepped and the time may be about to jump. The jump
+    /// would age them by the whole pause. The machine may also have been paused in the middle of the present round.
+    /// </summary>
+    public bool HoldsWrites =>
+        _ownStepAt is not null || _clock.UnixMicros - _roundWallMicros >= ClockSteps.StepMicrosMin;
+
+    /// <summary>Set by a jump, and cleared by <see cref="JumpRecords"/>.</summary>
+    public bool HasUnrecordedJump { get; set; }
+
+    /// <summary>Whether this process has jumped over a lag (<see cref="LagSkip"/>).</summary>
+    public bool HasSkippedLag { get; private set; }
 
     /// <summary>
     /// How far the time is behind the clocks of a majority; 0 for up to a minute, and null if fewer clocks are known.
@@ -167,6 +195,7 @@ internal sealed class LogClock
             _anchor = (TimeAfterStart(), now);
             _lookAt = now;
         }
+        WatchSteps(now, leads);
         if (now < _lookAt)
             return;
         _lookAt = now + LookMicros;
@@ -180,6 +209,57 @@ internal sealed class LogClock
         Say(now);
     }
 
+    private void WatchSteps(long now, bool leads)
+    {
+        long wall = _clock.UnixMicros;
+        if (wall - _roundWallMicros >= ClockSteps.StepMicrosMin)
+            _ownStepAt = now;
+        bool isDue = now >= _lookAt || _ownStepAt is not null || Voters.HasHeardStep || leads != _led;
+        _roundWallMicros = wall;
+        _led = leads;
+        Voters.HasHeardStep = false;
+        if (!isDue || _anchor is null)
+            return;
+
+        _steps.Measure(NowMicros);
+        long stepMicros = _steps.OfMajorityMicros;
+        if (stepMicros == 0)
+            _majorityStepAt = null;
+        else
+            FollowStep(stepMicros, now, leads);
+
+        if (_ownStepAt is not { } steppedAt)
+            return;
+        bool areClocksFresh = Voters.ReachedByMajority(Voters.HeardAtMicros) >= steppedAt + InFlightMicros();
+        if (_steps.MicrosOf(_self) == 0 || areClocksFresh || now - steppedAt >= StepPatienceMicros)
+            _ownStepAt = null;
+    }
+
+    // Only a leader jumps. A follower keeps the step in case it is elected, unless its leader goes on writing with the
+    // old time, as one of 0.7.0 does: a later jump would age those writes.
+    private void FollowStep(long stepMicros, long now, bool leads)
+    {
+        _majorityStepAt ??= now;
+        bool hasLeaderIgnoredIt = _heard?.Monotonic - _majorityStepAt >= StepPatienceMicros;
+        if (stepMicros > PauseMicrosMax || hasLeaderIgnoredIt)
+        {
+            _steps.TakeAsLag(stepMicros);
+        }
+        else if (leads)
+        {
+            JumpTo(NowMicros + stepMicros);
+            _logger.PauseSkipped(_self, stepMicros / 60_000_000);
+            _lookAt = now;
+        }
+        _steps.Measure(NowMicros);
+    }
+
+    private void JumpTo(long timeMicros)
+    {
+        _anchor = (timeMicros, _clock.MonotonicMicros);
+        HasUnrecordedJump = true;
+    }
+
     // Nobody knows how long nothing was written: the process has just started, perhaps the whole cluster.
     private long TimeAfterStart()
     {
@@ -188,7 +268,7 @@ internal sealed class LogClock
         long clocks = OwnIfNear(wall, agreed?.ReachedMicros ?? Voters.EarliestMicros, JumpToleranceMicros);
 
         // A directory that no replica of this release has run on has no record of when it was last in use.
-        if (TrustsClocks || _log.PreviousRun is not { } run)
+        if (_log.PreviousRun is not { } run)
             return Math.Max(clocks, _log.LastTimeMicros);
         long lastKnown = Math.Max(run.LogTimeMicros, _log.LastTimeMicros);
         long pause = Math.Max(0, clocks - run.LagMicros - lastKnown);
@@ -218,14 +298,21 @@ internal sealed class LogClock
 
     private void CatchUp(long agreed, long now, bool leads)
     {
-        long lag = agreed - NowMicros;
+        // A follower must not store a pause as a lag while it waits for its leader's jump.
+        long lag = agreed - NowMicros - _steps.OfMajorityMicros;
         bool isFarBehind = NowMicros < PlausibleFromMicros && lag > DayMicros && !Voters.IsAlone;
         _farSince = isFarBehind ? _farSince ?? now : null;
         bool jumps = now - _farSince >= FarPatienceMicros || (leads && TrustsClocks);
         // A follower must not keep the operator's word for a lag that arises weeks later.
         TrustsClocks &= !leads && lag > DifferenceMaxMicros;
         if (jumps && lag > DifferenceMaxMicros)
-            (_anchor, lag) = ((agreed, now), 0);
+        {
+            JumpTo(agreed);
+            HasSkippedLag = true;
+            _log.NoteLagSkip(agreed);
+            _logger.LagSkipped(_self, lag / 60_000_000);
+            lag = 0;
+        }
         LagMicros = lag > DifferenceMaxMicros ? lag : 0;
     }
 

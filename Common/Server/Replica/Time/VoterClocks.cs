@@ -17,6 +17,13 @@ internal sealed class VoterClocks(NodeId self, IClock clock)
 
     private readonly Dictionary<NodeId, (long WallMicros, long AtMicros)> _heard = [];
     private Configuration _configuration = Configuration.Empty;
+    private Func<NodeId, long?>? _clockOf;
+
+    /// <summary>The voters, of both halves of a joint configuration.</summary>
+    public IEnumerable<NodeId> All => _configuration.AllVoters;
+
+    /// <summary>Set when a member's clock is far ahead of its previous message. The reader clears it.</summary>
+    public bool HasHeardStep { get; set; }
 
     /// <summary>Whether this node is the only voter, so that no other clock can confirm its own.</summary>
     public bool IsAlone => _configuration.IsOnlyVoter(self);
@@ -44,29 +51,45 @@ internal sealed class VoterClocks(NodeId self, IClock clock)
     /// <summary>A member's message has arrived with its wall clock; 0 if it carries none.</summary>
     public void Note(NodeId member, long wallMicros)
     {
-        if (wallMicros > 0 && _configuration.Find(member) is not null)
-            _heard[member] = (wallMicros, clock.MonotonicMicros);
+        if (wallMicros <= 0 || _configuration.Find(member) is null)
+            return;
+        if (_heard.TryGetValue(member, out (long WallMicros, long AtMicros) before))
+            HasHeardStep |= wallMicros - before.WallMicros >= ClockSteps.StepMicrosMin;
+        _heard[member] = (wallMicros, clock.MonotonicMicros);
     }
 
     /// <summary>What the clocks of a majority say; null if fewer are known.</summary>
-    public AgreedTime? Agreed()
+    public AgreedTime? Agreed() => Agreed(_clockOf ??= ClockOf);
+
+    /// <summary>The highest value that a majority of the voters has reached; null if fewer have one.</summary>
+    public long? ReachedByMajority(Func<NodeId, long?> valueOf) => Agreed(valueOf)?.ReachedMicros;
+
+    /// <summary>When a voter's clock was last heard, on the monotonic clock; null if never.</summary>
+    public long? HeardAtMicros(NodeId voter)
     {
-        AgreedTime? agreed = AgreedAmong(_configuration.Voters);
+        if (voter == self)
+            return clock.MonotonicMicros;
+        return _heard.TryGetValue(voter, out (long WallMicros, long AtMicros) heard) ? heard.AtMicros : null;
+    }
+
+    private AgreedTime? Agreed(Func<NodeId, long?> valueOf)
+    {
+        AgreedTime? agreed = AgreedAmong(_configuration.Voters, valueOf);
         if (_configuration.Previous is not { } previous)
             return agreed;
-        if (agreed is not { } one || AgreedAmong(previous.Voters) is not { } other)
+        if (agreed is not { } one || AgreedAmong(previous.Voters, valueOf) is not { } other)
             return null;
         return new AgreedTime(
             Math.Min(one.ReachedMicros, other.ReachedMicros), Math.Max(one.NotPassedMicros, other.NotPassedMicros));
     }
 
-    private AgreedTime? AgreedAmong(IReadOnlyList<NodeId> voters)
+    private static AgreedTime? AgreedAmong(IReadOnlyList<NodeId> voters, Func<NodeId, long?> valueOf)
     {
         Span<long> clocks = stackalloc long[Configuration.MembersMax];
         int known = 0;
         for (int i = 0; i < voters.Count; i++)
         {
-            if (ClockOf(voters[i]) is { } micros)
+            if (valueOf(voters[i]) is { } micros)
                 clocks[known++] = micros;
         }
         int majority = Quorum.Majority(voters.Count);
@@ -76,7 +99,8 @@ internal sealed class VoterClocks(NodeId self, IClock clock)
         return new AgreedTime(clocks[known - majority], clocks[majority - 1]);
     }
 
-    private long? ClockOf(NodeId voter)
+    /// <summary>A voter's wall clock as of now; null if it was not heard recently.</summary>
+    public long? ClockOf(NodeId voter)
     {
         if (voter == self)
             return clock.UnixMicros;

@@ -15,11 +15,8 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     private const int DelaysMax = 20;
 
     private readonly RecordLog _log = replica.Log;
+    private readonly ulong _lastAtStart = replica.Log.LastIndex.Value;
     private (ulong Index, long SinceMicros)? _stall;
-
-    // A sole voter needs the second copy to repair damage.
-    private bool IsAllowed =>
-        replica.Node.Configuration.Voters.Count > 1 && store.Reclaimer.AllowsMore(store.FreeBytes);
 
     /// <summary>Whether a batch of some length is a candidate. Called while it is applied.</summary>
     /// <remarks>Programs that cannot read the lists refuse a directory with command version 7.</remarks>
@@ -28,7 +25,8 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     /// <summary>Whether a batch should wait for the flush of its record.</summary>
     public bool AwaitsLog(BatchSource source)
     {
-        if (!source.IsKnown || source.Index <= _log.DurableIndex || !IsAllowed || store.Writer.Places.HasLinkFailed)
+        if (!source.IsKnown || source.Index <= _log.DurableIndex || !IsAllowed(source)
+            || store.Writer.Places.HasLinkFailed)
             return false;
         long now = replica.Clock.MonotonicMicros;
         if (_stall?.Index != _log.DurableIndex.Value)
@@ -38,7 +36,12 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
 
     /// <summary>Adds to a piece where the log has it, if it may stay there.</summary>
     public BatchCache.Piece Locate(BatchCache.Piece piece) =>
-        piece.Block.Source is { IsKnown: true } source && IsAllowed && _log.FindEnd(source.Index) is { } end
+        piece.Block.Source is { IsKnown: true } source && IsAllowed(source) && _log.FindEnd(source.Index) is { } end
             ? piece with { InLog = end with { Position = end.Position - source.BytesToEnd } }
             : piece;
+
+    // A sole voter needs the second copy to repair damage. A tight disk gets no new links, but a start replays more
+    // than such a disk has room for, including batches of topics that a later record deletes.
+    private bool IsAllowed(BatchSource source) => replica.Node.Configuration.Voters.Count > 1
+        && (store.Reclaimer.AllowsMore(store.FreeBytes) || source.Index.Value <= _lastAtStart);
 }

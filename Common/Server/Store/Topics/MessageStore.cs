@@ -40,6 +40,7 @@ internal sealed class MessageStore : IMessageSink
     private List<Action> _afterWrite = [];
     private bool _isWriting;
     private bool _isDiskFull;
+    private bool _hasToldOfLinks;
     private long _unwrittenSinceMicros;
     private long _retryAtMicros;
     private long _lookAtMicros;
@@ -128,6 +129,9 @@ internal sealed class MessageStore : IMessageSink
 
     /// <summary>Whether publishes would take space that the log needs.</summary>
     public bool IsShortOfSpace => !HasFree(_port.ReserveBytes);
+
+    /// <summary>Whether large batches are written twice because the file system refuses hard links.</summary>
+    public bool IsLinkRefused => Writer.Places.HasLinkFailed && !_isDiskFull;
 
     /// <summary>Whether files are about to be deleted.</summary>
     public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || Reclaimer.IsFreeing;
@@ -295,6 +299,11 @@ internal sealed class MessageStore : IMessageSink
             if (!hasRoom && !_isDiskFull)
                 _logger.MessagesWithoutRoom(_options.Id);
             _isDiskFull = !hasRoom;
+            if (IsLinkRefused && !_hasToldOfLinks)
+            {
+                _hasToldOfLinks = true;
+                _logger.LinkRefused(_options.Id, _port.Storage.Location);
+            }
             if (garbage.Count > 0)
             {
                 _lookAtMicros = 0;

@@ -25,7 +25,8 @@ internal sealed class PieceWriter(ExtentWriter writer)
         for (int at = 0; at < pieces.Length; at++)
         {
             BatchCache.Piece piece = pieces[at];
-            bool isLarge = piece.InLog is not null || piece.Bytes.Length > JoinedBytesMax / 4;
+            bool mayHavePlace = piece.Block.Source.IsKnown && writer.Places.Use.HasList(key);
+            bool isLarge = piece.InLog is not null || mayHavePlace || piece.Bytes.Length > JoinedBytesMax / 4;
             if (isLarge || piece.Position != _position + _joined.WrittenCount
                 || _joined.WrittenCount + piece.Bytes.Length > JoinedBytesMax)
             {
@@ -36,6 +37,8 @@ internal sealed class PieceWriter(ExtentWriter writer)
                 _joined.Write(piece.Bytes);
             else if (piece.InLog is not null && LeaveInLog(key, pieces.Skip(at), cut) is > 0 and int count)
                 at += count - 1;
+            else if (mayHavePlace && writer.Places.TryKeep(key, piece.Position, piece.Bytes))
+                continue;
             else if (!writer.Write(key, piece.Position, piece.Bytes))
                 cut.Add(key);
         }

@@ -31,6 +31,16 @@ internal static partial class TopicLog
             + "between them. Make {NeededMiB} MiB of room, and it resumes")]
     public static partial void ReclaimNeedsRoom(this ILogger logger, NodeId node, long wastedMiB, long neededMiB);
 
+    [LoggerMessage(9603, LogLevel.Warning,
+        "a timer with a date was set while the time in the log is {Minutes} min behind the clocks, so it fires up to "
+            + "that much late. See Client doctor")]
+    public static partial void TimerSetInLag(this ILogger logger, NodeId node, long minutes);
+
+    [LoggerMessage(9604, LogLevel.Warning,
+        "cannot make hard links to its log in {Folder}, so large batches are written twice, at about half the speed. "
+            + "Keep the whole data directory on one file system that has hard links")]
+    public static partial void LinkRefused(this ILogger logger, NodeId node, string folder);
+
     [LoggerMessage(4404, LogLevel.Information, "fetches {Bytes} bytes of messages before it installs the snapshot")]
     public static partial void FetchesMessages(this ILogger logger, NodeId node, long bytes);
 

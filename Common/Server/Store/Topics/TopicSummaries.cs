@@ -25,6 +25,7 @@ internal static class TopicSummaries
                 0, (decimal)store.FreeBytes - claimedBytes + state.Topics.Sum(topic => topic.Bytes)),
             LinkedBytes = (ulong)store.Reclaimer.UsedBytes,
             LinkedWasteBytes = (ulong)store.Reclaimer.WastedBytes,
+            LinkRefused = store.IsLinkRefused,
             FetchedFiles = (ulong)fetchedFiles,
             Topics = (uint)state.Topics.Count,
             Bytes = (ulong)state.Topics.Sum(topic => topic.Bytes),

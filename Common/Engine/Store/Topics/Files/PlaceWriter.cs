@@ -78,6 +78,28 @@ internal sealed class PlaceWriter(UnsyncedFiles files, SegmentUse use, uint firs
         return count;
     }
 
+    /// <summary>Leaves a batch at its place, if it has one that holds exactly these bytes.</summary>
+    /// <remarks>A start applies stored batches again, and must need no room for them, even if it cannot link.</remarks>
+    /// <param name="key">The extent.</param>
+    /// <param name="position">Where the batch begins in it.</param>
+    /// <param name="batch">With its header.</param>
+    public bool TryKeep(ExtentKey key, int position, ReadOnlySpan<byte> batch)
+    {
+        List<BatchPlace> places = Of(key);
+        if (places.Find(place => place.Position == position) is not { } stored || stored.Length != batch.Length
+            || BatchPlace.Reach(ExtentBytes.LengthOf(Storage, key.FileName), places) < position)
+            return false;
+        using var bytes = new ExtentBytes(Storage, key, isCold: true);
+        byte[] buffer = ArrayPool<byte>.Shared.Rent(batch.Length);
+        Span<byte> found = buffer.AsSpan(0, batch.Length);
+        bool isEqual = bytes.TryRead(stored, 0, found) && found.SequenceEqual(batch);
+        ArrayPool<byte>.Shared.Return(buffer);
+        // The earlier process may not have synced the list.
+        if (isEqual)
+            files.Open(key.ListName).Write((long)stored.Slot * BatchPlace.SlotBytes, stored.Encode());
+        return isEqual;
+    }
+
     /// <summary>Takes places out of a list, after their batches were written to the message file.</summary>
     public void Drop(ExtentKey key, List<BatchPlace> written)
     {

@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Common.Storage;
 
 namespace Chorus.Common.KeyValue;
 
@@ -13,7 +14,7 @@ internal sealed class UnsyncedFiles(IStorage storage, int openMax) : IDisposable
 {
     // Under a low limit the connections of clients need nearly all descriptors.
     private readonly int _openMax = openMax > 0 ? openMax
-        : LibC.OpenFilesMax is > 4_096 and var most ? (int)Math.Min(most / 4, 32_768) : 32;
+        : DescriptorReserve.MessageFilesMax;
 
     private readonly LinkedList<(string Name, IStorageFile File)> _byLastWrite = new();
     private readonly Dictionary<string, LinkedListNode<(string Name, IStorageFile File)>> _open = [];

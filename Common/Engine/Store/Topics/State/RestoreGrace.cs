@@ -17,7 +17,7 @@ internal static class RestoreGrace
     public static bool Holds(Topic topic, long timeMicros)
     {
         long restored = topic.RestoredMicros;
-        if (restored == 0 || !HasAgeLimit(topic) || timeMicros - restored >= Micros
+        if (restored == 0 || !topic.HasAgeLimit || timeMicros - restored >= Micros
             || !topic.Partitions.Any(one => HasMessagesBefore(one, restored)))
             return false;
         if (topic.Bytes <= GrowthBytesMax && topic.Partitions.Sum(one => one.Extents.Count) <= GrowthExtentsMax)
@@ -35,11 +35,9 @@ internal static class RestoreGrace
     /// Whether the operator should hear that a topic will lose messages: over an eighth is past the age limit, or over
     /// half will be when the grace ends. A fresh backup of a topic with the default limit stays below both.
     /// </summary>
-    public static bool DeservesWarning(Topic topic, long restoredMicros) => HasAgeLimit(topic)
+    public static bool DeservesWarning(Topic topic, long restoredMicros) => topic.HasAgeLimit
         && (ExpiredBytes(topic, restoredMicros) > topic.Bytes / 8
             || ExpiredBytes(topic, restoredMicros + Micros) > topic.Bytes / 2);
-
-    private static bool HasAgeLimit(Topic topic) => topic is { AgeMicros: > 0, Settings.UntilConsumed: false };
 
     private static bool HasMessagesBefore(Partition partition, long timeMicros) =>
         partition.Oldest?.LastMicros < timeMicros || partition.Extents.FirstOrDefault()?.FirstMicros < timeMicros;

@@ -67,6 +67,9 @@ internal sealed class Topic : TopicEntry
     /// <summary>The age limit; 0: none.</summary>
     public long AgeMicros => (long)Settings.AgeMs * 1_000;
 
+    /// <summary>Whether its messages are removed by age.</summary>
+    public bool HasAgeLimit => AgeMicros > 0 && !Settings.UntilConsumed;
+
     /// <summary>A copy of <see cref="TopicState.KeepsOldestExtents"/>.</summary>
     public bool KeepsOldestExtents { get; set; }
 

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
 using Chorus.Common.State;
@@ -31,6 +32,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     /// <summary>The topics.</summary>
     public TopicState State => _state;
+
+    /// <summary>The leader's <see cref="LagSkip"/>, for <see cref="AddDue"/> alone.</summary>
+    public long LagSkippedAtMicros { get; set; }
 
     /// <inheritdoc/>
     public ulong Digest
@@ -264,7 +268,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     private List<TopicStep> DueSteps(Topic topic, long timeMicros)
     {
-        if (!RestoreGrace.Holds(topic, timeMicros))
+        bool isSuspended = topic.HasAgeLimit && LagSkip.Suspends(LagSkippedAtMicros, topic.AgeMicros, timeMicros);
+        if (!isSuspended && !RestoreGrace.Holds(topic, timeMicros))
         {
             return TopicChanges.HasExpired(topic, timeMicros)
                 ? [new TopicStep { Kind = TopicStep.Types.Kind.Expire, Topic = topic.Name }]

@@ -118,7 +118,9 @@ internal sealed class Cleaner
             bool fits = partition.Bytes <= bytesMax || Rounds.Find(partition) is { HoldsPublishes: true };
             if (partition == taken || !fits)
                 continue;
-            if (_schedule.PlanFor(partition, _replica.Time.NowMicros) is { } plan && Route.Serves(partition.Topic))
+            CompactionPlan? due =
+                _schedule.PlanFor(partition, _replica.Time.NowMicros, _replica.Log.LagSkippedAtMicros);
+            if (due is { } plan && Route.Serves(partition.Topic))
             {
                 lane.Begin(plan);
                 return;

@@ -48,7 +48,8 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
     /// <summary>The look at a partition that is due; null if none is.</summary>
     /// <param name="partition">A compacted partition.</param>
     /// <param name="timeMicros">The time of the log.</param>
-    public CompactionPlan? PlanFor(Partition partition, long timeMicros)
+    /// <param name="lagSkippedAtMicros">See <see cref="Log.LagSkip"/>. Tombstones age from then on.</param>
+    public CompactionPlan? PlanFor(Partition partition, long timeMicros, long lagSkippedAtMicros)
     {
         History history = HistoryOf(partition);
         if (clock.MonotonicMicros < history.RetryAtMicros)
@@ -61,7 +62,7 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
         if (progress.HasCursor)
             return plan with { TombstonesUntil = progress.TombstonesUntil };
 
-        long markAgeMicros = timeMicros - progress.MarkMicros;
+        long markAgeMicros = timeMicros - Math.Max(progress.MarkMicros, lagSkippedAtMicros);
         bool isMarkDue = markAgeMicros >= (times.TombstoneMs * 1_000) + options.TombstoneMarginMicros;
         ulong tombstonesUntil = isMarkDue ? progress.Mark : 0;
         plan = plan with { TombstonesUntil = tombstonesUntil, SetsMark = tombstonesUntil == progress.Mark };

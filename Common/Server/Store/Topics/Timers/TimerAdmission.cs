@@ -19,6 +19,10 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
     // A smaller lag is not worth writing the command anew.
     private const long BehindMicrosMin = 1_000;
 
+    private const long WarningMicros = 60_000_000;
+
+    private long _warnAtMicros;
+
     // For the command that was completed last, which is the next one to be admitted.
     private TimerObstacle? _refusal;
 
@@ -33,6 +37,8 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
         bool isChanged = false;
         foreach (TimerStep timer in steps.Steps.Where(step => step.Kind == Kind.Schedule).Select(step => step.Timer))
         {
+            if (!timer.HasDelayMicros)
+                WarnOfLag(behindMicros);
             if (timer.HasCron)
                 _refusal = SetFirstRun(timer);
             else if (timer.HasDelayMicros && behindMicros >= BehindMicrosMin)
@@ -62,6 +68,14 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
                 return true;
         }
         return false;
+    }
+
+    private void WarnOfLag(long behindMicros)
+    {
+        if (behindMicros <= LogClock.DifferenceMaxMicros || replica.Clock.MonotonicMicros < _warnAtMicros)
+            return;
+        _warnAtMicros = replica.Clock.MonotonicMicros + WarningMicros;
+        replica.Logger.TimerSetInLag(replica.Options.Id, behindMicros / 60_000_000);
     }
 
     // A log that is behind runs faster until it has caught up, or jumps. Either would end the delay early.

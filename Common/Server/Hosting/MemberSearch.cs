@@ -1,13 +1,12 @@
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
-using Member = Chorus.Raft.Member;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// Asks at a Logger's join address where the members are, while the Logger reaches none that it knows. Owned by the
-/// loop; no call blocks.
+/// Repeats the join of a replica or Logger while it has lost touch with its cluster. The member that it asks learns its
+/// address, and names the others. Owned by the loop; no call blocks.
 /// </summary>
 internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRequest request) : IDisposable
 {
@@ -15,11 +14,14 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
     private const long PauseMicrosMin = 1_000_000;
     private const long PauseMicrosMax = 8_000_000;
 
-    // As a move, it does not bring back a Logger that an operator has removed.
+    // As a move, it does not bring back a node that an operator has removed.
     private readonly byte[] _request = new JoinRequest(request) { Moved = true }.ToByteArray();
     private JoinAttempt? _attempt;
     private long _pauseMicros = PauseMicrosMin;
     private long _askAtMicros;
+
+    /// <summary>Whether it waits for a response.</summary>
+    public bool IsAsking => _attempt is not null;
 
     /// <summary>One round.</summary>
     /// <param name="isLost">Whether the known members deliver nothing.</param>
@@ -48,7 +50,7 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
             // Another server has that address now. The known members may still come back.
         }
         Pause(Math.Min(2 * _pauseMicros, PauseMicrosMax), nowMicros);
-        return reply is { Code: Code.Ok } ? [.. reply.Members.Select(OpenedObserver.ToMember)] : null;
+        return reply is { Code: Code.Ok } ? [.. reply.Members] : null;
     }
 
     /// <summary>Ends the attempt under way.</summary>

@@ -1,0 +1,89 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Replica;
+using Chorus.Common.State;
+using Chorus.Common.Store;
+using Chorus.Tests.Hosting;
+using Chorus.Tests.Recovery;
+using Chorus.Tests.Topics;
+
+namespace Chorus.Tests.Health;
+
+/// <summary>What an operator is told of a lag, of Loggers before a switch, and of other clusters.</summary>
+public sealed class OperatorWarningTests : IDisposable
+{
+    private readonly OperatorShell _shell = new();
+
+    public void Dispose() => _shell.Dispose();
+
+    [Fact]
+    public void Commands_that_name_a_date_say_that_the_log_lags()
+    {
+        using var replica = new RunningReplica(
+            "a", _shell.In("a"),
+            change: options => options with { AddToStatus = status => status.ClockAheadMs = 36_000_000 });
+        _shell.Use(replica.ClientAddress);
+        string[] withDate =
+        [
+            "publish t v -at 2030-01-01T00:00:00Z", "subscribe t -from 5m -stop-at-end", "consumer reset t c -to 5m",
+            "topic trim t -before 5m",
+        ];
+
+        foreach (string line in withDate.Concat(["publish t v -after 1h", "subscribe t -from start -stop-at-end"]))
+        {
+            _shell.Run(line);
+            Assert.Equal(withDate.Contains(line), _shell.Program.Error.Contains("is 10 hours behind"));
+        }
+    }
+
+    [Fact]
+    public void An_older_or_silent_Logger_is_named_before_a_switch()
+    {
+        using var replica = new RunningReplica(
+            "a", _shell.In("a"), change: options => options with { AddToStatus = status => status.Version = "99.0.0" });
+        using var logger = new RunningLogger(RunningLogger.Cluster("log", _shell.In("log"), replica.Join));
+        _shell.Use(replica.ClientAddress);
+
+        Waiting.Poll(
+            () => _shell.Program.Run("command-version", "7") == 2
+                && _shell.Program.Error.Contains("the Logger log runs version"),
+            "the older Logger is named");
+
+        logger.Stop();
+        _shell.Run("command-version 7 -yes");
+        Assert.Contains("the Logger log does not report its version", _shell.Program.Error);
+    }
+
+    [Theory]
+    [InlineData(0, 7, false)]
+    [InlineData(0, 8, true)]
+    [InlineData(7, 8, true)]
+    [InlineData(8, 8, false)]
+    public void A_Logger_holds_up_the_switch_to_a_version_after_7(uint reported, byte wanted, bool isHeldUp)
+    {
+        using var world = new MessageWorld(1, loggers: ["log"]);
+        ReplicaContext replica = world.Cluster.Leader.Replica.Context;
+        replica.Ports.Reports!.Set(new ObserverReport(new("log"), 1, default, 0, 0) { CommandVersion = reported });
+
+        var versions = new VersionSwitch(replica, replica.Machine.Find<TopicMachine>()!.State);
+
+        Assert.Equal(isHeldUp, versions.FindOutdatedLogger(wanted) is not null);
+    }
+
+    [Fact]
+    public void A_few_callers_of_other_clusters_are_remembered_for_an_hour_after_their_last_call()
+    {
+        var clock = new ManualClock();
+        var heard = new Heard();
+        var callers = new ForeignCallers(clock, heard);
+        callers.Note("two\nlines", "host:1");
+        for (int i = 0; i < 100; i++)
+            callers.Note($"n{i}", "host:1");
+        clock.MonotonicMicros += 59 * TimeSpan.MicrosecondsPerMinute;
+        callers.Note("n7", "host:1");
+        Assert.Equal((8, 8), (callers.Recent.Count, heard.Warnings.Count));
+
+        clock.MonotonicMicros += TimeSpan.MicrosecondsPerMinute;
+
+        Assert.Equal(["n7 at host:1"], callers.Recent);
+    }
+}

@@ -1,0 +1,136 @@
+using Chorus.Common.Client;
+using Chorus.Common.Health;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Tests.Topics;
+using Google.Protobuf;
+using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+
+namespace Chorus.Tests.Replica;
+
+/// <summary>Whole replicas whose machines were paused, so that only their wall clocks have moved on.</summary>
+public sealed class SleepTests
+{
+    private const long Second = 1_000_000;
+    private const long Day = TimeSpan.MicrosecondsPerDay;
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(3)]
+    public void The_first_write_after_a_night_has_the_right_time(int voters)
+    {
+        using MessageWorld world = Start(voters);
+        ResourceWorld cluster = world.Cluster;
+
+        cluster.Clock.WallAheadMicros += Day / 2;
+        Response written = cluster.Leader.Ask(ResourceWorld.Set("k", 1));
+
+        Assert.Equal(Code.Ok, written.Code);
+        long timeMicros = cluster.Leader.Log.HeaderAt(new(written.Index)).TimeMicros;
+        Assert.InRange(cluster.Clock.UnixMicros - timeMicros, -Second, Second);
+    }
+
+    [Fact]
+    public void The_followers_of_an_idle_cluster_get_the_right_time_too()
+    {
+        using MessageWorld world = Start(3);
+
+        world.Cluster.Clock.WallAheadMicros += Day / 2;
+        world.Cluster.Run(2_000);
+
+        Assert.All(world.Cluster.Nodes, node => Assert.InRange(node.Status().ClockAheadMs, -1_000, 1_000));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void After_a_trusted_jump_messages_keep_their_whole_life_at_every_leader(bool missesRecord)
+    {
+        using MessageWorld world = Start(3);
+        ResourceWorld cluster = world.Cluster;
+        LetLag(world);
+        world.Do(MessageWorld.Publish("orders", 10));
+        Node follower = cluster.Followers[0];
+        if (missesRecord)
+            follower.Stop();
+
+        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        cluster.Run(1_100);
+        if (missesRecord)
+        {
+            while (cluster.Leader.Log.FirstIndex.Value < follower.Log.LastIndex.Value + 10)
+                cluster.Ask(ResourceWorld.Set("k", 1_000));
+            follower.Start();
+            cluster.Run(1_000);
+        }
+        foreach (Node node in cluster.Nodes)
+            world.Restart(node);
+        Assert.All(cluster.Nodes, node => Assert.True(node.Log.LagSkippedAtMicros > 9 * Day));
+        cluster.Run(6_000);
+
+        foreach (int day in (int[])[2, 4, 6, 8])
+        {
+            cluster.Clock.WallAheadMicros += 2 * Day;
+            cluster.Run(1_000);
+            Assert.Equal(day < 7, MessageWorld.SummaryOf(cluster.Leader).Bytes > 0);
+        }
+    }
+
+    [Fact]
+    public void An_expiry_that_was_planned_before_a_trusted_jump_is_not_applied_after_it()
+    {
+        using MessageWorld world = Start(1);
+        ResourceWorld cluster = world.Cluster;
+        LetLag(world);
+        world.Do(MessageWorld.Publish("orders", 10));
+        cluster.Clock.MonotonicMicros += 4 * Day;
+        world.Do(MessageWorld.Publish("orders", 10));
+
+        // This round finds the first message expired, and the next one jumps.
+        cluster.Clock.MonotonicMicros += 3 * Day;
+        cluster.Run(1);
+        cluster.Clock.MonotonicMicros += Second;
+        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        cluster.Run(1_000);
+
+        Assert.NotEqual(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
+    }
+
+    [Fact]
+    public void The_keys_that_a_trusted_jump_removes_are_counted_before_and_after_it()
+    {
+        using MessageWorld world = Start(1);
+        Node node = world.Cluster.Leader;
+        foreach (int days in (int[])[1, 2, 30])
+        {
+            var edit = new KeyEdit(new[] { (byte)days }) { Lifetime = TimeSpan.FromDays(days) };
+            var write = new Request { Write = ByteString.CopyFrom(KvClient.EncodeEdits([edit])) };
+            Assert.Equal(Code.Ok, world.Cluster.Ask(write).Code);
+        }
+        LetLag(world);
+
+        var status = new ClusterStatus { Nodes = [new NodeStatus(node.Name, "", node.Status())] };
+        Finding lag = Assert.Single(ClusterFindings.Of(status, default));
+        Assert.Contains("-trust-clock. That deletes 2 keys", lag.Cure);
+
+        node.Replica.Context.Time.TrustsClocks = true;
+        world.Cluster.Run(1_500);
+        Assert.Contains(node.Heard.Warnings, line => line.Contains("has let 2 keys expire"));
+        Assert.Empty(ReplicaFindings.Of(node.Status()));
+    }
+
+    private static MessageWorld Start(int voters)
+    {
+        var snapshots = new SnapshotOptions { EveryBytes = 8 << 10, KeepBytes = 0, KeepMicros = 0 };
+        var world = new MessageWorld(voters, snapshots);
+        world.Cluster.Run(2_000);
+        return world;
+    }
+
+    private static void LetLag(MessageWorld world)
+    {
+        world.Cluster.Clock.WallAheadMicros += 9 * Day;
+        world.Cluster.Run(2_500);
+    }
+}
