@@ -69,6 +69,7 @@ internal sealed class SimulatedRun
         if (_context.Plan.HasLateVoter)
             _lateVoter = new LateVoter(_cluster, _operator);
         _oddStarts = new OddStarts(_cluster);
+        _ = new MachineSleeps(_cluster);
         if (_context.Topics is not null)
             _topics = new TopicWorkload(_cluster, _operator, TidyAndPass);
         if (_context.Topics is not null && id.Has("archives", 0.5))

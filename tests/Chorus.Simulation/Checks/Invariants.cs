@@ -33,6 +33,9 @@ internal sealed class Invariants(LeasePromises leases)
     /// <summary>Whether the operator has told a leader to trust the clocks.</summary>
     public bool MayTimeJump { get; set; }
 
+    /// <summary>Whether the clocks of a majority have reached a time, so that the log may skip a pause to it.</summary>
+    public Func<Configuration, long, bool> HaveClocksReached { get; set; } = (_, _) => false;
+
     /// <summary>Whether the node that led last has a joint configuration.</summary>
     public bool IsJoint { get; private set; }
 
@@ -231,6 +234,12 @@ internal sealed class Invariants(LeasePromises leases)
         long passed = watch.MonotonicMicros - watch.LedFrom.Monotonic;
         long written = watch.Log.LastTimeMicros - watch.LedFrom.TimeMicros;
         watch.LedFrom = watch.LedFrom with { Index = watch.Log.LastIndex.Value };
+        if (written >= ClockSteps.StepMicrosMin
+            && HaveClocksReached(watch.Node.Configuration, watch.Log.LastTimeMicros))
+        {
+            CheckTime(watch, isNew: true);
+            return;
+        }
         if (written > passed + (passed / LogClock.CorrectionPart) + StandstillMicrosMax
             || written < passed - (passed / LogClock.CorrectionPart) - StandstillMicrosMax)
         {

@@ -67,6 +67,8 @@ internal sealed class OddStarts
     // The other clocks are wrong by hours at most, and a run takes minutes.
     private void CheckLogTime()
     {
+        if (_context.Invariants.MayTimeJump)
+            return;
         foreach (SimulatedNode node in _cluster.Nodes)
         {
             if (node.Process is { IsUp: true } process

@@ -18,6 +18,9 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
     private const string Other = "other";
     private const long Hour = 3_600_000_000;
 
+    // Too small a step to be taken for a pause.
+    private const long LagMicros = Hour / 4;
+
     private TimerLedger Ledger => workload.Ledger;
 
     private TopicSummary? LeaderSummary =>
@@ -100,7 +103,7 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
         Set(new TimerStep { Name = Held, Cron = TimerUser.EverySecond });
         Set(new TimerStep { Name = Other, DelayMicros = 500_000 });
         foreach (SimulatedNode node in cluster.Nodes)
-            node.Clock.JumpWall(-Hour);
+            node.Clock.JumpWall(-LagMicros);
         AwaitFired(Other);
         AwaitFired(Held);
         workload.Write(TimerUser.Cancel(Topic, Held));
@@ -109,14 +112,14 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
     private void LetLogLag()
     {
         foreach (SimulatedNode node in cluster.Nodes)
-            node.Clock.JumpWall(Hour);
+            node.Clock.JumpWall(LagMicros);
         // The leader may still go by a lag from the time of the faults, without having heard the present clocks.
         workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time is { } time
-            && IsAboutAnHour(time.BehindMicros) && IsAboutAnHour(time.Voters.Agreed()?.ReachedMicros - time.NowMicros)
+            && IsAboutTheLag(time.BehindMicros) && IsAboutTheLag(time.Voters.Agreed()?.ReachedMicros - time.NowMicros)
                 ? null
                 : "the leader does not see that the log lags");
 
-        static bool IsAboutAnHour(long? micros) => micros is > Hour / 2 and < 2 * Hour;
+        static bool IsAboutTheLag(long? micros) => Math.Abs((micros ?? 0) - LagMicros) < LagMicros / 15;
     }
 
     private void RemoveZone()

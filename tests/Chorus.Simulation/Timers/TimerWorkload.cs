@@ -10,7 +10,7 @@ namespace Chorus.Simulation.Timers;
 
 /// <summary>
 /// What a run with timers adds to that of a single cluster: programs and faults, the check that all due timers fire
-/// once the faults are over, and then one of the <see cref="TimerTrials"/>.
+/// once the faults are over, and then one of the <see cref="TimerTrials"/> or <see cref="PauseTrials"/>.
 /// </summary>
 internal sealed class TimerWorkload
 {
@@ -84,7 +84,10 @@ internal sealed class TimerWorkload
         if (!_faults.IsReplacing)
         {
             converge();
-            new TimerTrials(_cluster, this).RunOne(_admin.Random);
+            if (_cluster.Context.Run.Has("trial of a pause", 0.3))
+                new PauseTrials(_cluster, this, converge).RunOne();
+            else
+                new TimerTrials(_cluster, this).RunOne(_admin.Random);
         }
         Await(() => _cluster.Nodes.Where(node => !node.IsRetired)
             .Select(_cluster.Context.Files!.DifferenceOf).FirstOrDefault(found => found is not null));
