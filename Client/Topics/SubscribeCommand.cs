@@ -32,6 +32,11 @@ internal sealed class SubscribeCommand(CommandContext context)
     private readonly FlagOption<int?> _partition =
         TopicCommandParts.PartitionFlag("only this partition (default: all)");
 
+    private readonly FlagOption<IReadOnlyList<string>> _match = Flag.List(
+        "match", "PATTERN", "only messages whose whole key fits this pattern, in which * matches any bytes and a "
+            + "backslash escapes; may be repeated",
+        text => text).WithoutVariable();
+
     private readonly FlagOption<string?> _consumer = Flag.Value<string?>(
         "consumer", "NAME", "continue at the stored offsets of this name, and commit what was printed",
         text => TopicWords.Name("consumer", text), null, null).WithoutVariable();
@@ -50,19 +55,46 @@ internal sealed class SubscribeCommand(CommandContext context)
     }
         .AlsoCalled("consume", "sub")
         .Does(
-            context, [context.Hex, _from, _last, _count, _partition, _consumer, _stopAtEnd, _skipGaps],
+            context, [context.Hex, _from, _last, _count, _partition, _match, _consumer, _stopAtEnd, _skipGaps],
             [
                 new("Client subscribe orders", "new messages"),
                 new("Client subscribe orders refunds -last 10", "ten of each, then new ones"),
                 new("Client subscribe orders -from start -stop-at-end -o json", "all that are kept"),
+                new("Client subscribe sensors -match 'eu/*/heat' -match 'alarm/*'", "only some keys"),
                 new("Client subscribe orders -consumer billing", "continue where billing has stopped"),
             ],
             RunAsync);
+
+    private KeyFilter? FilterOf(ParseResult parsed)
+    {
+        if (parsed.GetValue(_match) is not { Count: > 0 } patterns)
+            return null;
+        if (parsed.GetValue(_consumer) is not null)
+        {
+            throw ChorusException.Usage(
+                "-match cannot be used with -consumer, which would commit the other messages unread",
+                "Use -from in place of -consumer, or give these messages a topic of their own");
+        }
+        if (parsed.GetValue(_last) is not null)
+        {
+            throw ChorusException.Usage(
+                "-match cannot be used with -last, which counts all messages", "Begin at a time, as in -from 10m");
+        }
+        try
+        {
+            return KeyFilter.Of([], patterns);
+        }
+        catch (KeyFilterException error)
+        {
+            throw ChorusException.Usage($"-match: {error.Cause}", error.Cure);
+        }
+    }
 
     private async Task<int> RunAsync(ParseResult parsed, TopicOperations topics)
     {
         if (parsed.GetValue(_last) is not null && (parsed.GetValue(_from), parsed.GetValue(_consumer)) != (null, null))
             throw ChorusException.Usage("-last cannot be used with -from or -consumer");
+        KeyFilter? filter = FilterOf(parsed);
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
         using var printer = new MessagePrinter(topics, parsed.GetValue(_count), namesTopics: all.Length > 1);
@@ -76,6 +108,7 @@ internal sealed class SubscribeCommand(CommandContext context)
                 From = parsed.GetValue(_from),
                 Last = parsed.GetValue(_last),
                 Partition = parsed.GetValue(_partition),
+                Filter = filter,
                 Consumer = parsed.GetValue(_consumer),
                 StopsAtEnd = parsed.GetValue(_stopAtEnd),
                 SkipsGaps = parsed.GetValue(_skipGaps),

@@ -20,6 +20,8 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
 
     public int? Partition { get; init; }
 
+    public KeyFilter? Filter { get; init; }
+
     public string? Consumer { get; init; }
 
     public bool StopsAtEnd { get; init; }
@@ -82,7 +84,7 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         if (From is null && Last is null && !StopsAtEnd && topics.Terminal.IsOutputTerminal)
             topics.Warn("printing new messages; -from start also prints earlier ones");
         TopicPosition from = From ?? (StopsAtEnd ? TopicPosition.Beginning : TopicPosition.End);
-        var reading = new TopicReading(topic.Requests, topic.Name, Options(new ReadOptions()));
+        var reading = new TopicReading(topic.Requests, topic.Name, Options(new ReadOptions())) { Filter = Filter };
         if (Last is { } count)
             from = await FindLastAsync(reading, count).ConfigureAwait(false);
         await foreach (List<StoredMessage> page in

@@ -123,12 +123,13 @@ public sealed class TopicClient
     /// Reads messages, each partition in order, and waits for more; also for the topic to be created.
     /// </summary>
     /// <exception cref="TopicGapException">The next messages are no longer kept.</exception>
+    /// <exception cref="ArgumentException">The keys or patterns of the options are not valid.</exception>
     public async IAsyncEnumerable<ReceivedMessage<T>> ReadAsync<T>(
         TopicPosition from, ReadOptions? options = null,
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         options = (options ?? new ReadOptions()) with { WaitsForCluster = true };
-        var reading = new TopicReading(Requests, Name, options);
+        var reading = new TopicReading(Requests, Name, options) { Filter = options.ToFilter() };
         await foreach (List<StoredMessage> page in reading.ReadAsync(from, options.Partition, cancellation)
             .ConfigureAwait(false))
         {

@@ -82,6 +82,19 @@ public sealed record ReadOptions : DeliveryOptions
 {
     /// <summary>The only partition to read; null for all.</summary>
     public int? Partition { get; init; }
+
+    /// <summary>
+    /// Patterns for the whole key, in which <c>*</c> matches any bytes and <c>\</c> escapes. If this or
+    /// <see cref="Keys"/> is set, a message must fit one of their 1 to 64 entries, which have up to 4 KiB together. The
+    /// client still fetches all messages, and filters them itself.
+    /// </summary>
+    public IReadOnlyList<string>? Match { get; init; }
+
+    /// <summary>Exact keys, in which no character has a special meaning. See <see cref="Match"/>.</summary>
+    public IReadOnlyList<string>? Keys { get; init; }
+
+    /// <exception cref="KeyFilterException">The keys or patterns are not valid.</exception>
+    internal KeyFilter? ToFilter() => Keys is null && Match is null ? null : KeyFilter.Of(Keys ?? [], Match ?? []);
 }
 
 /// <summary>How a topic is consumed.</summary>

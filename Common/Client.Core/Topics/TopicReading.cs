@@ -10,6 +10,9 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
 
     private readonly TopicSources _sources = new(requests.Client, name);
 
+    /// <summary>What <see cref="ReadAsync"/> returns; null for all messages.</summary>
+    public KeyFilter? Filter { get; init; }
+
     /// <summary>Whether <see cref="FindAsync"/> had to wait for the topic.</summary>
     public bool WasMissing { get; private set; }
 
@@ -95,6 +98,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
                 poll.Add(reader);
             else
                 page.RemoveAll(message => (ulong)message.Offset >= end);
+            if (Filter is not null)
+                page.RemoveAll(message => !Filter.Matches(message));
             yield return page;
         }
     }

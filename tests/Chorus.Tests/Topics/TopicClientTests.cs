@@ -45,6 +45,18 @@ public sealed class TopicClientTests : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_reader_gets_only_the_keys_and_patterns_that_it_names()
+    {
+        foreach (string? key in (string?[])["eu/de", null, "us/ny", "*"])
+            await Orders.PublishAsync($"for {key}", new PublishOptions { Key = key });
+        async Task<string[]> ValuesAsync(ReadOptions options) =>
+            await Orders.ReadAsync<string>(TopicPosition.Beginning, options).Select(one => one.Value).ToArrayAsync();
+
+        Assert.Equal(["for eu/de", "for *"], await ValuesAsync(ToEnd with { Match = ["eu/*"], Keys = ["*"] }));
+        await Assert.ThrowsAnyAsync<ArgumentException>(() => ValuesAsync(ToEnd with { Keys = [] }));
+    }
+
+    [Fact]
     public async Task The_first_publish_creates_the_topic_and_a_message_keeps_its_parts()
     {
         var options = new PublishOptions

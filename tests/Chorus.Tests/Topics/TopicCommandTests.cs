@@ -18,6 +18,18 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     private ProgramRun Program => Store.Program;
 
     [Fact]
+    public void Patterns_choose_what_is_printed_and_counted()
+    {
+        foreach (string key in (string[])["us/ny/heat", "eu/de/heat", "eu/de/rain", "alarm/1,2", "alarm/3"])
+            Store.Run("publish", "sensors", key, "-key", key);
+        string[] subscribe = ["subscribe", "sensors", "-stop-at-end", "-match", "eu/*/heat"];
+
+        Assert.Equal("eu/de/heat\nalarm/1,2\n", Store.Run([.. subscribe, "-match", "alarm/*", "-count", "2"]));
+        foreach (string[] more in (string[][])[["-consumer", "c"], ["-last", "1"], ["-match", "eu/#"]])
+            Assert.Equal(2, Store.TryRun([.. subscribe, .. more]));
+    }
+
+    [Fact]
     public void Blank_lines_are_published_with_a_note()
     {
         Assert.Equal(0, WithInput("a\n\nb\n\r\n", "publish", "blanks"));
