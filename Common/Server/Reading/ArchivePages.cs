@@ -15,7 +15,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     // Reads block on the disk, so the others wait here and not on threads of the pool.
     private readonly SemaphoreSlim _turn = new(1);
 
-    // One for each topic that has been read, so that its readers share their polls.
+    // One for each topic that has been read, so that its readers share its descriptions.
     private readonly ConcurrentDictionary<string, SplitSource> _sources = [];
 
     public bool IsArchive => true;
@@ -54,7 +54,10 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
     }
 
     public TieredPartition Open(string topic) => new(_sources.GetOrAdd(topic, _ => new SplitSource(
-        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System)));
+        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System)
+    {
+        NextChange = view.ArchiveChanges.NextChange,
+    }));
 
     // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
     // begins later than the replicas do.

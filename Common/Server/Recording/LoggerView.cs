@@ -40,6 +40,9 @@ public sealed class LoggerView
             }),
         ];
 
+    /// <summary>Shared by all archives, because a reader may not know which of them will get its topic.</summary>
+    internal ArchiveSignal ArchiveChanges { get; } = new();
+
     /// <summary>The archive of the record with a name, or all archives.</summary>
     internal IEnumerable<ArchiveReads> Archives(string? record) =>
         _records.Where(one => record is null || one.Id == record).Select(one => one.Topics).OfType<ArchiveReads>();
@@ -77,7 +80,11 @@ public sealed class LoggerView
     internal void Show(RecordedCluster[] clusters) => _clusters = clusters;
 
     /// <summary>Shows one more record.</summary>
-    public void Add(RecordedLog record) => _records = [.. _records, record];
+    public void Add(RecordedLog record)
+    {
+        record.Topics?.Signal = ArchiveChanges;
+        _records = [.. _records, record];
+    }
 
     /// <summary>No longer shows a record.</summary>
     internal void Remove(string id) => _records = [.. _records.Where(record => record.Id != id)];

@@ -456,6 +456,7 @@ internal sealed class RecordedCluster : IDisposable
         // After a gap there is no record to compare.
         bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };
         _topics!.Use(mayCopy ? _recorder.Sources : [], report.Source);
+        _topics.NoteSearching(report.State == "searching");
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)

@@ -1,4 +1,5 @@
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Kafka;
 using Google.Protobuf;
@@ -10,6 +11,7 @@ public sealed class SplitSourceTests : ICommandClient
 {
     private readonly ManualTime _time = new();
     private readonly TopicInfo _topic = new() { Id = 1, Partitions = { new PartitionInfo(), new PartitionInfo() } };
+    private readonly ArchiveSignal _signal = new();
     private int _polls;
 
     [Fact]
@@ -27,13 +29,17 @@ public sealed class SplitSourceTests : ICommandClient
     }
 
     [Fact]
-    public async Task A_logger_polls_its_own_archive_at_the_full_rate()
+    public async Task A_logger_wakes_its_readers_and_does_not_poll()
     {
         SplitSource source = OpenArchive();
         await WaitAsync(source, offset: 0);
-        await WaitAsync(source, offset: 0);
+        Assert.Equal(2, _polls);
 
-        Assert.Equal(1 + 20, _polls);
+        Task<ReadResult> read = source.ReadAsync(new TopicFetch { TopicId = 1, WaitMs = 1_000 }, default).AsTask();
+        _topic.Partitions[0].End = 1;
+        _signal.NoteChange();
+
+        Assert.Equal(ReadOutcome.Messages, (await read.WaitAsync(Waiting.Patience)).Outcome);
     }
 
     [Fact]
@@ -61,7 +67,10 @@ public sealed class SplitSourceTests : ICommandClient
     }
 
     private SplitSource OpenArchive() =>
-        new((fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()), _time);
+        new((fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()), _time)
+        {
+            NextChange = _signal.NextChange,
+        };
 
     private byte[] PageOf(TopicFetch fetch) =>
         new TopicPage { Next = _topic.Partitions[(int)fetch.Partition].End }.ToByteArray();

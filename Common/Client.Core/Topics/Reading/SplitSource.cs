@@ -5,6 +5,7 @@ namespace Chorus.Common.Client;
 /// <summary>
 /// Answers any fetch from a server that takes only one partition at a time: a Logger, or a replica before 0.7.0. A wait
 /// for each partition would keep that server busy, so it polls where the topic ends, and reads one partition with news.
+/// Within a Logger it is woken instead.
 /// </summary>
 /// <param name="read">Gets only fetches of one partition that do not wait.</param>
 /// <param name="describe">Finds the topic at that server.</param>
@@ -18,19 +19,29 @@ internal sealed class SplitSource(
 
     // Shared by all fetches that wait.
     private Task<TopicInfo?>? _poll;
+    private Sighting? _woken;
     private long _newsAtMs = time.NowMs();
 
     /// <summary>The pause between polls once no fetch has found news for a second.</summary>
     public int IdlePauseMs { get; init; } = PauseMs;
+
+    /// <summary>Gives a task that ends when the server's topics next change; null if they must be polled.</summary>
+    public Func<Task>? NextChange { get; init; }
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         if (fetch is { WaitMs: 0, MorePartitions.Count: 0 })
             return await read(fetch, cancellation).ConfigureAwait(false);
         long untilMs = time.NowMs() + fetch.WaitMs;
-        TopicInfo? topic = await DescribeAfterAsync(0).WaitAsync(cancellation).ConfigureAwait(false);
+        var seen = new Sighting(NextChange?.Invoke(), DescribeAfterAsync(0));
+        TopicInfo? topic = await seen.Topic.WaitAsync(cancellation).ConfigureAwait(false);
         while (NewsIn(topic, fetch).Length == 0 && time.NowMs() < untilMs)
-            topic = await PollAsync(untilMs).WaitAsync(cancellation).ConfigureAwait(false);
+        {
+            seen = seen.Change is null
+                ? new Sighting(null, PollAsync(untilMs))
+                : await AwaitChangeAsync(seen.Change, untilMs, cancellation).ConfigureAwait(false);
+            topic = await seen.Topic.WaitAsync(cancellation).ConfigureAwait(false);
+        }
         var prompt = new TopicFetch(fetch) { WaitMs = 0 };
         if (fetch.TopicId != 0 && topic?.Id > fetch.TopicId)
             return await ReadReplacedAsync(prompt, cancellation).ConfigureAwait(false);
@@ -63,6 +74,16 @@ internal sealed class SplitSource(
         return new ReadResult(ReadOutcome.TopicGone, fetch.Partition, fetch.Offset);
     }
 
+    private async ValueTask<Sighting> AwaitChangeAsync(Task change, long untilMs, CancellationToken cancellation)
+    {
+        var left = TimeSpan.FromMilliseconds(Math.Max(1, untilMs - time.NowMs()));
+        await change.WaitAsync(left, time, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        cancellation.ThrowIfCancellationRequested();
+        if (change.IsCompleted && _woken is { Change.IsCompleted: false } current)
+            return current;
+        return _woken = new Sighting(NextChange!(), DescribeAfterAsync(0));
+    }
+
     private Task<TopicInfo?> PollAsync(long untilMs)
     {
         long nowMs = time.NowMs();
@@ -82,4 +103,7 @@ internal sealed class SplitSource(
             return null;
         }
     }
+
+    // A description, and the change that outdates it. The change is taken first, so that none falls between the two.
+    private sealed record Sighting(Task? Change, Task<TopicInfo?> Topic);
 }

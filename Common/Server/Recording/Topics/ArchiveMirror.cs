@@ -31,6 +31,9 @@ internal sealed class ArchiveMirror(
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
     public long Lag { get; private set; }
 
+    /// <summary>When a source last said which messages it has, on the monotonic clock. Any thread.</summary>
+    public long HeardAtMicros { get; private set; } = long.MinValue / 2;
+
     /// <summary>Messages that were given up since the start.</summary>
     public long LostTotal { get; private set; }
 
@@ -98,6 +101,7 @@ internal sealed class ArchiveMirror(
                 archive.Take(catalog);
             }
             _known = (source, catalog.Version);
+            HeardAtMicros = clock.MonotonicMicros;
             _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
             return source;
         }

@@ -16,6 +16,12 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     private readonly ExtentReader _reader = new(archive.Storage);
     private readonly PageBuilder _page = new();
 
+    /// <summary>Wakes those who wait for its messages; null while no port serves them.</summary>
+    public ArchiveSignal? Signal { get; set; }
+
+    /// <summary>Whether new messages may fail to arrive, which the readers at the end are then told.</summary>
+    public Func<bool> IsCutOff { get; init; } = () => false;
+
     /// <summary>Whether it knows all its topics, and where they begin.</summary>
     public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
 
@@ -124,6 +130,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             Fill(partition, fetch, rest);
         if (old is not null && rest.State != PageState.Ok)
             download = FillOld(old, partition, fetch, rest);
+        rest.Lagging |= rest.State == PageState.Ok && fetch.Offset >= partition.Next && IsCutOff();
         return _page.Finish(rest);
     }
 

@@ -19,6 +19,14 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private const int TickMs = 200;
     private const int LoadRetryMs = 2_000;
 
+    // While readers wait, a round follows new records after this pause, or after a multiple of the last round's time.
+    // That limits what the Logger asks of its source, however many readers and partitions there are.
+    private const int HurriedPauseMs = 25;
+    private const int HurriedPauseFactor = 4;
+
+    // An idle archive asks its source every five seconds.
+    private const long SilenceMicrosMax = 8_000_000;
+
     private readonly string _name;
     private readonly TopicArchive _archive;
     private readonly LogView _view;
@@ -32,6 +40,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private volatile ArchiveWorker? _worker;
     private volatile ChorusException? _failure;
     private volatile string _trouble = "";
+    private volatile bool _isSearching;
 
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
@@ -50,7 +59,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         {
             WaitsForUpload = remote is not null,
         };
-        Reads = new ArchiveReads(_archive, remote?.OldMessages);
+        Reads = new ArchiveReads(_archive, remote?.OldMessages) { IsCutOff = IsCutOff };
         Actions = new ArchiveActions(_archive, remote);
         remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
@@ -74,6 +83,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;
+
+    /// <summary>Says whether the Logger has lost the cluster. A source that is cut off too still responds.</summary>
+    public void NoteSearching(bool isSearching) => _isSearching = isSearching;
 
     /// <summary>Says whom to copy from.</summary>
     /// <param name="members">The other members; none while the Logger does not belong to the cluster.</param>
@@ -192,8 +204,14 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             {
                 Sources sources = _sources;
                 _stop.Token.ThrowIfCancellationRequested();
-                if (!worker.Work(sources.Near, sources.Loggers, _view.Extent!.Limit.Index))
-                    Pause();
+                LogIndex recorded = _view.Extent!.Limit.Index;
+                ulong version = _archive.Version;
+                long startMicros = _clock.MonotonicMicros;
+                bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
+                if (_archive.Version != version)
+                    Reads.Signal?.NoteChange();
+                if (!hasMore)
+                    AwaitNextRound(worker, recorded, (_clock.MonotonicMicros - startMicros) / 1_000);
             }
         }
         catch (OperationCanceledException)
@@ -201,6 +219,24 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             worker.Finish();
         }
     }
+
+    private void AwaitNextRound(ArchiveWorker worker, LogIndex recorded, long lastRoundMs)
+    {
+        int pauseMs = Reads.Signal is { IsAwaited: true } && worker.Trouble.Length == 0
+            ? (int)Math.Clamp(HurriedPauseFactor * lastRoundMs, HurriedPauseMs, TickMs)
+            : TickMs;
+        for (int waitedMs = 0; waitedMs < TickMs; waitedMs += pauseMs)
+        {
+            Pause(pauseMs);
+            if (_view.Extent!.Limit.Index != recorded || worker.Mirror.Lag > 0)
+                return;
+        }
+    }
+
+    // The silence also covers a transfer port that is blocked, and a thread that has ended or hangs on its disk.
+    private bool IsCutOff() => _isSearching || _worker is not { } worker
+        || _clock.MonotonicMicros - worker.Mirror.HeardAtMicros > SilenceMicrosMax
+        || (worker.Trouble.Length > 0 && worker.Mirror.Lag > 0);
 
     private void Pause(int ms = TickMs)
     {
