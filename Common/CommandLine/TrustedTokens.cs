@@ -9,7 +9,8 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>
 /// The tokens that a server with <c>-auth</c> accepts: the files <c>trusted/*.token</c> of its keyring, read twice a
-/// second. Unlike CURVE keys, all of them may be removed. Thread-safe.
+/// second. Unlike CURVE keys, all of them may be removed. The signers of tickets, <c>trusted/*.signer</c>, are in a
+/// table of their own, in which only the HTTP port looks. Thread-safe.
 /// </summary>
 internal sealed partial class TrustedTokens : IDisposable
 {
@@ -18,8 +19,10 @@ internal sealed partial class TrustedTokens : IDisposable
     private readonly ILogger _logger;
     private readonly Timer _timer;
     private readonly Lock _reading = new();
-    private readonly Dictionary<string, (string Text, TrustedToken? Token)> _files = [];
-    private volatile Dictionary<string, TrustedToken> _byHash = [];
+    private readonly TrustedTable<TrustedToken> _tokens = new(
+        (text, name) => TokenFile.Parse(text, name) is { } file ? new(file) : null, token => token.Hash);
+    private readonly TrustedTable<TrustedSigner> _signers = new(
+        (text, name) => SignerFile.Parse(text, name) is { } file ? new(file) : null, signer => signer.Name);
     private List<string> _troubles = [];
 
     /// <summary>Reads the tokens of a keyring.</summary>
@@ -59,7 +62,10 @@ internal sealed partial class TrustedTokens : IDisposable
 
     /// <summary>Looks a token up; null if it is not trusted.</summary>
     /// <remarks>Only hashes are compared, so the time that this takes reveals nothing of a token.</remarks>
-    public TrustedToken? Find(ReadOnlySpan<byte> token) => _byHash.GetValueOrDefault(TokenFile.HashOf(token));
+    public TrustedToken? Find(ReadOnlySpan<byte> token) => _tokens.Find(TokenFile.HashOf(token));
+
+    /// <summary>Looks a signer of tickets up by its name; null if it is not trusted.</summary>
+    public TrustedSigner? FindSigner(string name) => _signers.Find(name);
 
     /// <inheritdoc/>
     public void Dispose() => _timer.Dispose();
@@ -77,9 +83,14 @@ internal sealed partial class TrustedTokens : IDisposable
         try
         {
             List<string> troubles = [];
-            if (List(troubles) is { } found)
-                Apply(found, troubles);
-            foreach (string trouble in isRequested ? troubles : troubles.Except(_troubles))
+            Update(_tokens, TokenFile.End, "has no valid hash and role, so its token is refused", troubles);
+            Update(_signers, SignerFile.End, "has no valid public key and role, so its tickets are refused", troubles);
+            if (_tokens.IsEmpty && _signers.IsEmpty)
+            {
+                troubles.Add($"{_folder} holds no token, so all requests that need one are refused. Create one: "
+                    + "Client access token NAME -role ROLE");
+            }
+            foreach (string trouble in isRequested ? troubles.Distinct() : troubles.Except(_troubles))
                 LogTrouble(_logger, trouble);
             _troubles = troubles;
         }
@@ -89,11 +100,11 @@ internal sealed partial class TrustedTokens : IDisposable
         }
     }
 
-    private Dictionary<string, string?>? List(List<string> troubles)
+    private Dictionary<string, string?>? List(string end, List<string> troubles)
     {
         try
         {
-            return TrustedFiles.Read(_folder, TokenFile.End, troubles);
+            return TrustedFiles.Read(_folder, end, troubles);
         }
         catch (DirectoryNotFoundException)
         {
@@ -106,41 +117,17 @@ internal sealed partial class TrustedTokens : IDisposable
         }
     }
 
-    private void Apply(Dictionary<string, string?> found, List<string> troubles)
+    private void Update<T>(TrustedTable<T> table, string end, string fault, List<string> troubles)
+        where T : TrustedEntry
     {
-        List<TrustedToken> revoked = [];
-        foreach ((string name, (string text, TrustedToken? token)) in _files.ToArray())
+        if (List(end, troubles) is not { } found)
+            return;
+        foreach (T revoked in table.Update(found))
         {
-            if (found.TryGetValue(name, out string? now) && (now ?? text) == text)
-                continue;
-            _files.Remove(name);
-            if (token is not null)
-                revoked.Add(token);
+            LogRevoked(_logger, revoked.Description);
+            revoked.Revoke();
         }
-        foreach ((string name, string? text) in found)
-        {
-            if (text is not null && !_files.ContainsKey(name))
-            {
-                TokenFile? file = TokenFile.Parse(text, Path.GetFileNameWithoutExtension(name));
-                _files[name] = (text, file is null ? null : new TrustedToken(file));
-            }
-        }
-        troubles.AddRange(
-            from file in _files
-            where file.Value.Token is null
-            select $"{Path.Combine(_folder, file.Key)} has no valid hash and role, so its token is refused");
-        _byHash = _files.Values.Select(file => file.Token).OfType<TrustedToken>().DistinctBy(token => token.Hash)
-            .ToDictionary(token => token.Hash);
-        if (_byHash.Count == 0)
-        {
-            troubles.Add($"{_folder} holds no token, so all requests that need one are refused. Create one: "
-                + "Client access token NAME -role ROLE");
-        }
-        foreach (TrustedToken token in revoked)
-        {
-            LogRevoked(_logger, token.Caller.Description);
-            token.Revoke();
-        }
+        troubles.AddRange(table.InvalidFiles.Select(name => $"{Path.Combine(_folder, name)} {fault}"));
     }
 
     [LoggerMessage(4002, LogLevel.Warning, "{Sentence}")]
@@ -151,19 +138,13 @@ internal sealed partial class TrustedTokens : IDisposable
 }
 
 /// <summary>A token that is trusted, or was.</summary>
-internal sealed class TrustedToken(TokenFile file)
+internal sealed class TrustedToken(TokenFile file) : TrustedEntry
 {
-    private readonly CancellationTokenSource _revoked = new();
-
     /// <summary>Its hash.</summary>
     public string Hash => file.Hash;
 
     /// <summary>Its owner and rights.</summary>
     public Principal Caller { get; } = new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true);
 
-    /// <summary>Cancelled when its file is removed or changed.</summary>
-    public CancellationToken Revoked => _revoked.Token;
-
-    /// <summary>Ends the connections that use it.</summary>
-    public void Revoke() => _ = _revoked.CancelAsync();
+    public override string Description => Caller.Description;
 }

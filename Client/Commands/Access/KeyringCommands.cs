@@ -39,11 +39,18 @@ internal sealed class KeyringCommands
         var commands = new KeyringCommands(context);
         // In 'keys ls', ls is a prefix.
         Command list = name == "keys" ? commands.List() : commands.List().AlsoCalled("ls");
-        return new Command(name, description)
+        var access = new Command(name, description)
         {
             commands.New(), commands.Trust(), list, commands.Rotate(),
             TokenCommand.Create(context, commands._keyring), RevokeCommand.Create(context, commands._keyring),
         };
+        // 'keys ticket' must go on listing the stored keys with that prefix.
+        if (name != "keys")
+        {
+            access.Add(SignerCommand.Create(context, commands._keyring));
+            access.Add(new TicketCommand(context, commands._keyring).Create());
+        }
+        return access;
     }
 
     private Command New()
@@ -111,7 +118,7 @@ internal sealed class KeyringCommands
             });
     }
 
-    private Command List() => new Command("list", "Lists the CURVE keys and tokens in the keyring, with roles.")
+    private Command List() => new Command("list", "Lists the CURVE keys, tokens and signers, with their roles.")
         .WithFlags(_context.Output)
         .WithExamples(new CommandExample("Client access list -keyring /etc/chorus/keys", "the keyring of a server"))
         .Does((parsed, _) =>
@@ -150,10 +157,31 @@ internal sealed class KeyringCommands
                     ["prefixes"] = PrefixesOf(token?.Grant),
                 });
             }
+            JsonArray signers = ListSigners(table);
             _context.AnswerFor(parsed).Tell(
-                table.ToString(), () => new JsonObject { ["keys"] = all, ["tokens"] = tokens });
+                table.ToString(), () => new JsonObject { ["keys"] = all, ["tokens"] = tokens, ["signers"] = signers });
             return Task.FromResult(ExitCodes.Ok);
         });
+
+    private JsonArray ListSigners(TextTable table)
+    {
+        JsonArray signers = [];
+        foreach (string path in _keyring.Signers)
+        {
+            string file = Path.GetRelativePath(_keyring.Root, path);
+            string owner = Path.GetFileNameWithoutExtension(path);
+            Grant? grant = KeyringFolder.ReadSigner(path)?.Grant;
+            table.Add(owner, file, "signer", grant?.ToString() ?? "- (invalid file)");
+            signers.Add((JsonNode)new JsonObject
+            {
+                ["name"] = owner,
+                ["file"] = file,
+                ["trusted_as"] = grant?.RoleName,
+                ["prefixes"] = PrefixesOf(grant),
+            });
+        }
+        return signers;
+    }
 
     private Command Rotate()
     {

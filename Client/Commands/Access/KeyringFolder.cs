@@ -21,6 +21,12 @@ internal sealed class KeyringFolder(Terminal terminal)
     /// <summary>The files of the tokens.</summary>
     public IEnumerable<string> Tokens => Files(Trusted, TokenFile.End);
 
+    /// <summary>The files of the signers of tickets.</summary>
+    public IEnumerable<string> Signers => Files(Trusted, SignerFile.End);
+
+    /// <summary>Where the file of a signer belongs.</summary>
+    public string SignerPath(string name) => Path.Combine(Trusted, name + SignerFile.End);
+
     /// <summary>The files of one kind in a folder, sorted.</summary>
     public static IEnumerable<string> Files(string folder, string end) => Directory.Exists(folder)
         ? Directory.EnumerateFiles(folder, "*" + end).Order(StringComparer.Ordinal)
@@ -42,6 +48,10 @@ internal sealed class KeyringFolder(Terminal terminal)
     /// <summary>Reads the file of a token; null if it is not valid.</summary>
     public static TokenFile? ReadToken(string path) =>
         TokenFile.Parse(UserText.Read(path), Path.GetFileNameWithoutExtension(path));
+
+    /// <summary>Reads the file of a signer; null if it is not valid.</summary>
+    public static SignerFile? ReadSigner(string path) =>
+        SignerFile.Parse(UserText.Read(path), Path.GetFileNameWithoutExtension(path));
 
     /// <summary>Refuses a name that cannot be part of a file name.</summary>
     public static void CheckName(string text, string what)

@@ -6,7 +6,7 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
-/// <summary><c>access revoke</c>: removes tokens and trusted CURVE keys.</summary>
+/// <summary><c>access revoke</c>: removes tokens, signers and trusted CURVE keys.</summary>
 internal static class RevokeCommand
 {
     /// <summary>Declares the command.</summary>
@@ -17,8 +17,8 @@ internal static class RevokeCommand
             Description = $"an owner, or one file in the folder '{Keyring.TrustFolder}', such as alice.token",
         };
         return new Command(
-            "revoke", "Removes the token and the trusted CURVE keys of an owner. Servers that use this keyring close "
-                + "their connections within two seconds. Repeat it on every copy of the keyring.")
+            "revoke", "Removes the token, the signer and the trusted CURVE keys of an owner. Servers that use this "
+                + "keyring close their connections within two seconds. Repeat it on every copy of the keyring.")
         {
             name,
         }
@@ -56,13 +56,18 @@ internal static class RevokeCommand
                 "last_key", $"{name} has the last trusted CURVE key, which running servers would keep trusting",
                 "Trust another CURVE key first");
         }
+        string[] signers = [.. keyring.Signers.Where(path => IsNamed(path, null))];
+        bool IsCopyOfSigner(string path) => KeyringFolder.ReadSigner(path) is { } copy
+            && signers.Any(signer => KeyringFolder.ReadSigner(signer)?.PublicKey == copy.PublicKey);
+
         string[] files =
         [
             .. revoked.Select(file => file.Path),
             .. keyring.Tokens.Where(path => IsNamed(path, KeyringFolder.ReadToken(path)?.Name)),
+            .. signers.Union(keyring.Signers.Where(IsCopyOfSigner)),
         ];
         return files.Length > 0 ? files : throw ChorusException.Failed(
-            "not_trusted", $"{keyring.Trusted} has no token or CURVE key of {name}",
+            "not_trusted", $"{keyring.Trusted} has no signer, token or CURVE key of {name}",
             "Client access list shows the names; -keyring chooses another keyring");
     }
 }

@@ -1,0 +1,98 @@
+using System.CommandLine;
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
+using Chorus.Client.CommandLine;
+using Chorus.Client.Topics;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Commands;
+
+/// <summary><c>access ticket</c>: signs a ticket, for trials.</summary>
+internal sealed class TicketCommand(CommandContext context, KeyringFolder keyring)
+{
+    private readonly Argument<string> _signer = new("SIGNER") { Description = "name of the signer" };
+    private readonly Argument<string> _topic = new("TOPIC") { Description = "name of the topic" };
+
+    private readonly FlagOption<string?> _pem = Flag.Path(
+        "pem", "FILE", "the private key that 'access signer' has printed (default: SIGNER.pem)").WithoutVariable();
+
+    private readonly FlagOption<IReadOnlyList<string>> _keys =
+        Flag.List("key", "KEY", "allow the messages with this key; may be repeated", text => text).WithoutVariable();
+
+    private readonly FlagOption<IReadOnlyList<string>> _prefixes = Flag.List(
+        "prefix", "TEXT", "allow the messages whose keys begin with this; may be repeated", text => text)
+        .WithoutVariable();
+
+    private readonly FlagOption<double> _lifetime =
+        Flag.Seconds("ttl", "how long the ticket is valid, up to a day", 3_600, 1, Ticket.LifetimeSecondsMax)
+            .WithoutVariable();
+
+    public Command Create() => new Command(
+        "ticket", "Signs a ticket, with which a user can read some keys of one topic over HTTP. This is for trials: "
+            + "an application signs its tickets with a JWT library.")
+    {
+        _signer, _topic,
+    }
+        .WithFlags(_keys, _prefixes, _lifetime, _pem, context.Output)
+        .WithExamples(new CommandExample(
+            "Client access ticket shop inbox -prefix user/7/ -key all", "for an hour, signed with shop.pem"))
+        .Does((parsed, _) => Task.FromResult(Run(parsed)));
+
+    private int Run(ParseResult parsed)
+    {
+        string signer = parsed.GetRequiredValue(_signer);
+        KeyringFolder.CheckName(signer, "a signer");
+        string topic = TopicWords.Name("topic", parsed.GetRequiredValue(_topic));
+        IReadOnlyList<string> keys = parsed.GetValue(_keys) ?? [];
+        IReadOnlyList<string> prefixes = parsed.GetValue(_prefixes) ?? [];
+        if (keys.Count + prefixes.Count == 0)
+            throw ChorusException.Usage("a ticket needs -key or -prefix", "Name a user's keys, as in -prefix user/7/");
+        using var key = ECDsa.Create();
+        Import(key, Path.Combine(context.Terminal.Folder, parsed.GetValue(_pem) ?? $"{signer}.pem"));
+        DateTimeOffset expiry = DateTimeOffset.UtcNow.AddSeconds(parsed.GetValue(_lifetime));
+        string ticket = Ticket.Sign(key, signer, topic, keys, prefixes, expiry);
+        Verify(ticket, signer, key);
+        context.AnswerFor(parsed).Tell(
+            ticket, () => new JsonObject { ["ticket"] = ticket, ["exp"] = expiry.ToUnixTimeSeconds() });
+        return ExitCodes.Ok;
+    }
+
+    private static void Import(ECDsa key, string path)
+    {
+        const string Cure = "Save the output of Client access signer, and name that file with -pem";
+        if (!File.Exists(path))
+            throw ChorusException.Usage($"there is no file {path}", Cure);
+        if (!TryImport(key, UserText.Read(path)))
+            throw ChorusException.Usage($"{path} holds no unencrypted private key for ES256", Cure);
+    }
+
+    private static bool TryImport(ECDsa key, string pem)
+    {
+        try
+        {
+            key.ImportFromPem(pem);
+            return SignerFile.IsSuitable(key) && key.ExportParameters(includePrivateParameters: true).D is not null;
+        }
+        catch (Exception error) when (error is ArgumentException or CryptographicException or NotSupportedException)
+        {
+            return false;
+        }
+    }
+
+    // The machine of an application may have the private key without a keyring.
+    private void Verify(string ticket, string signer, ECDsa key)
+    {
+        string path = keyring.SignerPath(signer);
+        SignerFile? file = File.Exists(path) ? KeyringFolder.ReadSigner(path) : null;
+        var trusted = new TrustedSigner(file ?? SignerFile.Of(signer, [], key));
+        try
+        {
+            Ticket.Verify(ticket, _ => trusted, DateTimeOffset.UtcNow);
+        }
+        catch (TicketException error)
+        {
+            throw ChorusException.Usage($"servers would refuse this ticket: {error.Message}", error.Cure);
+        }
+    }
+}

@@ -1,0 +1,25 @@
+using System.Security.Cryptography;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>A signer of tickets that is trusted, or was. Thread-safe.</summary>
+internal sealed class TrustedSigner(SignerFile file) : TrustedEntry
+{
+    // It is left to its finalizer, because a request may be using it at the moment of a revocation.
+    private readonly ECDsa _key = file.OpenKey();
+
+    public string Name => file.Name;
+
+    public override string Description => $"the signer {Name}";
+
+    /// <summary>Whether it may give out tickets for a topic.</summary>
+    public bool Covers(string topic) => file.Grant.Prefixes.Count == 0
+        || file.Grant.Prefixes.Any(prefix => topic.StartsWith(prefix, StringComparison.Ordinal));
+
+    /// <summary>Verifies a signature by ES256.</summary>
+    public bool HasSigned(byte[] data, byte[] signature)
+    {
+        lock (_key)
+            return _key.VerifyData(data, signature, HashAlgorithmName.SHA256);
+    }
+}
