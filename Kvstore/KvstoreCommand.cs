@@ -17,6 +17,7 @@ internal sealed class KvstoreCommand
     private const int CommandOverheadBytes = 64;
 
     private readonly ReplicaFlags _replica = new();
+    private readonly OriginFlag _origins = new();
     private readonly FlagOption<Preload> _preload = Flag.Value(
         "preload", "N,SIZE", "start with keys 0 to N-1 and values of SIZE bytes; must be the same on every replica",
         Preload.Parse, default, null);
@@ -65,7 +66,7 @@ internal sealed class KvstoreCommand
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
             command._memcached, command._flush, command._kafka, command._kafkaAdvertise, command._kafkaPartitions,
             command._kafkaGroupDelay, command._kafkaGroupSession, command._history, command._initNewest,
-            command._cs733);
+            command._origins.Option, command._cs733);
         root.SetAction((parsed, stop) =>
         {
             KvstoreOptions options = command.Read(parsed);
@@ -111,7 +112,11 @@ internal sealed class KvstoreCommand
                 ? new MemcachedOptions { Endpoint = memcached, AllowsFlush = parsed.GetValue(_flush) }
                 : null,
         };
-        return options with { Kafka = ReadKafka(parsed, options.Host) };
+        return options with
+        {
+            Process = options.Process with { HttpOrigins = _origins.Read(parsed, options.Process.Http) },
+            Kafka = ReadKafka(parsed, options.Host),
+        };
     }
 
     private KafkaOptions? ReadKafka(ParseResult parsed, ReplicaHostOptions host)

@@ -60,12 +60,13 @@ internal sealed class LoggerCommand
         "nice", "N", "run at a lower CPU priority (nice value), so that replicas on the same machine come first", 0, 0,
         Background.NiceMax);
     private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
-        "http", "serve health, status and metrics over HTTP at this address (default: off)");
+        "http", "serve messages, health, status and metrics over HTTP at this address (default: off)");
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafka = Flag.Endpoints(
         "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only (default: off)");
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafkaAdvertise = Flag.Endpoints(
         "kafka-advertise", "the addresses that Kafka's clients are told (default: -kafka, at the host of -advertise)");
     private readonly BucketFlags _bucket = new();
+    private readonly OriginFlag _origins = new();
     private readonly TlsFlags _tls = new();
     private readonly FlagOption<bool> _auth = TrustedTokens.NewFlag();
     private readonly FlagOption<bool> _chaos = Flag.Switch(
@@ -99,7 +100,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _shards, _unattended, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
+        _origins.Option, _shards, _unattended, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -120,6 +121,7 @@ internal sealed class LoggerCommand
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),
         Http = parsed.GetValue(_http),
+        HttpOrigins = _origins.Read(parsed, parsed.GetValue(_http)),
         Kafka = KafkaPortsOf(parsed),
         Bucket = _bucket.Read(parsed, Environment.GetEnvironmentVariable),
         Tls = _tls.Read(parsed),

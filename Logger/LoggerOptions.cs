@@ -33,6 +33,9 @@ internal sealed record LoggerOptions
     /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
     public HostEndpoint? Http { get; init; }
 
+    /// <summary>The origins whose pages may use the messages there.</summary>
+    public IReadOnlyList<string> HttpOrigins { get; init; } = [];
+
     /// <summary>Where Kafka's clients connect.</summary>
     public IReadOnlyList<ArchivePort> Kafka { get; init; } = [];
 

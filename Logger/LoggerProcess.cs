@@ -33,8 +33,8 @@ internal static class LoggerProcess
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
             using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, daemon.Loggers);
             daemon.ReloadAtHangUp(host.Keys, tls, tokens);
-            using IDisposable? web =
-                LoggerWeb.Start(name, options.Http, tls, tokens, view, daemon.Loggers, stop, GuardOf(options));
+            using IDisposable? web = LoggerWeb.Start(
+                name, options.Http, tls, tokens, view, daemon.Loggers, stop, GuardOf(options), options.HttpOrigins);
             using var kafka = LoggerKafka.Start(options.Kafka, tls, tokens, view, daemon.Loggers);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.

@@ -26,7 +26,7 @@ public static class LoggerWeb
     /// <summary>The same, with TLS and tokens unless they are null, and with a guard for the messages.</summary>
     internal static IDisposable? Start(
         string name, HostEndpoint? endpoint, ServerTls? tls, TrustedTokens? tokens, LoggerView view,
-        ILoggerFactory loggers, CancellationToken stop, DataGuard? guard = null)
+        ILoggerFactory loggers, CancellationToken stop, DataGuard? guard = null, IReadOnlyList<string>? origins = null)
     {
         if (endpoint is not { } at)
             return null;
@@ -55,7 +55,7 @@ public static class LoggerWeb
         var pages = new ArchivePages(view);
         DataGuard data = guard ?? new(at, tokens is not null, false);
         return OwnedWebServer.Start(
-            at, tls, tokens, loggers,
+            at, tls, tokens, origins ?? [], loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead(

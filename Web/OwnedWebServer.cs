@@ -9,12 +9,12 @@ internal sealed class OwnedWebServer(WebServer server, object[] owned) : IDispos
 {
     /// <summary>Starts the server; where it cannot, nothing is left.</summary>
     public static OwnedWebServer Start(
-        HostEndpoint endpoint, ServerTls? tls, TrustedTokens? tokens, ILoggerFactory loggers,
-        IEnumerable<Action<IEndpointRouteBuilder>> doors, params object[] owned)
+        HostEndpoint endpoint, ServerTls? tls, TrustedTokens? tokens, IReadOnlyList<string> origins,
+        ILoggerFactory loggers, IEnumerable<Action<IEndpointRouteBuilder>> doors, params object[] owned)
     {
         try
         {
-            return new OwnedWebServer(WebServer.Start(endpoint, tls, tokens, loggers, doors), owned);
+            return new OwnedWebServer(WebServer.Start(endpoint, tls, tokens, loggers, doors, origins), owned);
         }
         catch
         {

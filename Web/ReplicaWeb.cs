@@ -40,7 +40,7 @@ public static class ReplicaWeb
             Store = () => probe.Store,
         };
         var meter = new ChorusMeter(() => Collect(null), [new("id", replica.Options.Host.Id)]);
-        return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Loggers,
+        return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Options.HttpOrigins, replica.Loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),

@@ -4,7 +4,6 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
-using Microsoft.AspNetCore.Routing;
 
 namespace Chorus.Web;
 
@@ -16,6 +15,9 @@ internal static class TokenGate
     /// <summary>The challenge of a 403 for a valid token (RFC 6750, 3.1).</summary>
     public const string InsufficientScope = Bearer + ", error=\"insufficient_scope\"";
 
+    /// <summary>The challenge of a 401 for a token or ticket that is not accepted.</summary>
+    public const string InvalidToken = Bearer + ", error=\"invalid_token\"";
+
     private const string Bearer = "Bearer realm=\"Chorus\"";
 
     // Makes a browser ask for the token with a dialog of its own.
@@ -25,7 +27,7 @@ internal static class TokenGate
     public static Task RunAsync(HttpContext context, RequestDelegate next, TrustedTokens tokens)
     {
         // Without a route the response is 404 or 405.
-        Rights needed = PatternOf(context) is { } pattern
+        Rights needed = context.RoutePattern() is { } pattern
             ? Permissions.OfRoute(HttpMethods.GetCanonicalizedValue(context.Request.Method), pattern)
             : Rights.Status;
         if (needed == Rights.None)
@@ -37,18 +39,25 @@ internal static class TokenGate
                 "Start the server with -tls-cert and -tls-key, or with -insecure if the network is trusted"));
         }
         string header = context.Request.Headers.Authorization.ToString();
-        if (Find(header, tokens) is not { } token)
+        TrustedToken? token = Find(header, tokens);
+        if (TicketGate.IsOffered(context.Request, hasToken: token is not null))
+            return TicketGate.RunAsync(context, next, tokens);
+        if (token is null)
         {
-            string bearer = header.Length == 0 ? Bearer : Bearer + ", error=\"invalid_token\"";
+            string bearer = header.Length == 0 ? Bearer : InvalidToken;
             // The console asks for the token itself, because a browser would keep it for all its tabs.
             bool isConsole = OpensConsole(context) || context.Request.IsFromOwnScript();
-            context.Response.Headers.WWWAuthenticate = isConsole ? new(bearer) : new([Basic, bearer]);
+            context.Response.Headers.WWWAuthenticate =
+                isConsole || OriginGate.HasAdmitted(context) ? new(bearer) : new([Basic, bearer]);
             return RefuseAsync(context, tokens, null, StatusCodes.Status401Unauthorized, "unauthorized", new Denial(
                 header.Length == 0 ? "the request has no token" : "the token is unknown or revoked",
                 "Send Authorization: Bearer TOKEN, or the token as the password of Basic authentication"));
         }
         if (token.Caller.Check(needed) is not { } denial)
-            return ServeAsync(context, next, new TokenCaller(token.Caller, tokens), token.Revoked);
+        {
+            context.Features.Set(new TokenCaller(token.Caller, tokens));
+            return ServeAsync(context, next, token.Revoked);
+        }
         context.Response.Headers.WWWAuthenticate = InsufficientScope;
         return RefuseAsync(context, tokens, token.Caller, StatusCodes.Status403Forbidden, "forbidden", denial);
     }
@@ -62,24 +71,20 @@ internal static class TokenGate
         : null;
 
     /// <summary>Logs a refusal. The line has the route's pattern and not the URL, which may hold keys.</summary>
-    public static void Log(HttpContext context, TrustedTokens tokens, Principal? caller, Denial denial) =>
+    public static void Log(HttpContext context, TrustedTokens tokens, string? caller, string cause) =>
         tokens.Log.Refused(
-            caller?.Description, AddressOf(context),
-            PatternOf(context) is { } pattern
+            caller, AddressOf(context),
+            context.RoutePattern() is { } pattern
                 ? $"{HttpMethods.GetCanonicalizedValue(context.Request.Method)} {pattern.Replace("{**key}", "KEY")}"
                 : "an HTTP request",
-            denial.Message);
+            cause);
 
-    private static string? PatternOf(HttpContext context) =>
-        (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
-
-    private static bool OpensConsole(HttpContext context) => PatternOf(context) == "/"
+    private static bool OpensConsole(HttpContext context) => context.RoutePattern() == "/"
         && context.Request.Headers.Accept.ToString().Contains("text/html", StringComparison.OrdinalIgnoreCase);
 
-    private static async Task ServeAsync(
-        HttpContext context, RequestDelegate next, TokenCaller caller, CancellationToken revoked)
+    /// <summary>Serves a request that is allowed, and closes its connection at a revocation.</summary>
+    public static async Task ServeAsync(HttpContext context, RequestDelegate next, CancellationToken revoked)
     {
-        context.Features.Set(caller);
         using CancellationTokenRegistration end =
             revoked.UnsafeRegister(static context => ((HttpContext)context!).Abort(), context);
         await next(context).ConfigureAwait(false);
@@ -105,7 +110,7 @@ internal static class TokenGate
     private static Task RefuseAsync(
         HttpContext context, TrustedTokens tokens, Principal? caller, int status, string code, Denial denial)
     {
-        Log(context, tokens, caller, denial);
+        Log(context, tokens, caller?.Description, denial.Message);
         if (OpensConsole(context))
         {
             context.Response.StatusCode = status;

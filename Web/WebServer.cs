@@ -57,10 +57,10 @@ public sealed class WebServer : IDisposable
         HostEndpoint endpoint, ILoggerFactory loggers, params IEnumerable<Action<IEndpointRouteBuilder>> doors) =>
         Start(endpoint, null, null, loggers, doors);
 
-    /// <summary>The same, with TLS and tokens unless they are null.</summary>
+    /// <summary>The same, with TLS and tokens unless they are null, and with allowed origins.</summary>
     internal static WebServer Start(
         HostEndpoint endpoint, ServerTls? tls, TrustedTokens? tokens, ILoggerFactory loggers,
-        IEnumerable<Action<IEndpointRouteBuilder>> doors)
+        IEnumerable<Action<IEndpointRouteBuilder>> doors, IReadOnlyList<string>? origins = null)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel => Configure(kestrel, endpoint, tls));
@@ -75,12 +75,14 @@ public sealed class WebServer : IDisposable
         WebApplication application = builder.Build();
         ILogger logger = loggers.CreateLogger("web");
         application.Use(next => context => AnswerAsync(next, context, logger));
+        application.Use(next => context => OriginGate.RunAsync(context, next, origins ?? []));
         if (tls is { RequiresClientCertificate: true })
             application.Use(next => context => Https.RequireCertificateAsync(context, next, tls));
         application.UseRouting();
         if (tokens is not null)
             application.Use(next => context => TokenGate.RunAsync(context, next, tokens));
         application.Use(next => context => NoRoute.RunAsync(context, next));
+        application.Use(next => context => RepeatedParameters.RunAsync(context, next));
         foreach (Action<IEndpointRouteBuilder> door in doors)
             door(application);
         try

@@ -124,6 +124,9 @@ public sealed record ReplicaProcessOptions
     /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
     public HostEndpoint? Http { get; init; }
 
+    /// <summary>The origins whose pages may use the messages there.</summary>
+    internal IReadOnlyList<string> HttpOrigins { get; init; } = [];
+
     /// <summary>The TLS files of the HTTP and memcached ports; null: they speak plain text.</summary>
     internal TlsFiles? Tls { get; init; }
 

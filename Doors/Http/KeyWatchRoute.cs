@@ -22,7 +22,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica,
         byte[] prefix = KeyRequest.PrefixOf(context);
         FeedCursor? from = PositionOf(context.Request.Headers["Last-Event-ID"].FirstOrDefault())
             ?? PositionOf(context.Request.Query["from"].FirstOrDefault());
-        return guard.StreamAsync(() => StreamAsync(context, prefix, from));
+        return guard.Streams.RunAsync(context, StreamKind.Reader, () => StreamAsync(context, prefix, from));
     }
 
     // A bare index has no cluster id.

@@ -16,11 +16,6 @@ namespace Chorus.Web;
 /// <param name="isInsecure">Whether the server has <c>-insecure</c>.</param>
 internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool isInsecure)
 {
-    // A stream whose client does not read holds some tens of KiB. Other requests need connections, too.
-    private static readonly long StreamsMax = Math.Min(9_000, MemoryBudget.LimitBytes / (96 << 10));
-
-    private int _streams;
-
     /// <summary>Another name of this server.</summary>
     public string? AdvertisedHost { get; init; }
 
@@ -30,13 +25,16 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
     /// <summary>What a request holds here is released at its end.</summary>
     public BodyBudget Budget { get; init; } = new(MemoryBudget.Process);
 
+    /// <summary>Counts the requests that stay open.</summary>
+    public StreamLimit Streams { get; } = new(StreamLimit.Default);
+
     /// <summary>Refuses the request if its token is limited to other keys or topics.</summary>
     public static void Permit(HttpContext context, ReadOnlySpan<byte> key)
     {
         if (context.Features.Get<TokenCaller>() is not { } token || token.Caller.Covers(key))
             return;
         Denial denial = token.Caller.OutsidePrefixes;
-        TokenGate.Log(context, token.Tokens, token.Caller, denial);
+        TokenGate.Log(context, token.Tokens, token.Caller.Description, denial.Message);
         context.Response.Headers.WWWAuthenticate = TokenGate.InsufficientScope;
         throw new ProblemException(Problem.Forbidden(denial.Message, denial.Cure));
     }
@@ -51,9 +49,10 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
             context.Response.Headers.CacheControl = "no-store";
             await answer(context).ConfigureAwait(false);
         }
-        catch (Exception error) when (Problem.Of(error) is { } problem)
+        catch (Exception error) when (Problem.For(context, error) is { } problem)
         {
-            await problem.AnswerAsync(context, Leader?.Invoke()).ConfigureAwait(false);
+            string? leader = TicketGate.TicketOf(context) is null ? Leader?.Invoke() : null;
+            await problem.AnswerAsync(context, leader).ConfigureAwait(false);
         }
         finally
         {
@@ -61,35 +60,19 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
         }
     };
 
-    /// <summary>Runs a request that stays open, unless there are too many.</summary>
-    public async Task StreamAsync(Func<Task> stream)
-    {
-        try
-        {
-            if (Interlocked.Increment(ref _streams) > StreamsMax)
-            {
-                throw new ProblemException(new Problem(
-                    StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many streams",
-                    $"this server already has {StreamsMax} streams open",
-                    "Use another replica, or open only one stream per page"));
-            }
-            await stream().ConfigureAwait(false);
-        }
-        finally
-        {
-            Interlocked.Decrement(ref _streams);
-        }
-    }
-
     /// <summary>Why a request gets no data, whatever its token allows; null if it may have some.</summary>
     public Problem? Objection(HttpRequest request)
     {
         // Pages of other sites must not read or write here through a user's browser.
         // Also with a token: a browser adds Basic credentials to the requests of any page.
-        if (IsOfOtherSite(request))
+        bool isOfAllowedOrigin = OriginGate.HasAdmitted(request.HttpContext);
+        if (!isOfAllowedOrigin && IsOfOtherSite(request))
+            return OriginGate.Refusal(request);
+        if (isOfAllowedOrigin && authenticates && !HasCredentialsOfPage(request))
         {
             return Problem.Forbidden(
-                "this is a cross-origin request from a browser", "Send it from that site's server");
+                "a page of another origin cannot use the password or certificate that its browser has stored",
+                "Send a ticket or a Bearer token, to a server with -auth");
         }
         if (authenticates || (isInsecure && !endpoint.IsLoopback))
             return null;
@@ -111,11 +94,16 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
                 "Use localhost, or have your proxy set the Host header");
     }
 
+    // CORS does not keep a form from posting with what the browser has stored.
+    private static bool HasCredentialsOfPage(HttpRequest request) =>
+        TicketGate.TicketOf(request.HttpContext) is not null
+        || (TokenGate.CallerOf(request.HttpContext) is not null && request.BearerToken() is not null);
+
     // Without TLS, browsers send Sec-Fetch-Site to their own machine only; Origin comes with every write. A page at
     // another port of the same host counts as same-site: it must not write, and the browser keeps responses from it.
     private static bool IsOfOtherSite(HttpRequest request)
     {
-        bool isRead = HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
+        bool isRead = request.IsRead();
         if (request.Headers["Sec-Fetch-Site"] is { Count: > 0 } site)
             return site == "cross-site" || (site == "same-site" && !isRead);
         // Behind a proxy, Origin and Host differ even for this server's own page.

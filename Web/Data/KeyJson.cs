@@ -14,14 +14,23 @@ namespace Chorus.Web;
 internal static class KeyJson
 {
     private const string BinarySuffix = "_base64";
+    private const int SpareBytesMax = 16 << 10;
+
+    // The writer asks for 4 KiB at a time, which would be most of the garbage of a small message.
+    [ThreadStatic]
+    private static ArrayBufferWriter<byte>? _spare;
 
     /// <summary>Makes a document.</summary>
     public static byte[] Make(Action<Utf8JsonWriter> write)
     {
-        var bytes = new ArrayBufferWriter<byte>();
+        ArrayBufferWriter<byte> bytes = _spare ?? new();
+        _spare = null;
+        bytes.ResetWrittenCount();
         using (var json = new Utf8JsonWriter(bytes))
             write(json);
         bytes.Write("\n"u8);
+        if (bytes.Capacity <= SpareBytesMax)
+            _spare = bytes;
         return bytes.WrittenSpan.ToArray();
     }
 

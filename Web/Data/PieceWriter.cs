@@ -40,6 +40,9 @@ internal sealed class PieceWriter
     public TimeSpan UntilKeepAlive =>
         KeepAlive - Stopwatch.GetElapsedTime(_flushedAt) is { TotalSeconds: > 1 } left ? left : TimeSpan.Zero;
 
+    /// <summary>Whether anything was written since the last flush.</summary>
+    public bool HasUnflushed => _unflushedBytes > 0;
+
     /// <summary>Whether the client has asked for server-sent events, as libraries do.</summary>
     public static bool AcceptsEvents(HttpRequest request) =>
         request.GetTypedHeaders().Accept.Any(

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
+using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
@@ -31,6 +32,8 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     public static Problem? Of(Exception error) => error switch
     {
         ProblemException refused => refused.Problem,
+        TopicGoneException gone => TopicProblems.Gone(gone.Topic).Problem,
+        KeyFilterException invalid => BadRequest(invalid.Cause, invalid.Cure),
         JsonFieldException => BadRequest(error.Message, "/openapi.json describes the body"),
         ClientException failed => Of(failed.Result),
         WriteOutcomeUnknownException => new(
@@ -41,6 +44,12 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
         TopicException => TopicProblems.Unavailable(error.Message).Problem,
         _ => null,
     };
+
+    /// <summary>The same for one caller. The cluster's errors name its servers, which a ticket must not show.</summary>
+    public static Problem? For(HttpContext context, Exception error) =>
+        error is ChorusClientException && TicketGate.TicketOf(context) is not null
+            ? TopicProblems.Unavailable("this server cannot deliver the messages at the moment").Problem
+            : Of(error);
 
     /// <summary>What an answer of the store that is no success means.</summary>
     public static Problem Of(in ClientResult result)

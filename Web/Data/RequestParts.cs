@@ -1,5 +1,6 @@
 using System.Web;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Routing;
 using Microsoft.AspNetCore.WebUtilities;
 
 namespace Chorus.Web;
@@ -7,6 +8,22 @@ namespace Chorus.Web;
 /// <summary>Reads parameters and headers that many routes share.</summary>
 internal static class RequestParts
 {
+    /// <summary>The pattern of the route that a request has matched; null if there is none.</summary>
+    public static string? RoutePattern(this HttpContext context) =>
+        (context.GetEndpoint() as RouteEndpoint)?.RoutePattern.RawText;
+
+    /// <summary>Whether its method is GET or HEAD.</summary>
+    public static bool IsRead(this HttpRequest request) =>
+        HttpMethods.IsGet(request.Method) || HttpMethods.IsHead(request.Method);
+
+    /// <summary>What follows <c>Authorization: Bearer</c>; null without such a header.</summary>
+    public static string? BearerToken(this HttpRequest request)
+    {
+        const string Scheme = "Bearer ";
+        string header = request.Headers.Authorization.ToString();
+        return header.StartsWith(Scheme, StringComparison.OrdinalIgnoreCase) ? header[Scheme.Length..].Trim() : null;
+    }
+
     /// <summary>Whether a Boolean parameter is given, and is neither <c>false</c> nor <c>0</c>.</summary>
     public static bool IsOn(this HttpRequest request, string name) =>
         request.Query[name].FirstOrDefault() is { } text
@@ -27,7 +44,7 @@ internal static class RequestParts
 
     /// <summary>
     /// Whether it has the header with which scripts mark their requests. A browser lets a page of another origin set
-    /// it only with the server's consent (CORS), which this server never gives.
+    /// it only with the server's consent (CORS), which this server never gives for this header.
     /// </summary>
     public static bool IsFromOwnScript(this HttpRequest request) => request.Headers.XRequestedWith == "XMLHttpRequest";
 }

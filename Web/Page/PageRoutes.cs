@@ -37,8 +37,8 @@ internal static class PageRoutes
 
     private static Task AnswerTrendAsync(HttpContext context, ConsumerTrends trends)
     {
-        string topic = context.Request.Query["topic"].ToString();
-        string consumer = context.Request.Query["consumer"].ToString();
+        string topic = context.Request.Query["topic"].FirstOrDefault() ?? "";
+        string consumer = context.Request.Query["consumer"].FirstOrDefault() ?? "";
         try
         {
             DataGuard.Permit(context, Encoding.UTF8.GetBytes(topic));

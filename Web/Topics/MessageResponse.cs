@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
@@ -11,7 +12,7 @@ namespace Chorus.Web;
 /// when the client has taken them.
 /// </summary>
 internal sealed class MessageResponse(
-    HttpContext context, ITopicPages pages, SharedReads reads, BodyBudget budget, string topic,
+    HttpContext context, ITopicPages pages, TopicDispatchers dispatchers, BodyBudget budget, string topic,
     CancellationToken stop)
 {
     private const int PageBytes = 128 << 10;
@@ -20,19 +21,30 @@ internal sealed class MessageResponse(
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
 
     private readonly PieceWriter _writer = new(context.Response, stop);
+    private readonly long _startedAt = Stopwatch.GetTimestamp();
 
     // Present once the topic is open.
     private TableGuard? _table;
     private bool _isStream;
+    private long? _limit;
     private long _count;
     private long _bytes;
+
+    // The progress of the last id. Keeping its text would leave one more object for each stream to the collector.
+    private ulong? _sentProgress;
+
+    // Until then, a reader of the oldest messages misses nothing by a gap.
+    private bool _hasLeftStart;
 
     public required TopicPlace From { get; set; }
 
     public int? Partition { get; init; }
 
-    /// <summary>Leaves messages out. They still count towards the limits, which thus bound a search.</summary>
+    /// <summary>Leaves messages out. In a backlog they count towards the limits, which thus bound a search.</summary>
     public MessageFilter? Filter { get; init; }
+
+    /// <summary>How long its ticket is still valid; null without one.</summary>
+    public TimeSpan? Lifetime { get; init; }
 
     /// <summary>See <see cref="MessageJson.Of"/>.</summary>
     public int? Shorten { get; init; }
@@ -42,11 +54,19 @@ internal sealed class MessageResponse(
 
     private bool IsHead => HttpMethods.IsHead(context.Request.Method);
 
+    private bool IsFull => _count >= _limit || (!_isStream && _bytes >= JsonBytesMax);
+
+    private uint NextPageBytes => (uint)(budget.IsHalfUsed ? BodyBudget.SmallBytes / 2 : PageBytes);
+
+    private bool HasExpired => Stopwatch.GetElapsedTime(_startedAt) >= Lifetime - TimeSpan.FromMilliseconds(1);
+
     /// <summary>Sends the messages that there are as JSON; if there are none, it waits for the first.</summary>
     public async Task PageAsync(long limit, TimeSpan wait)
     {
-        long start = Stopwatch.GetTimestamp();
-        TimeSpan Left() => _count > 0 || IsHead ? TimeSpan.Zero : wait - Stopwatch.GetElapsedTime(start);
+        _limit = limit;
+        TimeSpan Left() =>
+            HasBegun || IsHead ? TimeSpan.Zero : WithinLifetime(wait - Stopwatch.GetElapsedTime(_startedAt));
+
         CursorReader? reader;
         while ((reader = await TryOpenAsync().ConfigureAwait(false)) is null)
         {
@@ -57,13 +77,18 @@ internal sealed class MessageResponse(
         context.Response.ContentType = "application/json; charset=utf-8";
         if (IsHead)
             return;
+        bool hasMore = false;
         try
         {
-            // One commit can then cover the partitions of a response.
-            for (int i = 0; i < TopicLimits.StepsMax && _count < limit && _bytes < JsonBytesMax; i++)
+            await FillPageAsync(() => CopyAsync(reader, Filter is null ? Left() : default)).ConfigureAwait(false);
+            if (Filter is not null && !reader.HasMore && Left() > TimeSpan.Zero)
             {
-                if (!await CopyAsync(reader, limit, Left()).ConfigureAwait(false))
-                    break;
+                // The limits have bounded the search of the backlog. From here on, only matches count.
+                _count = 0;
+                _bytes = 0;
+                using Subscriber subscriber = Subscribe(reader, Filter);
+                await FillPageAsync(() => DeliverAsync(subscriber, reader, Left())).ConfigureAwait(false);
+                hasMore = subscriber.HasMore;
             }
         }
         catch (Exception error) when ((HasBegun || _count > 0) && Problem.Of(error) is not null)
@@ -71,42 +96,88 @@ internal sealed class MessageResponse(
             // The cursor ends before the problem, so the next request meets it.
         }
         _writer.Write(HasBegun ? "" : "{\"messages\":[");
-        _writer.Write($"],\"cursor\":\"{reader.Cursor}\",");
+        _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
         if (reader.Cursor.Only is not null)
             _writer.Write($"\"next_offset\":{reader.Cursor.Offsets[0]},");
-        _writer.Write($"\"more\":{(reader.HasMore ? "true" : "false")}}}\n");
+        _writer.Write($"\"more\":{(hasMore || reader.HasMore ? "true" : "false")}}}\n");
     }
 
     /// <summary>Sends events until the limit is reached, the client goes, or an event has said why it ends.</summary>
-    public async Task StreamAsync(long limit)
+    public async Task StreamAsync(long? limit)
     {
         _isStream = true;
+        _limit = limit;
         PieceWriter.BeginEvents(context.Response);
         if (IsHead)
             return;
+        CursorReader? reader = null;
         try
         {
-            CursorReader? reader;
-            while ((reader = await TryOpenAsync().ConfigureAwait(false)) is null)
+            while ((reader = await TryOpenAsync().ConfigureAwait(false)) is null && !HasExpired)
             {
                 if (!HasBegun)
-                    await WritePositionAsync(From.Resume).ConfigureAwait(false);
-                await KeepAliveAsync().ConfigureAwait(false);
+                    WritePosition(From.Resume);
+                await FlushEventsAsync(null).ConfigureAwait(false);
                 await Task.Delay(CreationPause, stop).ConfigureAwait(false);
             }
-            await WritePositionAsync($"{reader.Cursor}").ConfigureAwait(false);
-            while (_count < limit)
-            {
-                if (await CopyAsync(reader, limit, _writer.UntilKeepAlive).ConfigureAwait(false))
-                    await _writer.FlushAsync().ConfigureAwait(false);
-                await KeepAliveAsync().ConfigureAwait(false);
-            }
+            if (reader is not null)
+                await FollowAsync(reader).ConfigureAwait(false);
+            if (!IsFull)
+                WriteEnd("expired", TicketGate.ProblemOf(TicketException.Expired()), reader?.Cursor);
         }
         // A browser reconnects after a stream that ends, but never after a status: that is for lasting problems.
-        catch (Exception error) when (Problem.Of(error) is { } problem && (HasBegun || problem.Status >= 500))
+        catch (Exception error) when (Problem.For(context, error) is { } problem && (HasBegun || problem.Status >= 500))
         {
-            _writer.Write($"event: {(problem.Status >= 500 ? "unavailable" : "gone")}\ndata: {problem.ToJson()}\n\n");
+            if (problem.Status >= 500)
+                WriteEnd("unavailable", problem, reader?.Cursor);
+            else
+                WriteEnd("gone", problem, null);
         }
+    }
+
+    private async Task FillPageAsync(Func<ValueTask<bool>> addPage)
+    {
+        // One commit can then cover the partitions of a response.
+        for (int i = 0; i < TopicLimits.StepsMax && !IsFull; i++)
+        {
+            if (!await addPage().ConfigureAwait(false))
+                break;
+        }
+    }
+
+    private async Task FollowAsync(CursorReader reader)
+    {
+        // A limit also counts the messages that are left out, which a subscriber never sees.
+        using Subscriber? subscriber = Filter is not null && _limit is null ? Subscribe(reader, Filter) : null;
+        WritePositionIfMoved(reader.Cursor);
+        await FlushEventsAsync(reader.Cursor).ConfigureAwait(false);
+        while (!IsFull && !HasExpired)
+        {
+            TimeSpan wait = WithinLifetime(_writer.UntilKeepAlive);
+            if (subscriber is null)
+            {
+                await CopyAsync(reader, wait).ConfigureAwait(false);
+            }
+            else
+            {
+                await subscriber.SleepAsync(wait, stop).ConfigureAwait(false);
+                await DeliverAsync(subscriber, reader, TimeSpan.Zero).ConfigureAwait(false);
+            }
+            await FlushEventsAsync(reader.Cursor).ConfigureAwait(false);
+        }
+    }
+
+    private TimeSpan WithinLifetime(TimeSpan wait)
+    {
+        TimeSpan? left = Lifetime - Stopwatch.GetElapsedTime(_startedAt);
+        return left < wait ? left.Value : wait;
+    }
+
+    private Subscriber Subscribe(CursorReader reader, MessageFilter filter)
+    {
+        Subscriber subscriber = dispatchers.Subscribe(topic, _table!.Topic, reader.Cursor, filter);
+        _table.Watch(subscriber);
+        return subscriber;
     }
 
     // Null if the topic does not exist yet.
@@ -117,7 +188,7 @@ internal sealed class MessageResponse(
             TopicCursor cursor = await From.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
             _table = new TableGuard(info, pages.IsArchive);
             _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
-            return new CursorReader(reads, topic, info, cursor);
+            return new CursorReader(dispatchers.Reads, topic, info, cursor);
         }
         if (From.Cursor is not null && !pages.MayLag)
             throw TopicProblems.Gone(topic);
@@ -128,59 +199,90 @@ internal sealed class MessageResponse(
     }
 
     // Writes the next page or gap; false if none has come.
-    private async ValueTask<bool> CopyAsync(CursorReader reader, long limit, TimeSpan wait)
+    private async ValueTask<bool> CopyAsync(CursorReader reader, TimeSpan wait)
     {
-        uint pageBytes = (uint)(budget.IsHalfUsed ? BodyBudget.SmallBytes / 2 : PageBytes);
-        if (await reader.NextAsync(pageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
+        if (await reader.NextAsync(NextPageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
             return false;
-        TopicCursor cursor = reader.Cursor;
         _table!.Note(read);
         if (read.Outcome == ReadOutcome.Gap)
         {
             SkipGap(reader, index, read.Next);
             return true;
         }
+        _hasLeftStart = true;
         foreach (StoredMessage message in read.Messages())
         {
-            int sentBytes = 0;
             if (Filter is null || Filter.Matches(message))
-                sentBytes = await WriteAsync(message, cursor, index, reader.HeldBytes).ConfigureAwait(false);
+                await WriteAsync(message, reader.Cursor, index, reader.HeldBytes).ConfigureAwait(false);
             else
-                Pass(message, cursor, index);
-            _bytes += Math.Max(sentBytes, message.Bytes.Length);
-            if (++_count >= limit || (!_isStream && _bytes >= JsonBytesMax))
+                Pass(message, reader.Cursor, index, sentBytes: 0);
+            if (IsFull)
                 break;
         }
         budget.Hold(context, 0);
         return true;
     }
 
-    // Returns the length of its JSON.
-    private async ValueTask<int> WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
+    // The same for a subscriber, which shares the cursor of the reader.
+    private async ValueTask<bool> DeliverAsync(Subscriber subscriber, CursorReader reader, TimeSpan wait)
+    {
+        if (await subscriber.NextAsync(NextPageBytes, wait, stop).ConfigureAwait(false) is not { } page || HasExpired)
+            return false;
+        _hasLeftStart |= subscriber.HasBegun;
+        if (page.IsGap)
+        {
+            SkipGap(reader, page.Index, page.Next);
+            return true;
+        }
+        int sent = 0;
+        for (; sent < page.Messages.Count && !IsFull; sent++)
+            await WriteAsync(page.Messages[sent], reader.Cursor, page.Index, page.HeldBytes).ConfigureAwait(false);
+        if (sent == page.Messages.Count)
+            reader.Cursor.Offsets[page.Index] = page.Next;
+        budget.Hold(context, 0);
+        return true;
+    }
+
+    private async ValueTask WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
     {
         // The pages of a Logger do not say whether their topic is compacted.
         byte[] json = MessageJson.Of(_table!.IsCompacted ? message with { IsCompacted = true } : message, Shorten);
         budget.Hold(context, pageBytes + json.Length);
-        Pass(message, cursor, index);
-        _writer.Write(_isStream ? $"id: {cursor}\ndata: " : HasBegun ? "," : "{\"messages\":[\n");
+        Pass(message, cursor, index, json.Length);
+        if (_isStream)
+        {
+            _sentProgress = cursor.Progress;
+            _writer.Write($"id: {TextOf(cursor)}\ndata: ");
+        }
+        else
+        {
+            _writer.Write(HasBegun ? "," : "{\"messages\":[\n");
+        }
         HasBegun = true;
         await _writer.WriteAsync(json).ConfigureAwait(false);
         _writer.Write(_isStream ? "\n" : "");
-        return json.Length;
     }
 
-    private void Pass(StoredMessage message, TopicCursor cursor, int index)
+    private void Pass(StoredMessage message, TopicCursor cursor, int index, int sentBytes)
     {
         cursor.Offsets[index] = (ulong)message.Offset + 1;
+        _bytes += Math.Max(sentBytes, message.Bytes.Length);
+        _count++;
+    }
+
+    private string TextOf(TopicCursor cursor)
+    {
         _table!.Mark(cursor);
+        return cursor.ToString();
     }
 
     private void SkipGap(CursorReader reader, int index, ulong until)
     {
         TopicCursor cursor = reader.Cursor;
         bool lacksKeys = pages.IsArchive && _table!.IsCompacted;
-        if (!From.IsOldest || _count > 0 || (lacksKeys && From.IsStart))
+        if (!From.IsOldest || _hasLeftStart || (lacksKeys && From.IsStart))
         {
+            _table!.Mark(cursor);
             TopicCursor after = reader.AfterGap(index, until, inAllPartitions: false);
             // A stream has an event for each gap.
             TopicCursor afterAll = reader.AfterGap(index, until, inAllPartitions: !_isStream);
@@ -189,24 +291,44 @@ internal sealed class MessageResponse(
                 gap = gap with { Cure = "The topic is compacted, so keys may be missing here. Read it from a replica" };
             if (!_isStream)
                 throw new ProblemException(gap);
+            _sentProgress = after.Progress;
             _writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");
         }
         cursor.Offsets[index] = until;
     }
 
     // With data, because many libraries ignore an id without it.
-    private ValueTask WritePositionAsync(string position)
+    private void WritePosition(string position)
     {
         HasBegun = true;
         _writer.Write($"event: position\nid: {position}\ndata: {{\"cursor\":\"{position}\"}}\n\n");
-        return _writer.FlushAsync();
     }
 
-    private ValueTask KeepAliveAsync()
+    private void WritePositionIfMoved(TopicCursor? cursor)
     {
+        if (cursor is null || cursor.Progress == _sentProgress)
+            return;
+        _sentProgress = cursor.Progress;
+        WritePosition(TextOf(cursor));
+    }
+
+    // The position saves the next server from scanning what was left out here.
+    private void WriteEnd(string name, Problem problem, TopicCursor? cursor)
+    {
+        WritePositionIfMoved(cursor);
+        _writer.Write($"event: {name}\ndata: {problem.ToJson()}\n\n");
+    }
+
+    // Sends what was written, or else a keep-alive if one is due. An empty flush would only postpone that.
+    private ValueTask FlushEventsAsync(TopicCursor? cursor)
+    {
+        if (_writer.HasUnflushed)
+            return _writer.FlushAsync();
         if (_writer.UntilKeepAlive > TimeSpan.Zero)
             return default;
-        _writer.Write(":\n\n");
+        WritePositionIfMoved(cursor);
+        if (!_writer.HasUnflushed)
+            _writer.Write(":\n\n");
         return _writer.FlushAsync();
     }
 }

@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 
 namespace Chorus.Web;
 
@@ -10,6 +11,9 @@ namespace Chorus.Web;
 internal sealed class TableGuard(TopicInfo topic, bool isArchive)
 {
     private readonly ulong[] _horizons = [.. topic.Partitions.Select(range => range.Horizon)];
+
+    /// <summary>The description with which the read has begun.</summary>
+    public TopicInfo Topic => topic;
 
     /// <summary>Whether the topic is or was compacted.</summary>
     public bool IsCompacted => topic.Compacted;
@@ -29,6 +33,9 @@ internal sealed class TableGuard(TopicInfo topic, bool isArchive)
 
     /// <summary>A page was read, perhaps after another pass.</summary>
     public void Note(ReadResult read) => _horizons[read.Partition] = read.Extend(_horizons[read.Partition]);
+
+    /// <summary>Lets a subscriber note the pages that it reads, and those that it passes while it sleeps.</summary>
+    public void Watch(Subscriber subscriber) => subscriber.Horizons = IsCompacted ? _horizons : null;
 
     /// <summary>Sets the origin of a cursor that has advanced.</summary>
     public void Mark(TopicCursor cursor)

@@ -1,3 +1,5 @@
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Builder;
@@ -16,7 +18,11 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
-    private readonly SharedReads _reads = new(pages, TimeProvider.System, stopping);
+    private static readonly string[] Parameters =
+        ["from", "partition", "limit", "wait", "stream", "key", "match", "contains", "shorten", TicketGate.Parameter];
+
+    private readonly TopicDispatchers _dispatchers =
+        new(new SharedReads(pages, TimeProvider.System, stopping), new DispatchOptions(), stopping);
 
     /// <summary>Adds the route.</summary>
     /// <param name="routes">The server.</param>
@@ -35,11 +41,31 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         : throw new ProblemException(
             Problem.BadRequest($"wait must be a number of seconds up to {WaitSecondsMax}", "Write ?wait=30"));
 
+    // Null if the request gets all messages.
+    private static MessageFilter? FilterOf(HttpRequest request, Ticket? ticket)
+    {
+        KeyPattern[] patterns =
+        [
+            .. request.AllBytesOf("key").Select(KeyPattern.Exactly),
+            .. request.AllBytesOf("match").Select(KeyPattern.Parse),
+        ];
+        KeyFilter? wanted = patterns.Length > 0 ? new KeyFilter(patterns) : null;
+        byte[]? part = request.AllBytesOf("contains").FirstOrDefault(bytes => bytes.Length > 0);
+        if (part?.Length > MessageFilter.PartBytesMax)
+        {
+            throw new ProblemException(Problem.BadRequest(
+                $"contains can have up to {MessageFilter.PartBytesMax} bytes", "Search for a part of the text"));
+        }
+        return ticket is null && wanted is null && part is null ? null : new MessageFilter(ticket?.Keys, wanted, part);
+    }
+
     private async Task AnswerAsync(HttpContext context)
     {
         HttpRequest request = context.Request;
         string topic = TopicRequest.TopicOf(context);
-        TopicRequest.AllowOnly(context, "from", "partition", "limit", "wait", "stream", "key", "contains", "shorten");
+        TopicRequest.AllowOnly(context, Parameters);
+        TicketGate.RefuseUnverified(context);
+        Ticket? ticket = TicketGate.TicketOf(context);
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
         string from = request.Headers["Last-Event-ID"].FirstOrDefault() is { Length: > 0 } last
             ? last
@@ -48,13 +74,16 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
-        var response = new MessageResponse(context, pages, _reads, guard.Budget, topic, stop.Token)
+        var response = new MessageResponse(context, pages, _dispatchers, guard.Budget, topic, stop.Token)
         {
             From = TopicPlace.Parse(from),
             Partition = TopicRequest.PartitionOf(context),
-            Filter = MessageFilter.Of(request),
+            Filter = FilterOf(request, ticket),
+            Lifetime = ticket?.ValidUntil - DateTimeOffset.UtcNow,
             Shorten = TopicRequest.ShortenOf(context),
         };
+        Task RespondAsync() => isStream ? response.StreamAsync(limit) : response.PageAsync(limit ?? LimitDefault, wait);
+
         try
         {
             if (TopicConditions.Of(context) is { Any: true } conditions)
@@ -63,9 +92,12 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
                 if (conditions.IsNotModified(context, found?.Id, exists: found is not null))
                     return;
             }
-            await (isStream ? guard.StreamAsync(() => response.StreamAsync(limit ?? long.MaxValue))
-                : wait > TimeSpan.Zero ? guard.StreamAsync(() => response.PageAsync(limit ?? LimitDefault, wait))
-                : response.PageAsync(limit ?? LimitDefault, wait)).ConfigureAwait(false);
+            if (ticket is not null)
+                await guard.Streams.RunAsync(context, StreamKind.Ticket, RespondAsync).ConfigureAwait(false);
+            else if (isStream || wait > TimeSpan.Zero)
+                await guard.Streams.RunAsync(context, StreamKind.Reader, RespondAsync).ConfigureAwait(false);
+            else
+                await RespondAsync().ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested && !response.HasBegun)
         {

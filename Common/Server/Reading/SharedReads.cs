@@ -20,6 +20,8 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
 
     private readonly ConcurrentDictionary<(string, TopicFetch), Lazy<Task<ReadResult>>> _running = [];
 
+    public TimeProvider Time => time;
+
     /// <summary>The fetch must not be changed afterwards, and its pages must not be released.</summary>
     /// <remarks>One that waits asks no Logger, which could hold up its other partitions.</remarks>
     public Task<ReadResult> ReadAsync(string topic, TopicFetch fetch) =>

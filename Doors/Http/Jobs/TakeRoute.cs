@@ -47,10 +47,12 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = settings.LeaseMs;
         take.TakesSuspect = true;
+        Task ServeAsync() => RespondAsync(context, queue, take, settings, wait);
+
         if (wait == TimeSpan.Zero)
-            await RespondAsync(context, queue, take, settings, wait).ConfigureAwait(false);
+            await ServeAsync().ConfigureAwait(false);
         else
-            await guard.StreamAsync(() => RespondAsync(context, queue, take, settings, wait)).ConfigureAwait(false);
+            await guard.Streams.RunAsync(context, StreamKind.Worker, ServeAsync).ConfigureAwait(false);
     }
 
     private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>

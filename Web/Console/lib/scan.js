@@ -111,7 +111,7 @@ export class Scan {
   /**
    * @param topic As GET /topic/NAME describes it.
    * @param options `from`: "end" to go backwards, or else "start", an offset or a time. `partition`: only this one.
-   *   `filter`: the parameters `key` or `contains`. `floors`: by partition, where going backwards ends.
+   *   `filter`: the parameters `key`, `match` or `contains`. `floors`: by partition, where going backwards ends.
    *   `history`: whether going backwards continues with what only the Loggers have.
    */
   constructor(topic, options) {

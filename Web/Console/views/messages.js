@@ -18,12 +18,14 @@ const ROWS_MAX = 500;
 const TAIL_SEARCH_MESSAGES = 1000;
 const TAIL_MS = 1_000;
 
+const keyParameterOf = (by) => (by === "key" || by === "match" ? by : null);
+
 export function messagesTab(page, element, topic) {
   const { from = "end", partition, search, by, live, open } = page.params;
   const options = {
     from: live ? "end" : from,
     partition: partition ? Number(partition) : undefined,
-    filter: search ? { [by === "key" ? "key" : "contains"]: search } : undefined,
+    filter: search ? { [keyParameterOf(by) ?? "contains"]: search } : undefined,
   };
   const list = new MessageList(page, topic);
   element.append(toolbar(page, topic, list), list.element);
@@ -38,13 +40,14 @@ function toolbar(page, topic, list) {
   const modes = [
     ["text", "Any text"],
     ["key", "Exact key"],
+    ["match", "Key pattern"],
   ];
   const text = h("input", { name: "search", type: "search", value: search, placeholder: "Key or text" });
   function apply(isLive) {
     const values = Object.fromEntries(new FormData(form));
     try {
       const place = placeOf(values);
-      const params = { partition: values.partition, search: values.search, by: values.by === "key" ? "key" : null };
+      const params = { partition: values.partition, search: values.search, by: keyParameterOf(values.by) };
       const where = isLive ? { live: 1 } : { from: place === "end" ? null : place };
       go(addressOf(["topics", topic.topic, "messages"], { ...where, ...params }));
     } catch (error) {

@@ -286,7 +286,7 @@ public sealed class AccessTableTests(GuardedServer server)
     }.ToByteString();
 
     // Opens Kvstore's HTTP port without a replica, and finds the application among the objects that it owns.
-    private static string[] Routes()
+    internal static string[] Routes()
     {
         int[] ports = FreePorts.Take(2);
         KvstoreOptions options = null!;

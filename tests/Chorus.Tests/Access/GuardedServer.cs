@@ -17,6 +17,7 @@ namespace Chorus.Tests.Access;
 public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposable
 {
     public const string Collection = "access";
+    public const string Origin = "https://shop.example";
 
     private readonly TemporaryDirectory _folder = new();
     private readonly int[] _ports = FreePorts.Take(3);
@@ -40,7 +41,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         Process = new ReplicaProcess("a", Path.Combine(_folder.Path, "a"));
         Process.Start(
             "-keyring", Keys.Path, "-auth", "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}", "-kafka",
-            KafkaAddress);
+            KafkaAddress, "-http-origin", Origin);
         Store = new KvClient(new ChorusClientOptions
         {
             Servers = [Process.Client],

@@ -326,9 +326,9 @@ public sealed class HistoryTests : IDisposable
         Assert.Single(rest.Messages());
         reader.Cursor.Offsets[index] = rest.Next;
 
-        ProblemException error = await Assert.ThrowsAsync<ProblemException>(
+        TopicGoneException error = await Assert.ThrowsAsync<TopicGoneException>(
             () => reader.NextAsync(1, Waiting.Patience, default).AsTask());
-        Assert.Equal("topic_gone", error.Problem.Code);
+        Assert.Equal("topic_gone", Problem.Of(error)!.Code);
     }
 
     [Fact]

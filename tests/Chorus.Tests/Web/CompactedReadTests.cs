@@ -58,8 +58,8 @@ public sealed class CompactedReadTests
         using var body = new MemoryStream();
         var context = new DefaultHttpContext { Response = { Body = body } };
         var budget = new BodyBudget(new MemoryBudget(1 << 20));
-        var reads = new SharedReads(server, TimeProvider.System, default);
-        var response = new MessageResponse(context, server, reads, budget, "t", default)
+        var port = new TopicDispatchers(new SharedReads(server, TimeProvider.System, default), new(), default);
+        var response = new MessageResponse(context, server, port, budget, "t", default)
         {
             From = TopicPlace.Parse(from),
         };

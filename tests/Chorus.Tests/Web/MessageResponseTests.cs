@@ -77,7 +77,8 @@ public sealed class MessageResponseTests : ITopicPages, IPageSource, IDisposable
 
     private MessageResponse Respond(Stream body) => new(
         new DefaultHttpContext { Response = { Body = body } }, this,
-        new SharedReads(this, TimeProvider.System, _stop.Token), new BodyBudget(_budget), "t", _stop.Token)
+        new TopicDispatchers(new SharedReads(this, TimeProvider.System, _stop.Token), new(), _stop.Token),
+        new BodyBudget(_budget), "t", _stop.Token)
     {
         From = TopicPlace.Start,
     };

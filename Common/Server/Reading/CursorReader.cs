@@ -1,9 +1,7 @@
-using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Reading;
 
-namespace Chorus.Web;
+namespace Chorus.Common.Reading;
 
 /// <summary>Fetches what follows a cursor: one page at a time, from the partitions in turn.</summary>
 internal sealed class CursorReader
@@ -14,7 +12,7 @@ internal sealed class CursorReader
     private readonly ulong[] _ends;
     private readonly Queue<ReadResult> _pages = [];
     private long? _stalledSince;
-    private long _askedAt = Stopwatch.GetTimestamp();
+    private long _askedAt;
     private int _turn;
 
     public CursorReader(SharedReads reads, string name, TopicInfo topic, TopicCursor cursor)
@@ -23,9 +21,10 @@ internal sealed class CursorReader
         PartitionInfo[] ranges = [.. cursor.Offsets.Select((_, i) => topic.Partitions[cursor.PartitionAt(i)])];
         _firsts = [.. ranges.Select(range => range.First)];
         _ends = [.. ranges.Select(range => range.End)];
-        // A gap comes first. Otherwise the start is random, so that short requests starve no partition.
-        _turn = Enumerable.Range(0, ranges.Length)
-            .FirstOrDefault(i => cursor.Offsets[i] < ranges[i].First, Random.Shared.Next(ranges.Length));
+        _askedAt = Time.GetTimestamp();
+        // A gap comes first. Otherwise the start is arbitrary, so that short requests starve no partition.
+        int arbitrary = (int)((long)Time.GetElapsedTime(0, _askedAt).TotalMicroseconds % ranges.Length);
+        _turn = Enumerable.Range(0, ranges.Length).FirstOrDefault(i => cursor.Offsets[i] < ranges[i].First, arbitrary);
     }
 
     /// <summary>The caller advances it.</summary>
@@ -37,6 +36,8 @@ internal sealed class CursorReader
     /// <summary>Whether messages are known to follow the cursor.</summary>
     public bool HasMore => _ends.Where((end, i) => Cursor.Offsets[i] < end).Any();
 
+    private TimeProvider Time => _reads.Time;
+
     /// <summary>The cursor after a gap, or also after those that are known in the other partitions.</summary>
     public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => new(
         Cursor.TopicId, Cursor.Only,
@@ -46,16 +47,16 @@ internal sealed class CursorReader
     };
 
     /// <summary>Messages or a gap, and their index in the cursor; null if none has come.</summary>
-    /// <exception cref="ProblemException">The topic is gone.</exception>
+    /// <exception cref="TopicGoneException">The topic is gone.</exception>
     /// <exception cref="ChorusClientException">This server cannot deliver.</exception>
     public async ValueTask<(int Index, ReadResult Read)?> NextAsync(
         uint pageBytes, TimeSpan wait, CancellationToken cancellation)
     {
         // A reader that stays behind in one partition never waits, and must still hear of the others' messages.
-        if (_pages.Count == 0 && HasMore && Stopwatch.GetElapsedTime(_askedAt).TotalMilliseconds >= SharedReads.WaitMs
+        if (_pages.Count == 0 && HasMore && Time.GetElapsedTime(_askedAt).TotalMilliseconds >= SharedReads.WaitMs
             && WaitAtEnds(pageBytes, waitMs: 1) is { } asking)
             Note(await asking.WaitAsync(cancellation).ConfigureAwait(false));
-        for (long start = Stopwatch.GetTimestamp(); ;)
+        for (long start = Time.GetTimestamp(); ;)
         {
             if (_pages.TryDequeue(out ReadResult? arrived))
                 return (IndexOf(arrived), arrived);
@@ -66,11 +67,12 @@ internal sealed class CursorReader
                 if (await TryFetchAsync(index, pageBytes, cancellation).ConfigureAwait(false) is { } page)
                     return (index, page);
             }
-            TimeSpan left = wait - Stopwatch.GetElapsedTime(start);
+            TimeSpan left = wait - Time.GetElapsedTime(start);
             if (left < TimeSpan.FromMilliseconds(1))
                 return null;
             Task<ReadResult> waiting = WaitAtEnds(pageBytes, SharedReads.WaitMs)!;
-            await ((Task)waiting).WaitAsync(left, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await ((Task)waiting).WaitAsync(left, Time, cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
             if (waiting.IsCompleted)
                 Note(await waiting.ConfigureAwait(false));
@@ -84,7 +86,7 @@ internal sealed class CursorReader
     // Null if every partition has a backlog.
     private Task<ReadResult>? WaitAtEnds(uint pageBytes, uint waitMs)
     {
-        _askedAt = Stopwatch.GetTimestamp();
+        _askedAt = Time.GetTimestamp();
         (uint, ulong)[] positions =
             [.. Enumerable.Range(0, _ends.Length).Where(i => Cursor.Offsets[i] >= _ends[i]).Select(PositionAt)];
         var limits = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes, WaitMs = waitMs };
@@ -94,7 +96,7 @@ internal sealed class CursorReader
     private void Note(ReadResult waited)
     {
         if (waited.Outcome == ReadOutcome.TopicGone && !HasMore)
-            throw TopicProblems.Gone(_name);
+            throw new TopicGoneException(_name);
         HeldBytes = waited.All.Sum(read => read.Page.Bytes);
         foreach (ReadResult read in waited.All.Where(one => one.Outcome != ReadOutcome.AtEnd && !waited.IsUnreachable))
         {
@@ -103,8 +105,8 @@ internal sealed class CursorReader
             if (read.Page.HasMessages)
                 _pages.Enqueue(read);
         }
-        _stalledSince = waited.IsStalled && !HasMore ? _stalledSince ?? Stopwatch.GetTimestamp() : null;
-        if (_stalledSince is { } since && Stopwatch.GetElapsedTime(since).TotalMilliseconds >= SharedReads.PatienceMs)
+        _stalledSince = waited.IsStalled && !HasMore ? _stalledSince ?? Time.GetTimestamp() : null;
+        if (_stalledSince is { } since && Time.GetElapsedTime(since).TotalMilliseconds >= SharedReads.PatienceMs)
         {
             throw TopicException.Unavailable(
                 waited.IsUnreachable ? waited.Explanation : "this server is cut off from the cluster, or catching up");
@@ -120,7 +122,7 @@ internal sealed class CursorReader
         ReadResult read = await _reads.ReadAsync(_name, fetch).WaitAsync(cancellation).ConfigureAwait(false);
         HeldBytes = read.Page.Bytes;
         if (read.Outcome == ReadOutcome.TopicGone)
-            throw TopicProblems.Gone(_name);
+            throw new TopicGoneException(_name);
         if (read.Outcome != ReadOutcome.Gap && read.Outcome != ReadOutcome.Wait && !read.Page.HasMessages)
         {
             _ends[index] = offset;
@@ -129,4 +131,10 @@ internal sealed class CursorReader
         _ends[index] = Math.Max(_ends[index], read.End);
         return read.Outcome == ReadOutcome.Wait ? throw read.ToException() : read;
     }
+}
+
+/// <summary>The topic of a cursor was deleted or restored, or has got more partitions.</summary>
+internal sealed class TopicGoneException(string topic) : Exception($"topic {topic} is gone")
+{
+    public string Topic => topic;
 }

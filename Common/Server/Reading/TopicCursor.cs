@@ -1,7 +1,7 @@
 using System.Globalization;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Web;
+namespace Chorus.Common.Reading;
 
 /// <summary>Where the reader of a compacted topic has got the messages before its cursor, if that matters.</summary>
 internal enum CursorOrigin
@@ -35,6 +35,9 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
 
     /// <summary>A reader advances them in place.</summary>
     public ulong[] Offsets => offsets;
+
+    /// <summary>Grows whenever the cursor advances in any partition.</summary>
+    public ulong Progress => offsets.Aggregate(static (sum, offset) => sum + offset);
 
     /// <summary>Reads a cursor; null if the text is not one.</summary>
     public static TopicCursor? Parse(string text)

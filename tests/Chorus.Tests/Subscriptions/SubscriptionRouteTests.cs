@@ -1,0 +1,189 @@
+using System.Text.Json.Nodes;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Tests.Subscriptions;
+
+/// <summary>Patterns, repeated parameters and origins, at a replica without authentication.</summary>
+public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
+    : IClassFixture<SubscriptionRouteTests.Server>
+{
+    private const string Shop = "https://shop.example";
+
+    [Fact]
+    public async Task A_message_must_fit_one_of_the_keys_and_patterns()
+    {
+        await PublishAsync("mixed", "all", "u/7", null, "u/70", "eu/de/heat", "*");
+
+        Assert.Equal("all u/7", (await ReadAsync("mixed", "key=u/7&key=all")).Keys());
+        Assert.Equal("u/7 u/70 eu/de/heat *", (await ReadAsync("mixed", "key=*&match=eu/*/heat&match=u/7*")).Keys());
+        Assert.Equal("all u/7 u/70 eu/de/heat *", (await ReadAsync("mixed", "match=*")).Keys());
+        Assert.Contains("Write *", (string)(await ReadAsync("mixed", "stream&match=eu/+/heat", 400))["cure"]!);
+        await SendAsync("POST topic/mixed/consumer/c/take?match=*").JsonAsync(400);
+    }
+
+    [Fact]
+    public async Task A_stream_gets_its_backlog_then_new_messages_and_a_position_while_only_others_get_any()
+    {
+        await PublishAsync("live", "u/7/old", "u/8/old");
+        using var stream = new EventStream(await SendAsync("GET topic/live/messages?stream&from=start&match=u/7/*"));
+        Assert.Equal("u/7/old", await stream.NextKeyAsync());
+        await PublishAsync("live", "u/8/new", "u/7/new", "u/8/later");
+        Assert.Equal("u/7/new", await stream.NextKeyAsync());
+
+        Task<JsonNode> position = stream.NextAsync("position");
+        await Waiting.UntilAsync(
+            async () =>
+            {
+                await PublishAsync("live", "u/8/more");
+                await ReadAsync("live", "from=end&wait=1");
+                return position.IsCompleted;
+            },
+            "a keep-alive");
+
+        Assert.DoesNotContain("later", (await ReadAsync("live", $"from={(await position)["cursor"]}")).Keys());
+        await SendAsync("DELETE topic/live").JsonAsync();
+        Assert.Equal("topic_gone", (string?)(await stream.NextAsync("gone"))["code"]);
+    }
+
+    [Fact]
+    public async Task A_long_poll_waits_past_the_messages_of_others_and_its_limit_still_bounds_a_backlog()
+    {
+        await PublishAsync("polled", "b", "b", "b");
+        JsonNode search = await ReadAsync("polled", "key=a&limit=2&wait=60");
+        Assert.Equal(("", true), (search.Keys(), (bool)search["more"]!));
+
+        Task<JsonNode> poll = ReadAsync("polled", $"key=a&limit=3&wait=60&from={search["cursor"]}");
+        await PublishAsync("polled", "b");
+        Assert.Equal("", (await ReadAsync("polled", "key=a&wait=0.3")).Keys());
+        await PublishAsync("polled", "a", "a", "b", "a", "a");
+
+        JsonNode first = await poll;
+        Assert.True((bool)first["more"]!);
+        JsonNode rest = await ReadAsync("polled", $"key=a&from={first["cursor"]}");
+        Assert.Equal("a a a a", $"{first.Keys()} {rest.Keys()}");
+    }
+
+    [Fact]
+    public async Task The_window_does_not_serve_what_was_trimmed()
+    {
+        await PublishAsync("trimmed", "b");
+        using var early = new EventStream(await SendAsync("GET topic/trimmed/messages?stream&key=a"));
+        await PublishAsync("trimmed", "a");
+        await early.NextAsync();
+        await SendAsync("POST topic/trimmed/trim", """{"before":"end"}""").JsonAsync();
+
+        using var late = new EventStream(await SendAsync("GET topic/trimmed/messages?stream&key=a&from=1"));
+
+        Assert.Equal(2, (int)(await late.NextAsync("gap"))["until"]!);
+    }
+
+    [Fact]
+    public async Task A_tombstone_matches_by_its_key()
+    {
+        await SendAsync("PUT topic/table", """{"compact":true}""").JsonAsync(201);
+        using var stream = new EventStream(await SendAsync("GET topic/table/messages?stream&match=a*"));
+        await SendAsync("POST topic/table/messages?key=ann&tombstone").JsonAsync();
+
+        Assert.True((bool)(await stream.NextAsync())["tombstone"]!);
+    }
+
+    [Theory]
+    [InlineData("GET topic/t/messages?from=0&FROM=1")]
+    [InlineData("GET topic/t/messages?contains=a&contains=b")]
+    [InlineData("POST topic/t/messages?key=a&key=b")]
+    [InlineData("GET watch?prefix=a&prefix=b")]
+    [InlineData("GET key?prefix=a&prefix=b")]
+    [InlineData("DELETE key?key=a&key=b")]
+    [InlineData("GET topics?prefix=a&prefix=b")]
+    [InlineData("GET trend?topic=a&topic=b&consumer=c")]
+    [InlineData("POST topic/t/consumer/c/take?limit=1&limit=2")]
+    public async Task A_second_value_is_refused_where_only_one_counts(string line) =>
+        Assert.Contains("more than once", (string)(await SendAsync(line).JsonAsync(400))["detail"]!);
+
+    [Theory]
+    [InlineData("GET keys?key=a&key=b")]
+    [InlineData("GET key?limit=5&limit=5&_=1&_=2")]
+    [InlineData("POST topic/t/messages?header=a=1&header=b=2")]
+    [InlineData("GET readyz?exclude=a&exclude=b")]
+    public async Task Lists_and_equal_values_may_be_repeated(string line)
+    {
+        using HttpResponseMessage response = await SendAsync(line);
+        Assert.Equal(200, (int)response.StatusCode);
+    }
+
+    [Theory]
+    [InlineData(Shop, "POST topic/a%2Fb/messages", 200, true)]
+    [InlineData(Shop, "GET topic/missing/messages", 404, true)]
+    [InlineData(Shop, "OPTIONS topic/t/messages", 204, true)]
+    [InlineData(Shop, "GET topics", 403, false)]
+    [InlineData(Shop, "GET key/topic/messages", 403, false)]
+    [InlineData(Shop, "POST topic/t/trim", 403, false)]
+    [InlineData(Shop, "GET topic/t/consumer/messages", 403, false)]
+    [InlineData(Shop, "OPTIONS topic/t", 405, false)]
+    [InlineData(Shop + ":8443", "POST topic/t/messages", 403, false)]
+    [InlineData(Shop + ".test", "OPTIONS topic/t/messages", 403, false)]
+    [InlineData("null", "GET topic/t/messages", 403, false)]
+    public async Task An_allowed_origin_reaches_only_messages(string origin, string line, int status, bool mayRead)
+    {
+        using HttpResponseMessage response = await SendAsync(
+            line, null, ("Origin", origin), ("Sec-Fetch-Site", "cross-site"), ("Access-Control-Request-Method", "GET"));
+
+        Assert.Equal(status, (int)response.StatusCode);
+        Assert.Equal(mayRead, response.Headers.Contains("Access-Control-Allow-Origin"));
+        Assert.DoesNotMatch("Credentials|X-Requested-With", response.Headers.ToString());
+    }
+
+    [Fact]
+    public async Task An_allowed_origin_must_still_use_a_name_of_the_server() => Assert.Contains(
+        "not a name of this server",
+        $"{await SendAsync("GET topic/t/messages", null, ("Origin", Shop), ("Host", "other.example")).JsonAsync(403)}");
+
+    [Theory]
+    [InlineData("*", "Name each origin")]
+    [InlineData("null", "Name each origin")]
+    [InlineData("https://*.shop.example", "Name each origin")]
+    [InlineData("shop.example", "scheme")]
+    [InlineData("localhost:3000", "scheme")]
+    [InlineData("https://Shop.example:443/", "Write https://shop.example")]
+    [InlineData("http://[::1]:3000/app", "Write http://[::1]:3000")]
+    [InlineData("https://bücher.example", "Write https://xn--bcher-kva.example")]
+    public void An_origin_must_be_written_as_browsers_send_it(string text, string cure) =>
+        Assert.Contains(cure, Assert.Throws<ChorusException>(() => OriginFlag.Parse(text)).Cure);
+
+    [Fact]
+    public async Task A_server_that_checks_no_tickets_refuses_them_and_ignores_other_tokens()
+    {
+        using var signer = new TestSigner("shop");
+        await PublishAsync("open", "a");
+        const string Line = "GET topic/open/messages";
+
+        Assert.Contains("-auth", $"{await ReadAsync("open", $"ticket={signer.For("open")}", 400)}");
+        await SendAsync(Line, null, ("Authorization", $"Bearer {signer.For("open")}")).JsonAsync(400);
+        await SendAsync(Line, null, ("Authorization", $"Bearer {signer.Sign("{}", "{'aud':'proxy'}")}")).JsonAsync();
+    }
+
+    private Task<JsonNode> PublishAsync(string topic, params string?[] keys) =>
+        SendAsync($"POST topic/{topic}/messages?batch", MessageResponses.BatchOf(keys)).JsonAsync();
+
+    private Task<JsonNode> ReadAsync(string topic, string query, int status = 200) =>
+        SendAsync($"GET topic/{topic}/messages?{query}").JsonAsync(status);
+
+    private Task<HttpResponseMessage> SendAsync(string line, string? body = null, params (string, string)[] headers)
+    {
+        var request = new HttpRequestMessage(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);
+        request.Content = body is null ? null : new StringContent(body);
+        foreach ((string name, string value) in headers)
+            request.Headers.Add(name, value);
+        return server.Running.Http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+    }
+
+    public sealed class Server : IDisposable
+    {
+        public Server() => Running.AwaitAsync("readyz").Wait();
+
+        internal RunningServer Running { get; } =
+            new("-init-newest", "-http-origin", "capacitor://localhost", "-http-origin", Shop);
+
+        public void Dispose() => Running.Dispose();
+    }
+}
