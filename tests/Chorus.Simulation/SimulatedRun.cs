@@ -82,6 +82,8 @@ internal sealed class SimulatedRun
     {
         if (id.Kind is RunKind.Bucket or RunKind.History)
             return Buckets.BucketScenario.Run(id, options);
+        if (id.Kind == RunKind.Subscriptions)
+            return Subscriptions.SubscriptionRun.Run(id, options);
         if (id.Kind == RunKind.KafkaClients)
             return KafkaClients.KafkaClientRun.Run(id, options);
         if (id.Kind == RunKind.Transactions)

@@ -31,6 +31,7 @@ var run = new Run(
     HasTransactions = args[6] is "transactions" or "streamiz-transactions",
     HasTopics = args[6] == "topics",
     HasTimers = args[6] == "timers",
+    HasSubscriptions = args[6] == "subscriptions",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",
     IsUnattended = args[6] == "unattended",

@@ -212,6 +212,14 @@ internal enum Situation : byte
     ReaderPassedItsEnd,
     TableRestored,
     LiveDataTrimmed,
+
+    // In runs with subscribers.
+    SubscriberBehindWindow,
+    SubscriberOrDispatcherOvertaken,
+    CursorAheadOfServer,
+    DispatcherMetGap,
+    SubscriberToldOfGap,
+    SubscriberToldOfStall,
 }
 
 /// <summary>Counts how often situations occurred.</summary>
@@ -241,7 +249,8 @@ internal sealed class Situations
         < Situation.ClassicGroupMigrated => RunKind.Transactions,
         < Situation.TimerFired => RunKind.GroupProtocol,
         < Situation.PassEnded => RunKind.Timers,
-        _ => RunKind.Compaction,
+        < Situation.SubscriberBehindWindow => RunKind.Compaction,
+        _ => RunKind.Subscriptions,
     };
 
     /// <summary>It occurs.</summary>

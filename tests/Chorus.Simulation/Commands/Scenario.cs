@@ -24,6 +24,7 @@ internal sealed record Scenario(string Name, RunKind Kind)
         new("group-protocol", RunKind.GroupProtocol),
         new("bucket", RunKind.Bucket),
         new("history", RunKind.History),
+        new("subscriptions", RunKind.Subscriptions),
     ];
 
     public static Scenario Of(RunKind kind) => All.Single(scenario => scenario.Kind == kind);

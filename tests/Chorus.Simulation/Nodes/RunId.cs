@@ -45,4 +45,5 @@ internal enum RunKind
     GroupProtocol,
     Bucket,
     History,
+    Subscriptions,
 }

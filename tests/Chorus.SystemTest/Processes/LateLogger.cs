@@ -12,6 +12,8 @@ internal sealed class LateLogger(Run run, Programs programs, Cluster[] clusters,
 
     public Server Server { get; } = new(run, programs, $"logger{number}", "Logger", Node.HeapBytes);
 
+    public string Http => _http;
+
     public string Folder => Path.Combine(run.Folder, Server.Name);
 
     public string FolderOf(Cluster cluster) => Path.Combine(Folder, NameIn(cluster));
