@@ -268,6 +268,7 @@ class Nats(Peer):
     def __init__(self, sync: bool = False, program: str = NATS, subjects: str = "bench.>") -> None:
         super().__init__()
         self.sync, self.program, self.subjects = sync, program, subjects
+        self.stream_settings: dict[str, object] = {}
 
     def command(self, number: int, data: Path) -> list[object]:
         settings = data.with_suffix(".conf")
@@ -288,7 +289,8 @@ class Nats(Peer):
 
     def leads(self, number: int) -> bool:
         # Creating the stream is idempotent. There is no response until JetStream has a leader of its own.
-        stream = json.dumps({"name": "bench", "subjects": [self.subjects], "storage": "file", "num_replicas": len(SERVERS)})
+        stream = json.dumps({"name": "bench", "subjects": [self.subjects], "storage": "file", "num_replicas": len(SERVERS),
+                             **self.stream_settings})
         return bool(self.stream_request(number, "CREATE", stream, timeout_s=0.5)["cluster"]["leader"] == f"n{number}")
 
     def stored(self) -> int:
