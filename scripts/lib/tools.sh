@@ -23,7 +23,7 @@ has() {
     ruff | mypy) command -v "$1" || [ -x "$linters/bin/$1" ] ;;
     biome) [ "$("$biome/node_modules/.bin/biome" --version)" = "Version: $biome_version" ] ;;
     nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
-    browser) has chromium && has nginx && has kcat && has openssl && has libzmq ;;
+    browser) has chromium && has nginx && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
     seaweedfs) [ -x "$seaweedfs/bin/weed" ] ;;
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
@@ -66,7 +66,7 @@ install_tool() {
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
-    browser) apt_install chromium nginx-light kcat openssl ;;
+    browser) apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
     linker) apt_install gcc libc6-dev ;;
     wine) apt_install wine wine64 ;;
     *) apt_install "$1" ;;
