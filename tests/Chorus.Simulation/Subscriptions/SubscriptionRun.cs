@@ -36,12 +36,14 @@ internal sealed class SubscriptionRun
         var world = new SubscriptionWorld(id, options.Live);
         var run = new SubscriptionRun(world, never.Token);
         string? failure = null;
+        bool hasCrashed = false;
         try
         {
             run.RunAll();
         }
         catch (Exception error)
         {
+            hasCrashed = error is not Violation;
             failure = error is Violation ? error.Message : $"a subscriber or the simulator: {error}";
         }
         SynchronizationContext.SetSynchronizationContext(context);
@@ -54,7 +56,10 @@ internal sealed class SubscriptionRun
             Strikes = run._strikes,
         };
         return new SimulationResult(
-            id, failure, world.Trace.Hash, summary, failure is null ? [] : [.. world.Trace.Tail()], world.Situations);
+            id, failure, world.Trace.Hash, summary, failure is null ? [] : [.. world.Trace.Tail()], world.Situations)
+        {
+            HasCrashed = hasCrashed,
+        };
     }
 
     private void RunAll()

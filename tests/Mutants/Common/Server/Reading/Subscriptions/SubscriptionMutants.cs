@@ -1,4 +1,4 @@
-namespace Chorus.Common.Reading;
+namespace Chorus;
 
 /// <summary>Deliberate breakages of the rules of subscriptions, which the simulator must find.</summary>
 internal static class SubscriptionMutants
