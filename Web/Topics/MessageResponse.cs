@@ -16,6 +16,7 @@ internal sealed class MessageResponse(
     CancellationToken stop)
 {
     private const int PageBytes = 128 << 10;
+    private const int SmallPageBytes = BodyBudget.SmallBytes / 2;
     private const int JsonBytesMax = 4 << 20;
 
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
@@ -56,7 +57,7 @@ internal sealed class MessageResponse(
 
     private bool IsFull => _count >= _limit || (!_isStream && _bytes >= JsonBytesMax);
 
-    private uint NextPageBytes => (uint)(budget.IsHalfUsed ? BodyBudget.SmallBytes / 2 : PageBytes);
+    private uint NextPageBytes => (uint)(budget.IsHalfUsed ? SmallPageBytes : PageBytes);
 
     private bool HasExpired => Stopwatch.GetElapsedTime(_startedAt) >= Lifetime - TimeSpan.FromMilliseconds(1);
 
@@ -138,7 +139,7 @@ internal sealed class MessageResponse(
     private async Task FillPageAsync(Func<ValueTask<bool>> addPage)
     {
         // One commit can then cover the partitions of a response.
-        for (int i = 0; i < TopicLimits.StepsMax && !IsFull; i++)
+        for (int i = 0; i < TopicLimits.StepsMax && !IsFull && !HasExpired; i++)
         {
             if (!await addPage().ConfigureAwait(false))
                 break;
@@ -234,6 +235,8 @@ internal sealed class MessageResponse(
             SkipGap(reader, page.Index, page.Next);
             return true;
         }
+        if (budget.IsHalfUsed && page.HeldBytes > SmallPageBytes)
+            page = CopyFirstMatches(page);
         int sent = 0;
         for (; sent < page.Messages.Count && !IsFull; sent++)
             await WriteAsync(page.Messages[sent], reader.Cursor, page.Index, page.HeldBytes).ConfigureAwait(false);
@@ -241,6 +244,22 @@ internal sealed class MessageResponse(
             reader.Cursor.Offsets[page.Index] = page.Next;
         budget.Hold(context, 0);
         return true;
+    }
+
+    // Other readers fetch small pages when memory is short, but a subscriber gets those of the window. Without a copy,
+    // each slow subscriber would be charged for a whole page, until the budget refused everybody else.
+    private static MatchedPage CopyFirstMatches(MatchedPage page)
+    {
+        List<StoredMessage> copies = [];
+        int bytes = 0;
+        foreach (StoredMessage message in page.Messages)
+        {
+            if (copies.Count > 0 && bytes + message.Bytes.Length > SmallPageBytes)
+                return new MatchedPage(page.Index, copies, (ulong)message.Offset, bytes);
+            copies.Add(message with { Bytes = message.Bytes.ToArray() });
+            bytes += message.Bytes.Length;
+        }
+        return new MatchedPage(page.Index, copies, page.Next, bytes);
     }
 
     private async ValueTask WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
