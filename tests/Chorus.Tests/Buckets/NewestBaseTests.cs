@@ -5,7 +5,7 @@ namespace Chorus.Tests.Buckets;
 
 public sealed class NewestBaseTests
 {
-    private readonly NewestBase _base = new(1_000, [File(0, 50, 80, 800), File(0, 80, 90, 900)]);
+    private readonly NewestBase _base = new(1_000, new BaseContents([File(0, 50, 80, 800), File(0, 80, 90, 900)], []));
 
     [Theory]
     [InlineData(80, 100)]
