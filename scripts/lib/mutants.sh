@@ -10,6 +10,7 @@
 : "${root:?scripts/lib/stages.sh sets it}"
 patches=$root/tests/Mutants
 mutants=$root/artifacts/mutants
+repair_advice="Make the changes of each .rej file in the file beside it, delete the .rej file, and run scripts/simulate --save-mutants."
 
 # Many people have told git to ignore .rej files everywhere.
 copy_git() { git -C "$mutants" -c core.excludesFile=/dev/null "$@"; }
@@ -22,14 +23,24 @@ tree_git() { index_git plain -C "$root" --git-dir="$mutants/.git" --work-tree=. 
 
 edited_files() { index_git saved ls-files --modified --others --exclude-standard; }
 
+# check_repairs: fails while the copy has rejected hunks.
+check_repairs() {
+  local rejected
+  rejected=$(edited_files | sed -n 's|.*\.rej$|    artifacts/mutants/&|p')
+  [ -n "$rejected" ] || return 0
+  printf 'simulate: a repair is not finished:\n%s\n%s\n' "$rejected" "$repair_advice" >&2
+  return 1
+}
+
 # prepare_mutants: brings the copy up to date. Fails if that would lose edits, or if a patch needs repair.
 prepare_mutants() {
   local file blob stale=()
   [ -d "$mutants/.git" ] || git init --quiet "$mutants"
+  check_repairs || return
   if [ -n "$(edited_files)" ]; then
     echo "simulate: artifacts/mutants has edits that are not saved:" >&2
     edited_files | sed 's/^/    /' >&2
-    echo "Keep them with scripts/simulate --save-mutants, or discard them with rm -rf artifacts/mutants." >&2
+    echo "Keep them with scripts/simulate --save-mutants, or discard them and the build with rm -rf artifacts/mutants." >&2
     return 1
   fi
   tree_git add --all
@@ -49,7 +60,7 @@ prepare_mutants() {
   for file in "${stale[@]}"; do
     apply_what_fits "$file" >&2
   done
-  echo "Make the changes of each .rej file in the file beside it, delete the .rej file, and run scripts/simulate --save-mutants." >&2
+  echo "$repair_advice" >&2
   return 1
 }
 
@@ -64,14 +75,25 @@ apply_what_fits() {
   fi
 }
 
+# A rejected hunk that was deleted instead of repaired leaves its switch behind.
+warn_of_unused_switches() {
+  local name
+  comm -23 <(grep -rhoE --include='*.cs' '\w+ = false' "$patches" | cut -d ' ' -f 1 | sort -u) \
+    <(grep -rhoE --include='*.patch' 'Mutants\.\w+' "$patches" | cut -d . -f 2 | sort -u) |
+    while read -r name; do
+      echo "simulate: no patch uses $name. Put its bug into the copy and save again; git diff tests/Mutants shows a hunk that was lost." >&2
+    done
+}
+
 # save_mutants: writes only the patches of edited files, so that it cannot undo what a merge has brought to the others.
 save_mutants() {
   local file plain edited
   [ -d "$mutants/.git" ] || { echo "simulate: there is no copy to save; make one with scripts/simulate --edit-mutants" >&2; return 1; }
+  check_repairs || return
   edited=$(edited_files)
   [ -n "$edited" ] || { echo "artifacts/mutants has no edits"; return 0; }
   if grep -qv '\.cs$' <<<"$edited"; then
-    echo "simulate: only C# files can be saved. Make the changes of each .rej file by hand, then delete or restore these:" >&2
+    echo "simulate: only C# files can be saved. Delete or restore these, and make such changes in the tree itself:" >&2
     grep -v '\.cs$' <<<"$edited" | sed 's|^|    artifacts/mutants/|' >&2
     return 1
   fi
@@ -79,7 +101,7 @@ save_mutants() {
   while IFS= read -r file; do
     [ -n "$(tree_git ls-files --modified --others -- "tests/Mutants/$file"{,.patch})" ] || continue
     echo "simulate: tests/Mutants has changed for $file since the copy was made, and saving would undo that." >&2
-    echo "Move artifacts/mutants elsewhere, run scripts/simulate --edit-mutants, and repeat your edits in the new copy." >&2
+    echo "Move artifacts/mutants elsewhere, run scripts/simulate --edit-mutants, and carry your edits over from the old copy." >&2
     return 1
   done <<<"$edited"
   index_git next read-tree "$(index_git saved write-tree)"
@@ -97,4 +119,5 @@ save_mutants() {
     index_git saved update-index --add --remove -- "$file"
     echo "saved the mutants of $file"
   done <<<"$edited"
+  warn_of_unused_switches
 }
