@@ -115,6 +115,8 @@ internal sealed class StoreExtension : IReplicaExtension
     {
         if (_versions?.Admits(target, command, version) == false)
             return false;
+        if (_kafkaSessions is not null && !KafkaOffsetGrace.Admits(_replica, target, command))
+            return false;
         if (_topicAdmission?.TryAdoptRules(target, command, version) == false)
             return false;
         if (_jobErrors is not null)

@@ -1,10 +1,13 @@
 using Chorus.Common.Client;
 using Chorus.Common.Health;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.State;
 using Chorus.Tests.Topics;
 using Google.Protobuf;
+using CommitKind = Chorus.Common.Protocol.KafkaCommit.Types.Kind;
 using Node = Chorus.Tests.Replica.ResourceWorld.Node;
 
 namespace Chorus.Tests.Replica;
@@ -118,6 +121,38 @@ public sealed class SleepTests
         world.Cluster.Run(1_500);
         Assert.Contains(node.Heard.Warnings, line => line.Contains("has let 2 keys expire"));
         Assert.Empty(ReplicaFindings.Of(node.Status()));
+    }
+
+    [Fact]
+    public void After_a_trusted_jump_the_offsets_of_an_idle_Kafka_group_stay_for_a_week()
+    {
+        using MessageWorld world = Start(1);
+        ResourceWorld cluster = world.Cluster;
+        TopicState topics = cluster.Leader.Replica.Context.Machine.Find<TopicMachine>()!.State;
+        LetLag(world);
+        world.Do(MessageWorld.Publish("orders", 10));
+        Assert.Equal(Code.Ok, Commit("idle", CommitKind.Store));
+
+        cluster.Leader.Replica.Context.Time.TrustsClocks = true;
+        cluster.Run(6_000);
+
+        Assert.Equal(Code.Ok, Commit("active", CommitKind.Store));
+        foreach (int day in (int[])[0, 2, 4, 6, 8])
+        {
+            Commit("idle", CommitKind.Expire);
+            Assert.Equal(day < 7, topics.Find("orders")!.Consumers.ContainsKey("idle"));
+            cluster.Clock.WallAheadMicros += 2 * Day;
+            cluster.Run(1_000);
+        }
+
+        Code Commit(string group, CommitKind kind)
+        {
+            var commit = new KafkaCommit { Kind = kind, Group = group, Caller = new KafkaCaller { Generation = -1 } };
+            if (kind == CommitKind.Store)
+                commit.Offsets.Add(new KafkaOffset { Offset = 1 });
+            byte[] command = KafkaGroupCommand.Commit("orders", commit);
+            return cluster.Ask(new Request { Write = ByteString.CopyFrom(command) }).Code;
+        }
     }
 
     private static MessageWorld Start(int voters)
