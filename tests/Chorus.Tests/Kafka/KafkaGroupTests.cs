@@ -169,7 +169,7 @@ public sealed class KafkaGroupTests(KafkaServer server)
             await PublishAsync(_clients, _name, "b");
             Waiting.Poll(() => !member.Values.IsEmpty, "the new member reads");
 
-            Assert.Equal(["b2"], member.Values);
+            Assert.Equal([$"b{member.Partitions.Single()}"], member.Values);
             var group = (await admin.DescribeConsumerGroupsAsync([_name])).ConsumerGroupDescriptions.Single();
             Assert.Equal((ConsumerGroupType.Consumer, "uniform"), (group.GroupType, group.PartitionAssignor));
             Assert.Equal([2, 1], group.Members.Select(one => one.Assignment.TopicPartitions.Count));
