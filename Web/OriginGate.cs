@@ -16,7 +16,8 @@ internal static class OriginGate
     private const string PreflightSeconds = "600";
 
     /// <summary>The middleware. It precedes authentication: a preflight has no token, and pages need errors.</summary>
-    public static Task RunAsync(HttpContext context, RequestDelegate next, IReadOnlyList<string> origins)
+    public static Task RunAsync(
+        HttpContext context, RequestDelegate next, IReadOnlyList<string> origins, RefusedOrigins refused)
     {
         HttpRequest request = context.Request;
         // A proxy may serve the console under an allowed origin, whose requests then need no exception.
@@ -28,7 +29,10 @@ internal static class OriginGate
         IHeaderDictionary headers = context.Response.Headers;
         headers.Vary = "Origin";
         if (!origins.Contains(origin))
+        {
+            refused.Note(request, origin);
             return isPreflight ? Refusal(request).AnswerAsync(context) : next(context);
+        }
         headers.AccessControlAllowOrigin = origin;
         if (!isPreflight)
         {

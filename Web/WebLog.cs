@@ -14,6 +14,10 @@ internal static partial class WebLog
     [LoggerMessage(502, LogLevel.Warning, "the live page cannot query the cluster; retrying")]
     public static partial void WatchFailed(this ILogger logger, Exception error);
 
+    [LoggerMessage(503, LogLevel.Warning,
+        "refuses the requests of a page at {Origin}. If that site is yours, name it in -http-origin")]
+    public static partial void OriginRefused(this ILogger logger, string origin);
+
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
     public static partial void Opened(this ILogger logger, string protocol, string address);
 

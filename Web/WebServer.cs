@@ -82,7 +82,8 @@ public sealed class WebServer : IDisposable
         WebApplication application = builder.Build();
         ILogger logger = loggers.CreateLogger("web");
         application.Use(next => context => AnswerAsync(next, context, logger));
-        application.Use(next => context => OriginGate.RunAsync(context, next, origins ?? []));
+        var refusedOrigins = new RefusedOrigins(logger);
+        application.Use(next => context => OriginGate.RunAsync(context, next, origins ?? [], refusedOrigins));
         if (tls is { RequiresClientCertificate: true })
             application.Use(next => context => Https.RequireCertificateAsync(context, next, tls));
         application.UseRouting();

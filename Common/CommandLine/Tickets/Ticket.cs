@@ -24,6 +24,7 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
     public const int LifetimeSecondsMax = 86_400;
 
     private const int SkewSeconds = 30;
+    private const int SignatureBytes = 64;
 
     // Holds the longest keys, even if a library escapes all characters beyond ASCII.
     private const int CharsMax = 24 << 10;
@@ -63,7 +64,14 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
             string[] parts = text.Split('.');
             TrustedSigner signer = SignerOf(ParseObject(parts[0]), findSigner);
             byte[] signed = Encoding.UTF8.GetBytes($"{parts[0]}.{parts[1]}");
-            if (!signer.HasSigned(signed, Base64Url.DecodeFromChars(parts[2])))
+            byte[] signature = Base64Url.DecodeFromChars(parts[2]);
+            if (signature.Length != SignatureBytes)
+            {
+                throw new TicketException(
+                    $"the signature of the ticket does not have {SignatureBytes} bytes",
+                    "Encode it as IEEE P1363 instead of DER. In Node.js, set dsaEncoding to ieee-p1363");
+            }
+            if (!signer.HasSigned(signed, signature))
             {
                 throw new TicketException(
                     "the signature of the ticket is wrong", "Sign it with the private key of the signer in its kid");

@@ -132,6 +132,16 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_log_names_an_origin_that_is_not_allowed()
+    {
+        using HttpResponseMessage response =
+            await server.SendAsync(null, "GET", Messages, header: ("Origin", "https://forgotten.example"));
+
+        Assert.False(response.Headers.Contains("Access-Control-Allow-Origin"));
+        Waiting.Poll(() => server.Log.Contains("a page at https://forgotten.example"), "the origin is logged");
+    }
+
+    [Fact]
     public async Task An_allowed_origin_needs_a_bearer_token_because_a_form_can_send_a_stored_password()
     {
         (string, string) origin = ("Origin", GuardedServer.Origin);

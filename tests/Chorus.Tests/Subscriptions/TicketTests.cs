@@ -57,6 +57,14 @@ public sealed class TicketTests : IDisposable
     }
 
     [Fact]
+    public void A_signature_with_the_length_of_DER_is_told_the_right_encoding()
+    {
+        string longer = _signer.Sign(Header, Claims) + "AAAAAAAA";
+
+        Assert.Contains("P1363", Assert.Throws<TicketException>(() => Verify(longer)).Cure);
+    }
+
+    [Fact]
     public void A_ticket_that_is_changed_or_cut_or_signed_by_another_is_refused()
     {
         string ticket = _signer.Sign(Header, Claims);
