@@ -21,6 +21,9 @@ internal sealed class MessageResponse(
 
     private static readonly TimeSpan CreationPause = TimeSpan.FromMilliseconds(500);
 
+    // A keep-alive waits this long for the current step of a scan, after which it can carry the position.
+    private static readonly TimeSpan ScanGrace = TimeSpan.FromSeconds(2);
+
     private readonly PieceWriter _writer = new(context.Response, stop);
     private readonly long _startedAt = Stopwatch.GetTimestamp();
 
@@ -227,7 +230,10 @@ internal sealed class MessageResponse(
     // The same for a subscriber, which shares the cursor of the reader.
     private async ValueTask<bool> DeliverAsync(Subscriber subscriber, CursorReader reader, TimeSpan wait)
     {
-        if (await subscriber.NextAsync(NextPageBytes, wait, stop).ConfigureAwait(false) is not { } page || HasExpired)
+        ValueTask<MatchedPage?> next = subscriber.NextAsync(NextPageBytes, wait, stop);
+        if (_isStream && !next.IsCompleted)
+            next = KeepAliveDuringAsync(next.AsTask());
+        if (await next.ConfigureAwait(false) is not { } page || HasExpired)
             return false;
         _hasLeftStart |= subscriber.HasBegun;
         if (page.IsGap)
@@ -244,6 +250,29 @@ internal sealed class MessageResponse(
             reader.Cursor.Offsets[page.Index] = page.Next;
         budget.Hold(context, 0);
         return true;
+    }
+
+    // These keep-alives carry no position, because the scan owns the cursor until it ends.
+    private async ValueTask<MatchedPage?> KeepAliveDuringAsync(Task<MatchedPage?> scan)
+    {
+        try
+        {
+            while (true)
+            {
+                TimeSpan wait = TimeSpan.FromTicks(Math.Max(0, _writer.UntilKeepAlive.Ticks));
+                await ((Task)scan).WaitAsync(wait + ScanGrace, dispatchers.Options.Time)
+                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                if (scan.IsCompleted)
+                    return await scan.ConfigureAwait(false);
+                _writer.Write(":\n\n");
+                await _writer.FlushAsync().ConfigureAwait(false);
+            }
+        }
+        finally
+        {
+            // After a failed write too, the subscriber must not be disposed during its scan.
+            await ((Task)scan).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
     }
 
     // Other readers fetch small pages when memory is short, but a subscriber gets those of the window. Without a copy,

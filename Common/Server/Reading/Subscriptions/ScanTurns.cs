@@ -2,15 +2,15 @@ namespace Chorus.Common.Reading;
 
 /// <summary>
 /// Lets a few subscribers at a time scan one page each, in the order of their arrival. Thousands that resume at once
-/// would otherwise take all threads. Each subscriber waits here at most once, which bounds the queue. Thread-safe.
+/// would otherwise take all threads. Thread-safe.
 /// </summary>
 internal sealed class ScanTurns(DispatchOptions options)
 {
     private readonly Queue<TaskCompletionSource> _waiting = [];
     private int _taken;
 
-    /// <summary>Waits for a turn, which the caller must <see cref="Release"/>.</summary>
-    public Task TakeAsync()
+    /// <summary>Waits for a turn, which the caller must <see cref="Release"/> unless the wait is cancelled.</summary>
+    public async Task TakeAsync(CancellationToken cancellation)
     {
         var turn = new TaskCompletionSource();
         lock (_waiting)
@@ -18,13 +18,15 @@ internal sealed class ScanTurns(DispatchOptions options)
             if (_taken == options.Turns)
             {
                 _waiting.Enqueue(turn);
-                return turn.Task;
             }
-            _taken++;
+            else
+            {
+                _taken++;
+                Grant(turn);
+            }
         }
-        // Even a free turn begins after the work that waits for a thread, so that a long scan does not keep one.
-        options.Post(turn.SetResult);
-        return turn.Task;
+        using (cancellation.UnsafeRegister(_ => turn.TrySetCanceled(cancellation), null))
+            await turn.Task.ConfigureAwait(false);
     }
 
     public void Release()
@@ -32,9 +34,16 @@ internal sealed class ScanTurns(DispatchOptions options)
         lock (_waiting)
         {
             if (_waiting.TryDequeue(out TaskCompletionSource? next))
-                options.Post(next.SetResult);
+                Grant(next);
             else
                 _taken--;
         }
     }
+
+    // Even a free turn begins after the work that waits for a thread, so that a long scan does not keep one.
+    private void Grant(TaskCompletionSource turn) => options.Post(() =>
+    {
+        if (!turn.TrySetResult())
+            Release();
+    });
 }

@@ -157,11 +157,25 @@ internal sealed class Subscriber(
 
     private async ValueTask<MatchedPage> ScanAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
+        if (dispatcher.PagesFrom(Cursor.PartitionAt(index), Cursor.Offsets[index]).Length > 0)
+        {
+            await port.Turns.TakeAsync(cancellation).ConfigureAwait(false);
+            try
+            {
+                if (TryReadMemory(index, pageBytes) is { } page)
+                    return page;
+            }
+            finally
+            {
+                port.Turns.Release();
+            }
+        }
         Task<MatchedPage> fetching;
-        await port.Turns.TakeAsync().ConfigureAwait(false);
+        await dispatcher.FetchTurns.TakeAsync(cancellation).ConfigureAwait(false);
         try
         {
             cancellation.ThrowIfCancellationRequested();
+            // Another subscriber may have fetched the page meanwhile.
             if (TryReadMemory(index, pageBytes) is { } page)
                 return page;
             fetching = FetchAsync(index, pageBytes, cancellation);
@@ -170,7 +184,7 @@ internal sealed class Subscriber(
         }
         finally
         {
-            port.Turns.Release();
+            dispatcher.FetchTurns.Release();
         }
         return await fetching.ConfigureAwait(false);
     }

@@ -43,10 +43,14 @@ internal sealed class TopicDispatcher
         _reader = new CursorReader(reads, name, topic, end);
         _window = new PageWindow(topic, options);
         _scanned = new ScannedPages(options);
+        FetchTurns = new ScanTurns(options);
         _seats.Add(first);
     }
 
     public string Topic { get; }
+
+    /// <summary>For pages that must be fetched. Each topic has its own turns, because its source may hang.</summary>
+    public ScanTurns FetchTurns { get; }
 
     /// <summary>Follows the topic until that fails, or it has had no subscriber for a while. It never throws.</summary>
     public async Task RunAsync(CancellationToken stop)

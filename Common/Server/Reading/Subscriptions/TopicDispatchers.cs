@@ -11,6 +11,7 @@ internal sealed class TopicDispatchers(SharedReads reads, DispatchOptions option
 
     public DispatchOptions Options => options;
 
+    /// <summary>For pages in memory. All topics share these turns, so nobody may wait while holding one.</summary>
     public ScanTurns Turns { get; } = new(options);
 
     /// <summary>Adds a subscriber, which the caller must dispose.</summary>
