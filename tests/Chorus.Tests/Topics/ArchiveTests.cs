@@ -699,6 +699,39 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(0ul, logger.Worker.Losses.Count);
     }
 
+    [Theory]
+    [InlineData(false, "replica", false)]
+    [InlineData(true, null, false)]
+    [InlineData(true, "replica", true)]
+    public void An_upstream_that_is_cut_off_is_left_for_the_voters_or_counts_as_silent(
+        bool hearsVoters, string? other, bool moves)
+    {
+        bool isCutOff = false;
+        Archive upstream = Open("a");
+        _loggers["a"] = upstream with { Reads = new ArchiveReads(upstream.State) { IsCutOff = () => isCutOff } };
+        Archive logger = Open("b");
+        logger.Mirror.HearsVoters = hearsVoters;
+        bool HearsInNextRound()
+        {
+            MonotonicMicros += 5_000_000;
+            logger.Mirror.Work(other is null ? ["a"] : ["a", other], []);
+            return logger.Mirror.HeardAtMicros == MonotonicMicros;
+        }
+        upstream.CatchUp();
+        Assert.True(HearsInNextRound());
+
+        isCutOff = true;
+        Assert.Equal(moves, HearsInNextRound());
+        Publish(3);
+        upstream.CatchUp();
+        Publish(3);
+
+        Assert.Equal(moves, HearsInNextRound());
+        Assert.Equal(Numbers(0, moves ? 6 : 3), Read(logger));
+        isCutOff = false;
+        Assert.True(HearsInNextRound());
+    }
+
     [Fact]
     public void What_the_limit_removes_is_no_loss()
     {

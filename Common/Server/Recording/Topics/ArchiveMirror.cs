@@ -31,7 +31,10 @@ internal sealed class ArchiveMirror(
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
     public long Lag { get; private set; }
 
-    /// <summary>When a source last said which messages it has, on the monotonic clock. Any thread.</summary>
+    /// <summary>Whether this Logger hears the leader, or a majority of the voters, directly.</summary>
+    public bool HearsVoters { get; set; }
+
+    /// <summary>When a catalog last came, except from a cut-off Logger, on the monotonic clock. Any thread.</summary>
     public long HeardAtMicros { get; private set; } = long.MinValue / 2;
 
     /// <summary>Messages that were given up since the start.</summary>
@@ -81,6 +84,30 @@ internal sealed class ArchiveMirror(
     // Returns the source that has responded.
     private string? TakeCatalog(IReadOnlyList<string> sources)
     {
+        if (FindCatalog(sources) is not var (source, catalog))
+            return null;
+        if (!catalog.Unchanged)
+        {
+            // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
+            foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
+            {
+                MissedTopicsTotal++;
+                logger.ArchiveMissesTopic(name, what);
+            }
+            archive.Take(catalog);
+        }
+        _known = (source, catalog.Version);
+        if (!IsFromCutOffLogger(catalog))
+            HeardAtMicros = clock.MonotonicMicros;
+        _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
+        return source;
+    }
+
+    // A Logger that is cut off is passed over only while the voters are heard. Otherwise a replica that responds is
+    // probably cut off too, and its catalog would not say so.
+    private (string Source, TopicCatalog Catalog)? FindCatalog(IReadOnlyList<string> sources)
+    {
+        (string, TopicCatalog)? outdated = null;
         foreach (string source in sources)
         {
             var asked = new TopicCatalogRequest
@@ -90,23 +117,14 @@ internal sealed class ArchiveMirror(
             };
             if (copier.AskForCatalog(source, asked) is not { } catalog)
                 continue;
-            if (!catalog.Unchanged)
-            {
-                // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
-                foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
-                {
-                    MissedTopicsTotal++;
-                    logger.ArchiveMissesTopic(name, what);
-                }
-                archive.Take(catalog);
-            }
-            _known = (source, catalog.Version);
-            HeardAtMicros = clock.MonotonicMicros;
-            _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
-            return source;
+            if (!IsFromCutOffLogger(catalog) || !HearsVoters)
+                return (source, catalog);
+            outdated ??= (source, catalog);
         }
-        return null;
+        return outdated;
     }
+
+    private static bool IsFromCutOffLogger(TopicCatalog catalog) => catalog is { IsArchive: true, Version: 0 };
 
     // The deletions that have happened, or may have, and that a new catalog does not describe.
     private IEnumerable<string> Unexplained(TopicCatalog catalog)

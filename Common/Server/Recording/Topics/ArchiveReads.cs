@@ -88,7 +88,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             return request switch
             {
                 _ when !archive.IsLoaded => null,
-                { Catalog: { } asked } => Catalog(asked),
+                { Catalog: { } asked } => Catalog(asked, IsCutOff()),
                 { Extents: { } asked } => Extents(asked),
                 _ => null,
             };
@@ -263,11 +263,13 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     }
 
     // Deleted topics are listed like the others, so that a Logger that follows this one learns their names.
-    private TopicCatalog Catalog(TopicCatalogRequest asked) => asked.KnownVersion == archive.Version
+    // A catalog without a version tells that Logger that it may be outdated. Released ones just cannot cache it.
+    private TopicCatalog Catalog(TopicCatalogRequest asked, bool isCutOff) =>
+        asked.KnownVersion == archive.Version && !isCutOff
         ? new TopicCatalog { Version = archive.Version, Unchanged = true, Index = archive.CopiedIndex }
         : new TopicCatalog
         {
-            Version = archive.Version,
+            Version = isCutOff ? 0 : archive.Version,
             LastId = archive.SourceLastId,
             IsArchive = true,
             Index = archive.CopiedIndex,

@@ -41,6 +41,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private volatile ChorusException? _failure;
     private volatile string _trouble = "";
     private volatile bool _isSearching;
+    private volatile bool _hearsVoters;
 
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
@@ -86,6 +87,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     /// <summary>Says whether the Logger has lost the cluster. A source that is cut off too still responds.</summary>
     public void NoteSearching(bool isSearching) => _isSearching = isSearching;
+
+    /// <summary>See <see cref="ArchiveMirror.HearsVoters"/>.</summary>
+    public void NoteVoters(bool areHeard) => _hearsVoters = areHeard;
 
     /// <summary>Says whom to copy from.</summary>
     /// <param name="members">The other members; none while the Logger does not belong to the cluster.</param>
@@ -207,6 +211,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 LogIndex recorded = _view.Extent!.Limit.Index;
                 ulong version = _archive.Version;
                 long startMicros = _clock.MonotonicMicros;
+                worker.Mirror.HearsVoters = _hearsVoters;
                 bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
                 if (_archive.Version != version)
                     Reads.Signal?.NoteChange();
