@@ -19,7 +19,7 @@ internal static class TicketGate
     public static bool IsOffered(HttpRequest request, bool hasToken) => request.Query.ContainsKey(Parameter)
         || (!hasToken && request.BearerToken() is { } bearer && Ticket.HasForm(bearer));
 
-    /// <summary>Refuses a ticket at a server without <c>-auth</c>, which would send everybody's messages.</summary>
+    /// <summary>Refuses a ticket at a server without <c>-auth</c>, which would send all messages.</summary>
     /// <exception cref="ProblemException">The request has a ticket that nobody has verified.</exception>
     public static void RefuseUnverified(HttpContext context)
     {

@@ -276,7 +276,7 @@ internal sealed class MessageResponse(
     }
 
     // Other readers fetch small pages when memory is short, but a subscriber gets those of the window. Without a copy,
-    // each slow subscriber would be charged for a whole page, until the budget refused everybody else.
+    // each slow subscriber would be charged for a whole page, until the budget refused all others.
     private static MatchedPage CopyFirstMatches(MatchedPage page)
     {
         List<StoredMessage> copies = [];

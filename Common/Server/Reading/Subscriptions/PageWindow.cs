@@ -85,7 +85,7 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
         _lanes[partition].End = offset;
     }
 
-    /// <summary>Removes the pages that are too old or too many, whoever may still want them.</summary>
+    /// <summary>Removes the pages that are too old or too many, even if a subscriber still needs them.</summary>
     public void Evict(long nowMs)
     {
         while (_byAge.TryPeek(out WindowPage? oldest) && !MayKeep(nowMs - oldest.ReadAtMs))

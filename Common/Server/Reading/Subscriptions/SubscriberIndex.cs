@@ -91,7 +91,7 @@ internal sealed class SubscriberIndex
     {
         public HashSet<SubscriberSeat> Seats { get; } = [];
 
-        // Keeps a page with a thousand messages for everybody from listing everybody a thousand times.
+        // Keeps a page with a thousand broadcasts from listing each subscriber a thousand times.
         public long LastSearch { get; set; }
     }
 }
