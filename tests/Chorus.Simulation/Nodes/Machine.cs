@@ -256,6 +256,7 @@ internal abstract class Machine
         if (Running is null && Storage.FlipBit())
         {
             HasFlippedBits = true;
+            IsDamaged = true;
             NoteDamagedSegments(_ => true);
             Context.Trace.Add(Name, "has a bit flipped");
         }
