@@ -158,7 +158,7 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status409Conflict, "not_reopened", "The job cannot return to its queue", refusal.Message,
-                "Pass \"all\": true in place of \"alone\" to publish it for all consumers"));
+                "Pass \"all\": true, without \"alone\", to publish it for all consumers"));
         }
         catch (TopicException error) when (error.Error == TopicError.NoTopic && admin.TopicId != 0)
         {
