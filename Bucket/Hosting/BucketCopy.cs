@@ -287,6 +287,7 @@ internal sealed class BucketCopy : IRemoteCopy
             _counted, _history.Stored!, _source.View, log, archive, _baseSource, _settings.Upload, _clock)
         {
             Register = () => _entry!.Register(_counted, _source.Directory.StateBase),
+            IsShortOfSpace = () => ShortageBytes > 0,
         };
         keeper.ReadBack.Found = NoteDamage;
         return _keeper = keeper;

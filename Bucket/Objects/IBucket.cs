@@ -68,6 +68,13 @@ internal static class BucketErrors
             + "was set back to an earlier state",
         "Give the Logger another prefix in -bucket, and an empty folder. The old prefix can still be restored");
 
+    public static ChorusException AbandonedArchive(ulong index) => ChorusException.Failed(
+        OtherHistoryCode,
+        $"the Logger's folder has messages that the cluster does not have at index {index}: the cluster was set back "
+            + "to an earlier state",
+        "Give the Logger an empty folder, and another prefix in -bucket. Keep the old folder, which may have the only "
+            + "copy of those messages");
+
     public static ChorusException Damaged(string location, string key, string what) => new(
         ExitCodes.Corruption, DamagedCode, $"{location}{key} {what}",
         "Logger verify -deep shows which times can still be restored");

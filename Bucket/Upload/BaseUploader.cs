@@ -99,14 +99,16 @@ internal sealed class BaseUploader(
     /// <param name="local">Those in the archive.</param>
     /// <param name="logMicros">The time of the Logger's last record.</param>
     /// <exception cref="ChorusException">They are of another history.</exception>
-    public bool TryCompare(IEnumerable<ExtentObject> objects, IEnumerable<ExtentObject> local, long logMicros) =>
+    public bool TryCompare(IEnumerable<ExtentObject> objects, IEnumerable<ExtentPrefix> local, long logMicros) =>
         UseSnapshot(logMicros, snapshot =>
         {
             var check = new HistoryCheck(folder, source, snapshot);
-            if (!(check.Contradicts(objects) || check.Contradicts(local)))
+            bool bucketDiffers = check.Contradicts(objects);
+            if (!bucketDiffers && !local.Any(file => check.ContradictsFile(file, messages.ReadFile)))
                 return true;
             Discard(snapshot);
-            throw log.StopAtOtherHistory(snapshot.Index.Value);
+            ulong index = snapshot.Index.Value;
+            throw bucketDiffers ? log.StopAtOtherHistory(index) : log.StopAtAbandonedArchive(index);
         });
 
     private bool UseSnapshot(long logMicros, Func<SnapshotInfo, bool> use)

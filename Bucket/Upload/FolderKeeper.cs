@@ -34,6 +34,7 @@ internal sealed class FolderKeeper
     private long _auditRequests = AuditRequestsMin;
     private Audit? _audit;
     private ulong _comparedGap;
+    private bool _archiveAwaitsComparison;
 
     public FolderKeeper(
         CountingBucket root, StoredMessages stored, LogView view, LogUploader log, TopicArchive archive,
@@ -56,6 +57,9 @@ internal sealed class FolderKeeper
 
     /// <summary>Writes the cluster's entry if the bucket lacks it.</summary>
     public required Action Register { private get; init; }
+
+    /// <summary>Whether the Logger's disk needs the room that uploads make.</summary>
+    public required Func<bool> IsShortOfSpace { private get; init; }
 
     /// <summary>What can be restored.</summary>
     public RestoreClaim Claim { get; }
@@ -88,7 +92,7 @@ internal sealed class FolderKeeper
             return false;
         Claim.Advance();
         TakeErasures();
-        if (!TryAudit())
+        if (!TryAudit() || !TryCompareArchive())
             return false;
         bool hasMore = Messages.Work(Pruner.IsExpired);
         _stored.StoreStarts();
@@ -176,27 +180,36 @@ internal sealed class FolderKeeper
     // starts, too, since it is written only afterwards.
     private bool TryCompare(FolderListing listing, ulong gap)
     {
-        if (gap > _comparedGap && gap > listing.Bases.LastOrDefault().Index && listing.Extents.Count > 0)
+        if (gap <= listing.Bases.LastOrDefault().Index)
+            _archiveAwaitsComparison = false;
+        else if (gap > _comparedGap && listing.Extents.Count == 0)
+            _archiveAwaitsComparison = LocalFiles().Length > 0;
+        else if (gap > _comparedGap)
         {
             _stored.Withhold();
-            if (!Bases.TryCompare(listing.Extents, LocalExtents(), _view.Extent!.Limit.TimeMicros))
+            if (!Bases.TryCompare(listing.Extents, LocalFiles(), _view.Extent!.Limit.TimeMicros))
                 return false;
         }
         _comparedGap = gap;
         return true;
     }
 
-    // They would be uploaded next. Their times are not known, and so contradict nothing.
-    private ExtentObject[] LocalExtents()
+    // A bucket without messages has nothing to keep from readers, so only the uploads wait for the comparison.
+    //
+    // On a full disk they must not wait. An operator may have added the bucket to free that disk, and until it has some
+    // messages, there may be room neither for the snapshot nor for the log that leads up to it.
+    private bool TryCompareArchive()
+    {
+        if (!_archiveAwaitsComparison || IsShortOfSpace() || Bases.Status.Newest?.Index >= _comparedGap)
+            return true;
+        _archiveAwaitsComparison = !Bases.TryCompare([], LocalFiles(), _view.Extent!.Limit.TimeMicros);
+        return !_archiveAwaitsComparison;
+    }
+
+    private ExtentPrefix[] LocalFiles()
     {
         lock (_archive.Lock)
-        {
-            return
-            [
-                .. _archive.Partitions.SelectMany(partition => partition.Extents).Where(extent => !extent.IsUnread)
-                    .Select(extent => new ExtentObject(extent.Content, long.MaxValue, long.MaxValue, 0)),
-            ];
-        }
+            return [.. _archive.Partitions.SelectMany(partition => partition.Extents).Select(extent => extent.Content)];
     }
 
     private void Finish(Audit audit)

@@ -5,8 +5,8 @@ using Chorus.Common.Snapshots;
 namespace Chorus.Bucket;
 
 /// <summary>
-/// Compares the messages in a bucket with a snapshot of the cluster. After a gap in the log no chain can be compared,
-/// so only they can show that the cluster was set back. Used by one thread; blocks.
+/// Compares the messages in a bucket or an archive with a snapshot of the cluster. After a gap in the log no chain can
+/// be compared, so only they can show that the cluster was set back. Used by one thread; blocks.
 /// </summary>
 internal sealed class HistoryCheck
 {
@@ -15,6 +15,7 @@ internal sealed class HistoryCheck
     private readonly long _timeMicros;
     private readonly ulong _lastId;
     private readonly Dictionary<ExtentKey, ExtentObject> _kept = [];
+    private readonly HashSet<ulong> _topicFiles = [];
 
     // From the beginning of the first extent that is kept.
     private readonly Dictionary<(ulong Files, int Number), (ulong First, ulong End)> _ranges = [];
@@ -29,7 +30,10 @@ internal sealed class HistoryCheck
         {
             _lastId = Math.Max(_lastId, record.LastId);
             if (record.Partition is { } partition)
+            {
+                _topicFiles.Add(partition.Files);
                 Widen((partition.Files, (int)partition.Number), partition.End, partition.End);
+            }
             if (record.Extent is not { } info)
                 continue;
             var extent = ExtentObject.Of(info);
@@ -40,7 +44,29 @@ internal sealed class HistoryCheck
 
     /// <summary>Whether the snapshot contradicts any of the objects from which readers would be served.</summary>
     public bool Contradicts(IEnumerable<ExtentObject> objects) =>
-        objects.GroupBy(one => one.Extent, (_, same) => same.MaxBy(one => one.Bytes)).Any(Contradicts);
+        objects.GroupBy(one => one.Extent, (_, same) => same.MaxBy(one => one.Bytes))
+            .Any(one => Contradicts(one, () => one.Read(_folder)));
+
+    /// <summary>Whether it contradicts a file of the archive.</summary>
+    /// <param name="file">The file, as the archive's index describes it.</param>
+    /// <param name="read">Reads it; null if that fails.</param>
+    public bool ContradictsFile(ExtentPrefix file, Func<ExtentKey, int, byte[]?> read)
+    {
+        // Nearly all files end here, so a large archive is not read.
+        if (IsGone(file) || (_kept.TryGetValue(file.Key, out ExtentObject kept) && kept.Content == file))
+            return false;
+        // The index lacks the times, which alone tell abandoned messages from newer ones.
+        return read(file.Key, file.Bytes) is { } bytes
+            && ExtentObject.Of(file.Key, bytes) is { } described
+            && Contradicts(described, () => bytes);
+    }
+
+    // Trimmed, or deleted with its topic. A file that no index has listed seems to end where it begins.
+    private bool IsGone(ExtentPrefix file) => _ranges.TryGetValue((file.Key.Files, file.Key.Partition), out var range)
+        ? file.Key.First < range.First && file.End <= range.First
+        : IsDeleted(file.Key.Files);
+
+    private bool IsDeleted(ulong files) => files <= _lastId && !_topicFiles.Contains(files);
 
     private void Widen((ulong, int) partition, ulong first, ulong end)
     {
@@ -48,14 +74,12 @@ internal sealed class HistoryCheck
         _ranges[partition] = (Math.Min(known.First, first), Math.Max(known.End, end));
     }
 
-    // Another Logger may have uploaded messages that are newer than the snapshot.
-    private bool Contradicts(ExtentObject stored)
+    // Both the archive and the uploads of another Logger may have messages that are newer than the snapshot.
+    private bool Contradicts(ExtentObject stored, Func<byte[]?> read)
     {
-        if (stored.Extent.Files > _lastId)
-            return stored.FirstMicros < _timeMicros;
-        // The topic is deleted, or got this partition later.
+        // Unless its topic is deleted, a partition that the snapshot lacks can only have been added later.
         if (!_ranges.TryGetValue((stored.Extent.Files, stored.Extent.Partition), out var range))
-            return false;
+            return !IsDeleted(stored.Extent.Files) && stored.FirstMicros < _timeMicros;
         if (stored.End > range.End && stored.LastMicros < _timeMicros)
             return true;
         if (stored.End <= range.First || stored.Extent.First >= range.End)
@@ -66,6 +90,6 @@ internal sealed class HistoryCheck
             return kept.Content != stored.Content;
         return kept.Bytes > stored.Bytes
             ? _source.FetchExtent(kept.Content) is { } longer && !stored.Begins(longer)
-            : stored.Read(_folder) is { } bytes && !kept.Begins(bytes);
+            : read() is { } bytes && !kept.Begins(bytes);
     }
 }

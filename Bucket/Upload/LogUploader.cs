@@ -93,6 +93,9 @@ internal sealed class LogUploader(IBucket folder, IStorage directory, LogView vi
     public ChorusException StopAtOtherHistory(ulong index) =>
         _otherHistory = BucketErrors.OtherHistory(folder.Location, index);
 
+    /// <summary>The same if the other history is only in the Logger's archive.</summary>
+    public ChorusException StopAtAbandonedArchive(ulong index) => _otherHistory = BucketErrors.AbandonedArchive(index);
+
     /// <summary>Uploads one object, if one is due.</summary>
     /// <param name="isLast">Whether the Logger stops, so that nothing waits for its time.</param>
     /// <returns>Whether another round should follow at once.</returns>

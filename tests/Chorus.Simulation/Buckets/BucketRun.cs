@@ -133,11 +133,12 @@ internal sealed class BucketRun : IClock
     }
 
     /// <summary>
-    /// Runs a Logger, without faults, that has message files of an abandoned history, while another one writes the
-    /// first base of the new history. Their chains then match, so only a comparison of the files can stop the upload.
+    /// Runs a Logger, without faults, that has message files of an abandoned history, and whose log begins in the new
+    /// history. No chain differs then, so only a comparison of the files can stop their upload.
     /// </summary>
     /// <param name="leavesPartitionsEmpty">Whether the new history has topics, but no messages.</param>
-    public void RunWithAbandonedFiles(bool leavesPartitionsEmpty = false)
+    /// <param name="isAlone">Whether it finds an empty bucket, instead of the base of another Logger.</param>
+    public void RunWithAbandonedFiles(bool leavesPartitionsEmpty, bool isAlone)
     {
         _isCalm = true;
         var stale = new UploadingLogger(this, null, _random.Fork());
@@ -164,7 +165,8 @@ internal sealed class BucketRun : IClock
             else
                 Cluster.Write(_random, UnixMicros);
         }
-        foreach (UploadingLogger logger in (UploadingLogger[])[fresh, stale])
+        UploadingLogger[] loggers = isAlone ? [stale] : [fresh, stale];
+        foreach (UploadingLogger logger in loggers)
         {
             logger.BeginRecord(after: Cluster.Last.Index.Value);
             logger.Start();

@@ -19,7 +19,7 @@ internal static class BucketScenario
             if (hasReader)
                 run.RunWithReader();
             else if (id.Has("abandoned files", 0.05))
-                run.RunWithAbandonedFiles(id.Has("empty partitions", 0.3));
+                run.RunWithAbandonedFiles(id.Has("empty partitions", 0.3), id.Has("empty bucket", 0.5));
             else
                 run.Run();
         }

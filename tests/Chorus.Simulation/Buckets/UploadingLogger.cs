@@ -30,6 +30,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
 
     public IStorage Storage { get; private set; } = new MemoryStorage();
 
+    /// <summary>Whether its disk is nearly full.</summary>
+    public bool IsShortOfSpace { get; init; }
+
     /// <summary>That of the running process; null while there is none.</summary>
     public FolderKeeper? Keeper => _life?.Keeper;
 
@@ -75,6 +78,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         var keeper = new FolderKeeper(bucket, stored, view, uploader, archive, this, run.Options, run)
         {
             Register = () => new ClusterEntry(ModelCluster.Id).Register(bucket, ""),
+            IsShortOfSpace = () => IsShortOfSpace,
         };
         keeper.ReadBack.Found = (key, isReplaced) => run.Watch.DamageFound(this, key, isReplaced);
         _life = new Life(view, archive, worker, uploader, keeper, stored);

@@ -25,16 +25,65 @@ public sealed class BucketRunTests
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them_after_the_base_of_another(
-        bool leavesPartitionsEmpty)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(true, true)]
+    public void A_Logger_with_messages_of_an_abandoned_history_does_not_upload_them(
+        bool leavesPartitionsEmpty, bool isAlone)
     {
         var run = new BucketRun(seed: 1);
 
-        run.RunWithAbandonedFiles(leavesPartitionsEmpty);
+        run.RunWithAbandonedFiles(leavesPartitionsEmpty, isAlone);
 
         Assert.Contains("other history", run.Watch.Counts.Keys);
+    }
+
+    [Theory]
+    [InlineData(-1, true)]
+    [InlineData(1, false)]
+    public void Messages_of_a_partition_that_a_snapshot_lacks_are_abandoned_if_they_are_older(
+        long afterSnapshotMicros, bool isAbandoned)
+    {
+        var run = new BucketRun(seed: 1);
+        run.RunCalmly(seconds: 1);
+        var source = new UploadingLogger(run, keepBytes: null, new SeededRandom(1));
+        var check = new HistoryCheck(run.Bucket, source, run.Cluster.WriteSnapshot(source.Storage, maker: 1));
+        var topic = run.Cluster.Partitions.First().Topic;
+        long micros = run.Cluster.Last.TimeMicros + afterSnapshotMicros;
+        var added = new ExtentObject(new(new(topic.Files, topic.Partitions.Length, 0), 100, 1, 0), micros, micros, 0);
+
+        Assert.Equal(isAbandoned, check.Contradicts([added]));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void The_first_uploads_of_an_archive_wait_for_a_snapshot_unless_the_disk_needs_them(bool isShortOfSpace)
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 5);
+        run.Bucket.Stored = _ => { };
+        foreach (ListedObject listed in run.Bucket.List(""))
+            run.Bucket.Lose(listed.Key);
+        var late = new UploadingLogger(run, keepBytes: null, new SeededRandom(1)) { IsShortOfSpace = isShortOfSpace };
+        // A snapshot counts only when the log has reached it.
+        late.BeginRecord(after: run.Cluster.Last.Index.Value - 1);
+        late.Start();
+        late.Archive();
+        bool HasUploaded() => run.Bucket.List($"{ModelCluster.Id}/topics/").Any();
+
+        late.UploadLog();
+        late.Keep();
+
+        Assert.Equal(isShortOfSpace, HasUploaded());
+        Assert.True(late.Stored!.IsListed, "readers do not wait");
+
+        late.Record();
+        late.UploadLog();
+        late.Keep();
+
+        Assert.True(HasUploaded());
     }
 
     [Theory]
