@@ -24,7 +24,8 @@ internal static partial class TransferLog
 
     [LoggerMessage(3112, LogLevel.Warning,
         "{Node} waits for records {First} to {Last} of its damaged log: {Why}. It resumes automatically when a node "
-            + "that has them answers; or restore the file from a copy and start again")]
+            + "that has them answers; or restore the file from a copy and start again. If the cluster works "
+            + "without this node, you can also replace the node")]
     public static partial void RepairWaits(
         this ILogger logger, NodeId node, LogIndex first, LogIndex last, string why);
 

@@ -51,11 +51,12 @@ internal sealed class ReplicaRepair(
                     logger)
                 {
                     MayBeginAnew = true,
+                    Listener = new LeaderListener(own.Id, own.ClusterId, own.Raft, own.TickMicros, clock),
                 };
             },
             (repair, micros) =>
             {
-                DropWhatPeersSay();
+                DrainPeers(repair);
                 waitsFor?.Invoke(repair is null ? "free disk space" : "other members to repair its log");
                 if (repair is null)
                 {
@@ -81,10 +82,9 @@ internal sealed class ReplicaRepair(
                 MemberAddresses.TransferOf(new Member(peer.Id, 0, MemberKind.Voter, peer.Address.ToString(), ""))));
 
     // What waits in the socket would be stale when the node takes part again.
-    private void DropWhatPeersSay()
+    private void DrainPeers(LogRepair? repair)
     {
-        for (int i = 0; i < PeerFramesPerRound && sockets.Peers.TryReceive(out _); i++)
-        {
-        }
+        for (int i = 0; i < PeerFramesPerRound && sockets.Peers.TryReceive(out PeerFrame frame); i++)
+            repair?.Listener!.Note(frame.Header);
     }
 }

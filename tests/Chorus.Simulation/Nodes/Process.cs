@@ -26,6 +26,7 @@ internal sealed class Process : IMachineProcess
     private readonly SimulatedNode _node;
     private readonly SeededRandom _random;
     private readonly PeerPort _peers;
+    private readonly PeerPort _peersDuringRepair;
     private readonly ClientPort _clients;
     private readonly ClientPort _joins;
     private readonly FeedOutletPort _feed;
@@ -116,6 +117,8 @@ internal sealed class Process : IMachineProcess
             Storage = node.Storage,
         };
         _peers = new PeerPort(context.Network, node.Name, _loop.Wake, Received, Sent);
+        // Raft never sees these messages, so they count for no promise.
+        _peersDuringRepair = new PeerPort(context.Network, node.Name, () => { }, (_, _) => { }, _ => { });
         _clients = new ClientPort(context.Network, node.ClientAddress, _loop.Wake);
         _joins = new ClientPort(context.Network, node.JoinAddress, _loop.Wake);
         _transfer = new TransferThread(context, node, random.Fork(), Guard);
@@ -246,9 +249,11 @@ internal sealed class Process : IMachineProcess
             plan.Following.Fetch, new TraceLogger(_context.Trace, _node.Name))
         {
             MayBeginAnew = true,
+            Listener = new(new NodeId(_node.Name), _context.ClusterId, plan.Raft, plan.TickMicros, _node.Clock),
         };
         if (_repair.State == RepairState.NobodyToAsk)
             throw damaged.Holes[0].Damage;
+        _context.Network.Open(_node.PeerAddress, _peersDuringRepair);
     }
 
     private LogOpening OpeningOf(SnapshotStore store) => new()
@@ -429,6 +434,7 @@ internal sealed class Process : IMachineProcess
         _loop.End();
         Disk.Stop();
         _context.Network.Close(_node.PeerAddress, _peers);
+        _context.Network.Close(_node.PeerAddress, _peersDuringRepair);
         _context.Network.Close(_node.ClientAddress, _clients);
         _context.Network.Close(_node.JoinAddress, _joins);
         _context.Network.StopListening(_node.FeedAddress, _feed);
@@ -565,6 +571,8 @@ internal sealed class Process : IMachineProcess
 
     private void Repair(LogRepair repair)
     {
+        while (_peersDuringRepair.TryReceive(out PeerFrame frame))
+            repair.Listener!.Note(frame.Header);
         repair.DoWork();
         long next = repair.NextWorkMicros;
         if (repair.State == RepairState.Repaired)

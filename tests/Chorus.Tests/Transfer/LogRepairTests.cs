@@ -4,6 +4,8 @@ using Chorus.Raft;
 using Chorus.Tests.Log;
 using Chorus.Tests.Recovery;
 using Microsoft.Extensions.Logging.Abstractions;
+using PeerCodec = Chorus.Common.Protocol.PeerCodec;
+using PeerEnvelope = Chorus.Common.Protocol.PeerEnvelope;
 
 namespace Chorus.Tests.Transfer;
 
@@ -179,7 +181,6 @@ public sealed class LogRepairTests
     public void An_absent_member_is_waited_for_only_if_no_majority_runs_without_it(
         int running, MemberKind absent, bool isGivenUp)
     {
-        static Member Of(string id, MemberKind kind) => new(new NodeId(id), 1, kind, $"{id}:1", "", 50, $"{id}:2");
         List<Member> members = [Of("n", MemberKind.Voter), Of("absent", absent)];
         for (int i = 0; i < running; i++)
         {
@@ -195,6 +196,42 @@ public sealed class LogRepairTests
             MayBeginAnew = true,
         };
         Assert.Equal(isGivenUp, RunUntil(repair, () => repair.State == RepairState.Repaired));
+    }
+
+    [Theory]
+    [InlineData(true, 60, true)]
+    [InlineData(true, 16, false)]
+    [InlineData(false, 60, false)]
+    public void A_voter_that_was_replaced_meanwhile_is_not_waited_for_while_the_cluster_keeps_a_leader(
+        bool isOwnCluster, int leadsSeconds, bool isGivenUp)
+    {
+        Member[] members = [Of("n", MemberKind.Voter), Of("a", MemberKind.Voter), Of("replaced", MemberKind.Voter)];
+        FakeSource source = _sources.Add("a:2", _log);
+        (source.FirstKept, source.Snapshot) = (new LogIndex(70), new LogIndex(80));
+        var envelope = new PeerEnvelope(
+            isOwnCluster ? LogTestOptions.Cluster : Guid.NewGuid(), new NodeId("new"), 1, new NodeId("n"), "new:1", "");
+        byte[] heartbeat = new byte[PeerCodec.HeaderBytesMax];
+        int length = PeerCodec.Encode(
+            envelope, new HeartbeatRequest(envelope.From, 1, envelope.To, new Term(2), LogIndex.Zero, 1), heartbeat);
+        long leadsUntilMicros = _clock.MonotonicMicros + (leadsSeconds * 1_000_000L);
+        Assert.Null(LogDriver.TryOpen(_storage, Opening, out DamagedLog? damaged));
+        using var repair = new LogRepair(
+            new NodeId("n"), LogTestOptions.Cluster, damaged!, members, [], _sources, _clock, Options,
+            NullLogger.Instance)
+        {
+            MayBeginAnew = true,
+            // With these ticks, a leader that has lost its majority may go on for 16 seconds.
+            Listener = new(new NodeId("n"), LogTestOptions.Cluster, new RaftOptions(), tickMicros: 5_000, _clock),
+        };
+
+        bool isRepaired = RunUntil(repair, () =>
+        {
+            if (_clock.MonotonicMicros < leadsUntilMicros)
+                repair.Listener.Note(heartbeat.AsSpan(0, length));
+            return repair.State == RepairState.Repaired;
+        });
+
+        Assert.Equal(isGivenUp, isRepaired);
     }
 
     /// <summary>Whoever has cut the log before some records may still have the next ones.</summary>
@@ -246,6 +283,8 @@ public sealed class LogRepairTests
         _storage.CapacityBytes = long.MaxValue / 2;
         Assert.True(RunUntil(repair, () => repair.State == RepairState.Repaired));
     }
+
+    private static Member Of(string id, MemberKind kind) => new(new NodeId(id), 1, kind, $"{id}:1", "", 50, $"{id}:2");
 
     private static FakeLog LogOf(int differentFrom, int records = Records)
     {

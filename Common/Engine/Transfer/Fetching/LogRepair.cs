@@ -90,6 +90,9 @@ public sealed class LogRepair : IDisposable
             ? $"; fetching from {_stream.Address}, next {_stream.Next}"
             : $"; waiting for a node that has them{_sources.Troubles}");
 
+    /// <summary>Gets what arrives at the peer port; null for an observer, which has none.</summary>
+    internal LeaderListener? Listener { get; init; }
+
     /// <summary>One round.</summary>
     /// <exception cref="IOException">The disk failed; the node must stop. Want of room is waited out.</exception>
     public void DoWork()
@@ -192,10 +195,11 @@ public sealed class LogRepair : IDisposable
             _sources.HasThemNoMore(address, _stream.SnapshotIndex);
         else if (_stream.State != TransferStreamState.Silent)
             _sources.MayHaveThem(address);
+        bool hasLeader = Listener is { HasLeader: true };
         // The beginning was committed when it was cut off: no snapshot need reach to its end, for the members have what
         // is behind theirs.
         if (!MayBeginAnew
-            || _sources.WhoStandsFor(_hole.Until, areCommitted: _hole.IsBeginning) is not { } standsForIt)
+            || _sources.WhoStandsFor(_hole.Until, areCommitted: _hole.IsBeginning, hasLeader) is not { } standsForIt)
             return;
         _damaged.EndBeforeHole();
         State = RepairState.Repaired;

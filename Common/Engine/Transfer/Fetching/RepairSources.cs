@@ -105,10 +105,11 @@ internal sealed class RepairSources
     /// </summary>
     /// <param name="until">Index behind the last record that is missing.</param>
     /// <param name="areCommitted">Whether they are known to be committed: then any snapshot will do.</param>
-    public string? WhoStandsFor(LogIndex until, bool areCommitted = false)
+    /// <param name="hasLeader">Whether a leader is heard. That counts as a majority, even of other voters.</param>
+    public string? WhoStandsFor(LogIndex until, bool areCommitted = false, bool hasLeader = false)
     {
-        bool hasMajority = _areVoters.Where((votes, i) => votes && _snapshotsInstead[i] is not null).Count()
-            >= _majority;
+        bool hasMajority = hasLeader
+            || _areVoters.Where((votes, i) => votes && _snapshotsInstead[i] is not null).Count() >= _majority;
         for (int i = 0; i < _addresses.Length; i++)
         {
             if (_snapshotsInstead[i] is null && !((hasMajority || _haveNoVote[i]) && _troubles[i].Length > 0))
