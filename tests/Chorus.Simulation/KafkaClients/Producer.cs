@@ -30,8 +30,8 @@ internal sealed class OpenBatch(TopicMessage[] messages, bool isLarge)
 
     public long NotBeforeMicros { get; set; }
 
-    /// <summary>How often it was told to wait for an earlier batch, although there was none.</summary>
-    public int Deferrals { get; set; }
+    /// <summary>How often each connection has told it to wait for an earlier batch, although there was none.</summary>
+    public Dictionary<DoorConnection, int> Deferrals { get; } = [];
 }
 
 /// <summary>
@@ -45,7 +45,7 @@ internal abstract class Producer
 
     private const int InFlightMax = 5;
 
-    // One or two for each connection that it tries.
+    // On one connection. Each new connection may defer a batch again, and faults can close any number of them.
     private const int DeferralsMax = 8;
 
     private readonly KafkaWorld _world;
@@ -261,7 +261,9 @@ internal abstract class Producer
         batch.IsInFlight = false;
         _inFlight[connection]--;
         bool awaitsEarlier = batch == Open[0] && outcome.Contains("earlier batch", StringComparison.Ordinal);
-        if (awaitsEarlier && ++batch.Deferrals > DeferralsMax)
+        if (awaitsEarlier)
+            batch.Deferrals[connection] = batch.Deferrals.GetValueOrDefault(connection) + 1;
+        if (batch.Deferrals.GetValueOrDefault(connection) > DeferralsMax)
             throw new Violation("the oldest batch goes on", $"{_name} waits for a batch before {sent}");
         if (result is { IsStored: true, Offset: long offset })
         {
