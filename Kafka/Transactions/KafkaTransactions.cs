@@ -15,7 +15,8 @@ namespace Chorus.Kafka.Transactions;
 internal sealed class KafkaTransactions(
     ICommandClient client, IKafkaGroupStore groups, KafkaProduce produce, Func<Status?> ownStatus)
 {
-    private static readonly TimeSpan OffsetsPatience = TimeSpan.FromSeconds(10);
+    private const uint OffsetsPatienceMsMin = 1_000;
+    private const uint OffsetsPatienceMsMax = 10_000;
 
     /// <summary>Adds the requests that only transactional producers send.</summary>
     public void AddTo(KafkaPort port)
@@ -84,12 +85,24 @@ internal sealed class KafkaTransactions(
 
     // After an outage, librdkafka may announce offsets and then wait for ever for a broker that it has dropped. The end
     // of any connection wakes it. A client that works sends its offsets at once, and so never meets this.
+    //
+    // The client must still have time to commit, so the wait is a quarter of its transaction's timeout. Streamiz allows
+    // ten seconds, and ends if they run out.
     private static async Task WakeIfStuckAsync(
         KafkaConnection connection, TransactionConnection transactions, string id, RequestPlace announcement)
     {
-        await Task.Delay(OffsetsPatience, connection.Closed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        if (!connection.IsSilentSince(announcement) || !await transactions.LacksOffsetsAsync(id).ConfigureAwait(false))
-            return;
+        uint waitedMs = 0;
+        uint patienceMs = OffsetsPatienceMsMin;
+        while (waitedMs < patienceMs)
+        {
+            await Task.Delay(TimeSpan.FromMilliseconds(patienceMs - waitedMs), connection.Closed)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            waitedMs = patienceMs;
+            if (!connection.IsSilentSince(announcement)
+                || await transactions.FindWithoutOffsetsAsync(id).ConfigureAwait(false) is not { } transaction)
+                return;
+            patienceMs = Math.Min(transaction.TimeoutMs / 4, OffsetsPatienceMsMax);
+        }
         if (connection.IsSilentSince(announcement))
             connection.HangUp();
     }

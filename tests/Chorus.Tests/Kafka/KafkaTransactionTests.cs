@@ -42,6 +42,23 @@ public sealed class KafkaTransactionTests(KafkaServer server)
     }
 
     [Fact]
+    public void A_producer_that_announces_offsets_and_sends_none_is_woken_before_its_transaction_times_out()
+    {
+        const int TimeoutMs = 9_000;
+        using var wire = new KafkaWire($"127.0.0.1:{server.Port}");
+        KafkaReader init = wire.Ask(KafkaApi.InitProducerId, 0, body => body.String(_name).Int32(TimeoutMs));
+        Assert.Equal((0, KafkaError.None), (init.Int32(), (KafkaError)init.Int16()));
+        (long id, short epoch) = (init.Int64(), init.Int16());
+
+        KafkaReader announced =
+            wire.Ask(KafkaApi.AddOffsetsToTxn, 0, body => body.String(_name).Int64(id).Int16(epoch).String(_name));
+
+        Assert.Equal((0, KafkaError.None), (announced.Int32(), (KafkaError)announced.Int16()));
+        // The server leaves the connection open if the transaction has already timed out.
+        wire.ExpectEnd();
+    }
+
+    [Fact]
     public async Task Beyond_its_share_of_the_quota_a_transaction_must_abort_and_the_operator_is_told()
     {
         int port = FreePorts.Take(1)[0];
