@@ -69,6 +69,15 @@ PIPELINE = Excerpt("publishes a second", "one producer, acknowledged a second", 
 DELIVERY = Excerpt("from publish to delivery, p50 in µs", "publish to delivery, p50 in µs", BESIDE_JETSTREAM, SIZES)
 JOBS = Excerpt("jobs a second", columns={"1 handler": "1", "16": "16", "256": "256"},
                rows={CHORUS: queues.PLAIN, queues.KEYED: queues.KEYED, "JetStream, flushing each write": queues.JETSTREAM})
+SUBSCRIBERS = Excerpt("subscribers", rows={
+    "50 at a follower": "50 at a follower",
+    "5,000 at a follower": "all at a follower",
+    "5,000 at a Logger": "all at a Logger",
+    "5,000 at JetStream, no flush": "all at JetStream",
+}, columns={name: name for name in ("delivered, %", "p50, ms", "p99, ms", "servers' CPU, µs a message", "KiB a subscriber")})
+RESUMING = Excerpt("what", "p99 of key writes before, ms", columns={"measured": "median"}, rows={
+    name: name for name in (
+        "p99 of key writes before, ms", "p99 of key writes while all resume, ms", "backlog delivered within that measurement, %")})
 
 COMMANDS = {
     "stream": Command("bench/topics sustained", 720, "--reps 1 --mib 32", [STREAM]),
@@ -76,6 +85,7 @@ COMMANDS = {
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
+    "fanout": Command("bench/fanout", 270, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING], takes_old=False),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
     "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),
