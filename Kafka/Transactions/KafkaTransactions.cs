@@ -15,8 +15,11 @@ namespace Chorus.Kafka.Transactions;
 internal sealed class KafkaTransactions(
     ICommandClient client, IKafkaGroupStore groups, KafkaProduce produce, Func<Status?> ownStatus)
 {
-    private const uint OffsetsPatienceMsMin = 1_000;
-    private const uint OffsetsPatienceMsMax = 10_000;
+    private static readonly TimeSpan OffsetsPatience = TimeSpan.FromSeconds(10);
+
+    // Streamiz ends if it cannot send its offsets within ten seconds, and the fail-over has used some of them. Other
+    // clients keep the longer wait, because kafkajs cannot commit if its connection is closed at the wrong moment.
+    private static readonly TimeSpan LibrdkafkaOffsetsPatience = TimeSpan.FromSeconds(3);
 
     /// <summary>Adds the requests that only transactional producers send.</summary>
     public void AddTo(KafkaPort port)
@@ -85,24 +88,15 @@ internal sealed class KafkaTransactions(
 
     // After an outage, librdkafka may announce offsets and then wait for ever for a broker that it has dropped. The end
     // of any connection wakes it. A client that works sends its offsets at once, and so never meets this.
-    //
-    // The client must still have time to commit, so the wait is a quarter of its transaction's timeout. Streamiz allows
-    // ten seconds, and ends if they run out.
     private static async Task WakeIfStuckAsync(
-        KafkaConnection connection, TransactionConnection transactions, string id, RequestPlace announcement)
+        KafkaConnection connection, TransactionConnection transactions, AddOffsetsToTxnRequest request,
+        RequestPlace announcement)
     {
-        uint waitedMs = 0;
-        uint patienceMs = OffsetsPatienceMsMin;
-        while (waitedMs < patienceMs)
-        {
-            await Task.Delay(TimeSpan.FromMilliseconds(patienceMs - waitedMs), connection.Closed)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            waitedMs = patienceMs;
-            if (!connection.IsSilentSince(announcement)
-                || await transactions.FindWithoutOffsetsAsync(id).ConfigureAwait(false) is not { } transaction)
-                return;
-            patienceMs = Math.Min(transaction.TimeoutMs / 4, OffsetsPatienceMsMax);
-        }
+        string id = request.TransactionalId;
+        TimeSpan patience = request.MayBeLibrdkafka ? LibrdkafkaOffsetsPatience : OffsetsPatience;
+        await Task.Delay(patience, connection.Closed).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (!connection.IsSilentSince(announcement) || !await transactions.LacksOffsetsAsync(id).ConfigureAwait(false))
+            return;
         if (connection.IsSilentSince(announcement))
             connection.HangUp();
     }
@@ -154,7 +148,7 @@ internal sealed class KafkaTransactions(
         var access = (KafkaError)KafkaGroups.Check(call, Rights.Write, KafkaGroupNames.NameOf(request.GroupId));
         KafkaError error = await BeginAsync(call, producer, access, request.KnowsProducerFenced).ConfigureAwait(false);
         if (error == KafkaError.None)
-            _ = WakeIfStuckAsync(call.Connection, ConnectionOf(call), producer.Id, call.Place);
+            _ = WakeIfStuckAsync(call.Connection, ConnectionOf(call), request, call.Place);
         return new(error);
     }
 

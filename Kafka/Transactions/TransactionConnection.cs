@@ -129,13 +129,11 @@ internal sealed class TransactionConnection(
         return answer.Outcome;
     }
 
-    /// <summary>The open transaction of an id if it has no offsets, or else null. May be called at any time.</summary>
-    public async Task<TransactionDescription?> FindWithoutOffsetsAsync(string id)
+    /// <summary>Whether an id has an open transaction without offsets. May be called at any time.</summary>
+    public async Task<bool> LacksOffsetsAsync(string id)
     {
         Answer found = await ReadAsync(id, new TransactionQuery { Describes = true }).ConfigureAwait(false);
-        return found.Reply?.Description is { State: TransactionDescription.Types.State.Ongoing, HasOffsets: false }
-            ? found.Reply.Description
-            : null;
+        return found.Reply?.Description is { State: TransactionDescription.Types.State.Ongoing, HasOffsets: false };
     }
 
     private static Answer AnswerOf(string id, in ClientResult result)

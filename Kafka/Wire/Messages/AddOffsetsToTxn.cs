@@ -7,6 +7,9 @@ internal sealed record AddOffsetsToTxnRequest(
     /// <summary>Whether the client knows the error PRODUCER_FENCED.</summary>
     public bool KnowsProducerFenced { get; private init; }
 
+    /// <summary>Whether the client may be librdkafka, which sends only version 0.</summary>
+    public bool MayBeLibrdkafka { get; private init; }
+
     public static AddOffsetsToTxnRequest Read(KafkaReader reader, short version) => new(
         TransactionalId: reader.String(),
         ProducerId: reader.Int64(),
@@ -14,6 +17,7 @@ internal sealed record AddOffsetsToTxnRequest(
         GroupId: reader.String())
     {
         KnowsProducerFenced = version >= 2,
+        MayBeLibrdkafka = version == 0,
     };
 }
 

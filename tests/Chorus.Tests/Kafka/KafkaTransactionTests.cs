@@ -42,9 +42,9 @@ public sealed class KafkaTransactionTests(KafkaServer server)
     }
 
     [Fact]
-    public void A_producer_that_announces_offsets_and_sends_none_is_woken_before_its_transaction_times_out()
+    public void A_producer_that_announces_offsets_and_sends_none_is_woken_within_the_ten_seconds_of_Streamiz()
     {
-        const int TimeoutMs = 9_000;
+        const int TimeoutMs = 9_500;
         using var wire = new KafkaWire($"127.0.0.1:{server.Port}");
         KafkaReader init = wire.Ask(KafkaApi.InitProducerId, 0, body => body.String(_name).Int32(TimeoutMs));
         Assert.Equal((0, KafkaError.None), (init.Int32(), (KafkaError)init.Int16()));
