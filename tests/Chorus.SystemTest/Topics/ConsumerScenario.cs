@@ -14,6 +14,9 @@ internal sealed class ConsumerScenario(Run run, Programs programs, Cluster home,
 {
     private const int BatchJobs = 20;
 
+    // On a busy machine the consumers are slower than the producer, and must still finish in time.
+    private const int BacklogJobsMax = 200;
+
     private readonly Random _random = run.RandomFor("consumers");
     private readonly List<Job> _jobs = [];
     private readonly List<Task<string>> _printed = [];
@@ -88,6 +91,8 @@ internal sealed class ConsumerScenario(Run run, Programs programs, Cluster home,
         JobKind[] kinds = Enum.GetValues<JobKind>();
         for (; !_isEnding; await run.PauseAsync(500))
         {
+            if (await DescribeAsync(topic) is { Lag: > BacklogJobsMax })
+                continue;
             // One of each kind, and plain ones.
             Job[] batch = [.. Enumerable.Range(0, BatchJobs).Select(
                 i => new Job(_topic, _jobs.Count + i, i < kinds.Length ? kinds[i] : JobKind.Plain))];
