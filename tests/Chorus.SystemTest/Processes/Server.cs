@@ -60,10 +60,15 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
         return _ended;
     }
 
-    public async Task StopAsync(int exitCode = 0)
+    public void AskToStop()
     {
         AllowExit();
         Signal(Terminate);
+    }
+
+    public async Task StopAsync(int exitCode = 0)
+    {
+        AskToStop();
         await run.UntilAsync($"{name} stops at SIGTERM", () => !IsRunning);
         Run.Expect(ExitCode == exitCode, $"{name} ended with exit code {ExitCode} at SIGTERM:\n{Tail()}", Run.Failed);
     }
