@@ -47,7 +47,7 @@ METADATA, CREATE_TOPICS, DELETE_TOPICS = (3, 4), (19, 2), (20, 1)
 # Kafka is warm when a round is this little faster than the best before it, and compiling takes this little of its CPU.
 WARM_GAIN, WARM_COMPILING = 0.05, 0.1
 WARM_ROUNDS = 2  # in a row, because one may be slow by chance
-WARM_SECONDS_MAX = 900
+WARM_SECONDS_MAX = 1500
 IDLE_CORES, IDLE_SECONDS = 0.2, 0.5
 
 

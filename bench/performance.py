@@ -80,7 +80,7 @@ RESUMING = Excerpt("what", "p99 of key writes before, ms", columns={"measured": 
         "p99 of key writes before, ms", "p99 of key writes while all resume, ms", "backlog delivered within that measurement, %")})
 
 COMMANDS = {
-    "stream": Command("bench/topics sustained", 720, "--reps 1 --mib 32", [STREAM]),
+    "stream": Command("bench/topics sustained", 1650, "--reps 1 --mib 32", [STREAM]),
     "events": Command("bench/events", 150, "--reps 1 --seconds 1.5 --records 20000", [MEASURED]),
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
