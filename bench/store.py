@@ -10,8 +10,7 @@ import time
 from replicas import ROOT, at_most, is_native
 
 
-MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Web", "Doors", "Kafka", "Bucket",
-            "Directory.Packages.props"]
+MEASURED = ["Common", "Kvstore", "DiskStorage", "Logger", "Recovery", "Client", "Directory.Packages.props"]
 
 
 class Store:

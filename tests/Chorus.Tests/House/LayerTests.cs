@@ -5,7 +5,7 @@ using System.Text.RegularExpressions;
 namespace Chorus.Tests.House;
 
 /// <summary>
-/// The folders of Common and Kafka stand in one order, and know only those below them. What a type uses is read from
+/// The folders of Common stand in one order, and know only those below them. What a type uses is read from
 /// the compiled assembly: signatures, fields, and every member that its code names.
 /// </summary>
 public sealed partial class LayerTests
@@ -22,8 +22,9 @@ public sealed partial class LayerTests
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
         "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
-        "CommandLine/Toml", "CommandLine",
+        "CommandLine/Toml", "CommandLine", "Web", "Doors",
         "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Transactions", "Kafka/Hosts",
+        "Bucket", "Testing",
     ];
 
     private static readonly Assembly[] Assemblies =
@@ -71,7 +72,7 @@ public sealed partial class LayerTests
     [Fact]
     public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
         "Add the folder to the order here and in ARCHITECTURE.md.",
-        Repository.Sources.Where(file => Repository.IsIn(file, "Common", "Kafka") && FolderOf(file) is null
+        Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
             && Path.GetFileName(file) != "TypeForwarders.cs"));
 
     [GeneratedRegex(@"[Tt]opic|[Ss]hard|\bKv[A-Z]|KeyValue(?!Pair)|Store(Command|Part)|CommandVersions|RouteStamp")]
@@ -96,15 +97,12 @@ public sealed partial class LayerTests
         select (layer, other, $"{layer}/{Outermost(type).Name} uses {other}/{used.Name}");
 
     private static string? FolderOf(string file) =>
-        Order.FirstOrDefault(folder => Repository.IsIn(file, PathOf(folder)));
-
-    private static string PathOf(string layer) =>
-        layer.StartsWith("Kafka/", StringComparison.Ordinal) ? layer : $"Common/{layer}";
+        Order.FirstOrDefault(folder => Repository.IsIn(file, $"Common/{folder}"));
 
     private static Dictionary<string, string?> LayersOfTypes()
     {
         Dictionary<string, string?> layers = [];
-        foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common", "Kafka")))
+        foreach (string file in Repository.Sources.Where(file => Repository.IsIn(file, "Common")))
         {
             CSharpSource shape = CSharpSource.Of(file);
             foreach (DeclaredType type in shape.Types)

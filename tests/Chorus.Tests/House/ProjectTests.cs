@@ -23,6 +23,11 @@ public sealed class ProjectTests
         ["Client"] = ["Client.Core", "Engine"],
         ["Server"] = ["Client"],
         ["CommandLine"] = ["Server"],
+        ["Web"] = ["CommandLine"],
+        ["Doors"] = ["CommandLine", "Web"],
+        ["Kafka"] = ["Web"],
+        ["Bucket"] = ["CommandLine"],
+        ["Testing"] = ["Server"],
     };
 
     [Fact]
@@ -43,8 +48,12 @@ public sealed class ProjectTests
         References(Load($"Common/{library.Key}/Chorus.{library.Key}.csproj"))));
 
     [Fact]
-    public void The_Kafka_port_references_only_the_web() =>
-        Assert.Equal(["../Web/Chorus.Web.csproj"], References(Load("Kafka/Chorus.Kafka.csproj")));
+    public void The_only_capitalised_folders_at_the_top_are_the_programs_and_Common() => Repository.Expect(
+        "A library belongs in Common.",
+        Repository.Files
+            .Where(file => file.Contains('/') && char.IsUpper(file[0]))
+            .Select(file => file.Split('/')[0])
+            .Except([.. Executables, "Common"]));
 
     [Fact]
     public void Neither_a_shipped_project_nor_the_simulator_compiles_the_files_of_another() => Repository.Expect(
@@ -62,10 +71,10 @@ public sealed class ProjectTests
         from name in Executables
         from reference in References(Load($"{name}/{name}.csproj"))
         where reference != "../Common/CommandLine/Chorus.CommandLine.csproj"
-            && !(reference == "../Web/Chorus.Web.csproj" && Servers.Contains(name))
-            && !(reference == "../Bucket/Chorus.Bucket.csproj" && name is ("Logger" or "Client"))
-            && !(reference == "../Doors/Chorus.Doors.csproj" && name == "Kvstore")
-            && !(reference == "../Kafka/Chorus.Kafka.csproj" && name is ("Kvstore" or "Logger"))
+            && !(reference == "../Common/Web/Chorus.Web.csproj" && Servers.Contains(name))
+            && !(reference == "../Common/Bucket/Chorus.Bucket.csproj" && name is ("Logger" or "Client"))
+            && !(reference == "../Common/Doors/Chorus.Doors.csproj" && name == "Kvstore")
+            && !(reference == "../Common/Kafka/Chorus.Kafka.csproj" && name is ("Kvstore" or "Logger"))
         select $"{name}: {reference}");
 
     [Fact]

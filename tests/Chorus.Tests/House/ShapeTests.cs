@@ -81,8 +81,12 @@ public sealed class ShapeTests
             "Common.Raft" => "Chorus.Raft",
             _ when Repository.IsIn(file, "Common/Engine", "Common/Client", "Common/Server") =>
                 "Chorus.Common." + file.Split('/')[2],
+            _ when Repository.IsIn(file, "Common/Kafka") => "Chorus.Kafka." + file.Split('/')[2],
+            _ when Repository.IsIn(file, "Common/Web", "Common/Doors", "Common/Bucket") =>
+                "Chorus." + file.Split('/')[1],
+            // The simulated network and clock there keep the namespaces of the simulator.
+            _ when Repository.IsIn(file, "Common/Testing") => null,
             _ when Repository.IsIn(file, "Common") => "Chorus.Common." + file.Split('/')[1],
-            _ when Repository.IsIn(file, "Kafka") => "Chorus.Kafka." + file.Split('/')[1],
             _ when Repository.IsIn(file, "Client/Commands") => "Chorus.Client.Commands",
             _ when folder.StartsWith("Kvstore", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("DiskStorage", StringComparison.Ordinal) => "Chorus." + folder,

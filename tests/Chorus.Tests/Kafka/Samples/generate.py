@@ -19,7 +19,7 @@ from typing import Any
 Field = dict[str, Any]
 
 HERE = Path(__file__).resolve().parent
-APIS = HERE.parents[3] / "Kafka/Wire/KafkaApi.cs"
+APIS = HERE.parents[3] / "Common/Kafka/Wire/KafkaApi.cs"
 DEFINITIONS = "clients/src/main/resources/common/message"
 INTEGERS = {"int8": ">b", "int16": ">h", "int32": ">i", "int64": ">q"}
 
