@@ -302,6 +302,6 @@ internal sealed class WatchCommand
         public TimeSpan OutageAfter => Timeout > OutageMin ? Timeout : OutageMin;
 
         public bool Wants(KeyChange change) =>
-            IsExact ? change.Key.Span.SequenceEqual(Prefix) : change.Key.Span.StartsWith(Prefix);
+            IsExact ? change.Key.Span.SequenceEqual(Prefix) : change.Key.Span.IsShownUnder(Prefix);
     }
 }

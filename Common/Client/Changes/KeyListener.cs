@@ -172,7 +172,7 @@ internal sealed class KeyListener : IDisposable
             || !KvCommandView.TryRead(payload, out KvCommandView command))
             return Garbage();
         // One command may have changed several keys, and comes for each of them.
-        if (!key.StartsWith(_prefix) || !IsNews(header.First.Value, key))
+        if (!key.IsShownUnder(_prefix) || !IsNews(header.First.Value, key))
             return null;
         KeyChange[] changes = KeyChange.AllOf(ClusterId, reader.Header, payload, command, default);
         // At a client port each record has one step, so more may always follow.

@@ -57,7 +57,7 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
         options.Started?.Invoke(isSharded ? 0 : start);
         await foreach (Command command in ReadCommandsAsync(after, start, cancellation).ConfigureAwait(false))
         {
-            KeyChange[] matching = [.. command.Changes.Where(change => change.Key.Span.StartsWith(wanted))];
+            KeyChange[] matching = [.. command.Changes.Where(change => change.Key.Span.IsShownUnder(wanted))];
             for (int i = 0; i < matching.Length; i++)
             {
                 KeyValueChange<T> change =

@@ -130,13 +130,21 @@ internal sealed class StoreListing(string path)
     {
         using var file = new BinaryWriter(File.Create(path));
         var bytes = new ArrayBufferWriter<byte>();
-        await foreach (KvEntry entry in client.Queries(ReadMode.Index, stop)
-            .ScanAsync(default, keysOnly: false, sortsOldServers: false).ConfigureAwait(false))
+        // The changes that follow include markers, which a listing of all keys leaves out.
+        byte[][] prefixes = [[], MarkerKeys.Prefix.ToArray()];
+        foreach (byte[] prefix in prefixes)
         {
-            bytes.ResetWrittenCount();
-            entry.WriteTo(bytes);
-            file.Write(bytes.WrittenCount);
-            file.Write(bytes.WrittenSpan);
+            await foreach (KvEntry entry in client.Queries(ReadMode.Index, stop)
+                .ScanAsync(prefix, keysOnly: false, sortsOldServers: false).ConfigureAwait(false))
+            {
+                // A replica of 0.8.0 lists the markers under both prefixes.
+                if (!entry.Key.Span.IsShownUnder(prefix))
+                    continue;
+                bytes.ResetWrittenCount();
+                entry.WriteTo(bytes);
+                file.Write(bytes.WrittenCount);
+                file.Write(bytes.WrittenSpan);
+            }
         }
     }
 

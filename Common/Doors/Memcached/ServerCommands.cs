@@ -162,7 +162,10 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         {
             ulong begun = await StoreFacts.VersionBeforeAsync(session.Store, result.Index).ConfigureAwait(false);
             List<ValueTask<ClientResult>> removed = [];
-            await foreach (KeyEntry entry in session.Store.ScanAsync(default, keysOnly: true).ConfigureAwait(false))
+            // A marker that stayed would keep its transaction from writing the flushed keys again.
+            IAsyncEnumerable<KeyEntry> entries = session.Store.ScanAsync(default, keysOnly: true)
+                .Concat(session.Store.ScanAsync(MarkerKeys.Prefix.ToArray(), keysOnly: true));
+            await foreach (KeyEntry entry in entries.ConfigureAwait(false))
             {
                 KeyEdit? edit = entry.Version <= begun ? EditOf(entry, delaySeconds) : null;
                 if (edit is not null)

@@ -1,4 +1,5 @@
 using Chorus.Common.Feed;
+using Chorus.Common.Protocol;
 using Chorus.Web;
 using Microsoft.AspNetCore.Http;
 
@@ -22,7 +23,7 @@ internal sealed class EventWriter(HttpResponse response, bool isEventSource, Can
         int last = command.LastOf(prefix);
         for (int i = 0; i <= last; i++)
         {
-            if (command.Events[i].Key.Span.StartsWith(prefix))
+            if (command.Events[i].Key.Span.IsShownUnder(prefix))
                 await WriteAsync(command.Events[i], i == last ? id : null).ConfigureAwait(false);
         }
     }

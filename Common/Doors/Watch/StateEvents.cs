@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
+using Chorus.Common.Protocol;
 using Chorus.Web;
 
 namespace Chorus.Doors;
@@ -104,7 +105,7 @@ internal sealed class StateEvents : IDisposable
                         key, default, (ulong)file.Read7BitEncodedInt64(), (uint)file.Read7BitEncodedInt(),
                         file.Read7BitEncodedInt64() is > 0 and var ticks ? new(ticks, TimeSpan.Zero) : null, null);
                     (bool isText, int length) = (file.ReadBoolean(), file.Read7BitEncodedInt());
-                    if (key.AsSpan().StartsWith(prefix))
+                    if (key.AsSpan().IsShownUnder(prefix))
                         return (entry, isText, length);
                     file.BaseStream.Seek(length, SeekOrigin.Current);
                 }

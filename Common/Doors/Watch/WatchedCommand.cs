@@ -37,7 +37,7 @@ internal sealed class WatchedCommand(FeedCursor cursor, WatchEvent[] events)
     public int LastOf(ReadOnlySpan<byte> prefix)
     {
         int at = events.Length - 1;
-        while (at >= 0 && !events[at].Key.Span.StartsWith(prefix))
+        while (at >= 0 && !events[at].Key.Span.IsShownUnder(prefix))
             at--;
         return at;
     }

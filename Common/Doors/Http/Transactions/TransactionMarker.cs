@@ -21,12 +21,12 @@ internal static class TransactionMarker
     /// The first key or topic of the transaction. The marker shares its slot even in a store that is not sharded,
     /// which may be sharded before the repeat comes.
     /// </param>
-    public static KeyEdit Of(string hash, ReadOnlySpan<byte> firstName) =>
-        new(Encoding.ASCII.GetBytes($"_chorus/txn/{{{Tags[ShardSlots.Of(firstName)]}}}/{hash}"))
-        {
-            Presence = KvPresence.Absent,
-            Lifetime = Lifetime,
-        };
+    public static KeyEdit Of(string hash, ReadOnlySpan<byte> firstName)
+    {
+        int tag = Tags[ShardSlots.Of(firstName)];
+        byte[] key = [.. MarkerKeys.Prefix, .. Encoding.ASCII.GetBytes($"{{{tag}}}/{hash}")];
+        return new KeyEdit(key) { Presence = KvPresence.Absent, Lifetime = Lifetime };
+    }
 
     private static Dictionary<int, int> FindTags()
     {

@@ -23,6 +23,12 @@ internal sealed class KvListings(KvStore store)
         (int count, int skipped, int last, long length) = (0, 0, -1, 0);
         while (cursor.TryNext(out int place) && table.KeyAt(place).StartsWith(prefix))
         {
+            if (!table.KeyAt(place).IsShownUnder(prefix))
+            {
+                // There may be millions of markers, which must cost neither time nor empty pages.
+                cursor = table.Order.Seek(MarkerKeys.Until, isInclusive: true);
+                continue;
+            }
             bool skips = store.IsDue(place) || store.IsHidden(place);
             if (!skips)
                 length += LengthOf(place, query.KeysOnly, query.ValueBytesMax);

@@ -62,7 +62,7 @@ internal sealed class KvScan(KvStore store)
             if (!store.Entries.At(place).IsTaken)
                 continue;
             ReadOnlySpan<byte> key = store.Entries.KeyAt(place);
-            if (key.StartsWith(prefix) && !store.IsDue(place))
+            if (key.IsShownUnder(prefix) && !store.IsDue(place))
                 length += KvEntryWriter.WriteNested(response, store, place, key, !keysOnly);
         }
         if (place < end)

@@ -1,0 +1,18 @@
+namespace Chorus.Common.Protocol;
+
+/// <summary>
+/// The keys by which transactions over HTTP recognize their repeats. The store keeps them like any other key, but they
+/// are not the user's, so listings and watches show them only if their prefix asks for them.
+/// </summary>
+internal static class MarkerKeys
+{
+    /// <summary>What all markers begin with.</summary>
+    public static ReadOnlySpan<byte> Prefix => "_chorus/txn/"u8;
+
+    /// <summary>The first key that sorts after all markers.</summary>
+    public static ReadOnlySpan<byte> Until => "_chorus/txn0"u8;
+
+    /// <summary>Whether a listing or a watch of a prefix includes a key.</summary>
+    public static bool IsShownUnder(this ReadOnlySpan<byte> key, ReadOnlySpan<byte> prefix) =>
+        key.StartsWith(prefix) && (!key.StartsWith(Prefix) || prefix.StartsWith("_chorus"u8));
+}
