@@ -53,6 +53,10 @@ internal sealed record Finding(FindingKind Kind, string Message, string Cure)
         }
         : this;
 
+    /// <summary>The same for one such caller, who may see its own topics.</summary>
+    public Finding For(Principal caller) =>
+        VisibleTopics.HidesFinding(Kind.Code, Topic, caller) ? WithoutTopic() : this;
+
     /// <summary>Findings for programs.</summary>
     public static JsonArray Json(IEnumerable<Finding> findings) => [.. findings.Select(one => (JsonNode)one.Json())];
 

@@ -103,9 +103,9 @@ public sealed record ClusterPicture
     }
 
     /// <summary>The same for a caller with a prefix limit.</summary>
-    internal ClusterPicture WithoutTopics() => this with
+    internal ClusterPicture For(Principal caller) => this with
     {
-        Findings = [.. Findings.Select(finding => finding.WithoutTopic())],
+        Findings = [.. Findings.Select(finding => finding.For(caller))],
         Nodes = [.. Nodes.Select(node => node with { Trouble = node.TroubleWithoutTopics ?? node.Trouble })],
         Events = [.. Events.Select(one => one.WithoutTopics())],
     };

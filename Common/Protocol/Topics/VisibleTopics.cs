@@ -16,6 +16,10 @@ internal static class VisibleTopics
     public static bool MayNameAnyTopic(string code) => code is "limit_reached" or "bucket_impaired" or "messages_lost"
         or "transaction_old" or "transaction_timed_out" or "transaction_too_large";
 
+    /// <summary>Whether a caller with a prefix limit gets a finding without its words.</summary>
+    public static bool HidesFinding(string code, string topic, Principal caller) =>
+        MayNameAnyTopic(code) || (topic.Length > 0 && !Covers(caller, topic));
+
     /// <summary>Replaces the message of a finding about a node, or about a cluster if the node is empty.</summary>
     public static string HiddenMessage(string node) => node.Length > 0 ? $"{node}: {HiddenText}" : HiddenText;
 
@@ -71,7 +75,7 @@ internal static class VisibleTopics
         FindingList list = FindingList.Parser.ParseFrom(findings);
         foreach (ListedFinding finding in list.Findings)
         {
-            if (MayNameAnyTopic(finding.Code) || (finding.Topic.Length > 0 && !Covers(caller, finding.Topic)))
+            if (HidesFinding(finding.Code, finding.Topic, caller))
                 (finding.Message, finding.Cure, finding.Topic) = (HiddenMessage(finding.Node), HiddenCure, "");
         }
         return list.ToByteString();

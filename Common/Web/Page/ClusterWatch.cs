@@ -1,7 +1,9 @@
+using System.Collections.Concurrent;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Microsoft.Extensions.Logging;
 
@@ -78,11 +80,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
         lock (_gate)
         {
             // A thousand pages that open again at once get the same bytes.
-            _past ??= new PageMessage(
-                Message("past", new Past(_self, _points, _events, _newest, _usage)),
-                Message("past", new Past(
-                    _self, _points, [.. _events.Select(one => one.WithoutTopics())], _newest?.WithoutTopics(),
-                    _usage?.WithoutTopics())));
+            _past ??= MessageOf(new Past(_self, [.. _points], [.. _events], _newest, _usage));
             return (_past, _next.Task);
         }
     }
@@ -104,6 +102,15 @@ internal sealed class ClusterWatch : IAsyncDisposable
     private static byte[] Message<T>(string name, T data) =>
         [.. "event: "u8, .. System.Text.Encoding.ASCII.GetBytes(name), .. "\ndata: "u8,
             .. JsonSerializer.SerializeToUtf8Bytes(data, typeof(T), PageJson.Default), .. "\n\n"u8];
+
+    private static PageMessage MessageOf(Past past) => new(
+        Message("past", past),
+        caller => Message("past", past with
+        {
+            Events = [.. past.Events.Select(one => one.WithoutTopics())],
+            Now = past.Now?.For(caller),
+            Usage = past.Usage?.WithoutTopics(),
+        }));
 
     private static byte[] Groups(ClusterStatus status, StoreStatus? store) => store?.Overview is { } overview
         ? Message("shards", new Shards(
@@ -174,7 +181,7 @@ internal sealed class ClusterWatch : IAsyncDisposable
         }
         turn.SetResult(new PageMessage(
             [.. Message("now", picture), .. groups, .. topics, .. Message("usage", usage)],
-            [.. Message("now", picture.WithoutTopics()), .. groups, .. Message("usage", usage.WithoutTopics())]));
+            caller => [.. Message("now", picture.For(caller)), .. groups, .. Message("usage", usage.WithoutTopics())]));
     }
 
     private sealed class Leaving(ClusterWatch watch) : IDisposable
@@ -184,9 +191,17 @@ internal sealed class ClusterWatch : IAsyncDisposable
 }
 
 /// <summary>What is sent to the open pages at one moment.</summary>
-/// <param name="Whole">For most callers.</param>
-/// <param name="WithoutTopics">For callers with a prefix limit, who must not learn the names of other topics.</param>
-internal sealed record PageMessage(byte[] Whole, byte[] WithoutTopics);
+/// <param name="whole">For most callers.</param>
+/// <param name="limit">Makes it for a caller with a prefix limit, who must not learn the names of other topics.</param>
+internal sealed class PageMessage(byte[] whole, Func<Principal, byte[]> limit)
+{
+    private readonly ConcurrentDictionary<Principal, byte[]> _limited = new();
+
+    public byte[] Whole => whole;
+
+    /// <summary>What a caller may see. All pages with one token get the same bytes.</summary>
+    public byte[] For(Principal? caller) => caller is { IsLimited: true } ? _limited.GetOrAdd(caller, limit) : Whole;
+}
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.SnakeCaseLower)]
 [JsonSerializable(typeof(ClusterWatch.Past))]

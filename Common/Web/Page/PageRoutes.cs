@@ -65,11 +65,10 @@ internal static class PageRoutes
         using var end = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stop);
         using IDisposable watching = watch.Enter();
         (PageMessage message, Task<PageMessage> next) = watch.Begin();
-        bool isLimited = TokenGate.CallerOf(context) is { IsLimited: true };
         while (true)
         {
             await context.Response.BodyWriter
-                .WriteAsync(isLimited ? message.WithoutTopics : message.Whole, end.Token).ConfigureAwait(false);
+                .WriteAsync(message.For(TokenGate.CallerOf(context)), end.Token).ConfigureAwait(false);
             message = await next.WaitAsync(end.Token).ConfigureAwait(false);
             next = watch.Next;
         }

@@ -54,7 +54,7 @@ public sealed class ClusterWatchTests
     }
 
     [Fact]
-    public async Task A_caller_with_a_prefix_limit_sees_a_finding_about_a_topic_without_its_name()
+    public async Task A_caller_with_a_prefix_limit_sees_only_its_own_topics_in_findings()
     {
         var full = new ConsumerProgress { Limits = { new ConsumerTrouble { Text = "topic payroll is full" } } };
         var topics = new TopicSummary { Lags = { new ConsumerLag { Topic = "payroll", Progress = full } } };
@@ -69,8 +69,9 @@ public sealed class ClusterWatchTests
 
         foreach (PageMessage message in new[] { await watch.Next, watch.Begin().Past })
         {
-            string limited = Encoding.UTF8.GetString(message.WithoutTopics);
+            string limited = Encoding.UTF8.GetString(message.For(LimitedTo("orders")));
             Assert.Contains("topic payroll is full", Encoding.UTF8.GetString(message.Whole));
+            Assert.Contains("topic payroll is full", Encoding.UTF8.GetString(message.For(LimitedTo("pay"))));
             Assert.Contains("consumer_at_limit", limited);
             Assert.DoesNotContain("payroll", limited);
         }
@@ -98,7 +99,7 @@ public sealed class ClusterWatchTests
 
         foreach (PageMessage message in new[] { await watch.Next, watch.Begin().Past })
         {
-            string limited = Encoding.UTF8.GetString(message.WithoutTopics);
+            string limited = Encoding.UTF8.GetString(message.For(LimitedTo("orders")));
             Assert.Contains("payroll", Encoding.UTF8.GetString(message.Whole));
             Assert.Contains("messages_lost", limited);
             Assert.DoesNotContain("payroll", limited);
@@ -200,4 +201,6 @@ public sealed class ClusterWatchTests
             ],
         });
     }
+
+    private static Principal LimitedTo(string prefix) => new("app", "reader", [prefix], hasToken: true);
 }
