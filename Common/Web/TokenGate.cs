@@ -129,7 +129,7 @@ internal static class TokenGate
         context.Response.StatusCode = status;
         context.Response.ContentType = "application/problem+json";
         context.Response.Headers.CacheControl = "no-store";
-        return context.Response.WriteAsync(Json.TextOf(problem) + "\n");
+        return Json.WriteLineAsync(context, Json.TextOf(problem));
     }
 }
 

@@ -64,6 +64,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             else
                 WriteObject(json, page.Entries.Select(entry => (entry.Key, (KeyEntry?)entry)));
         });
+        body = Json.EscapeFor(context.Request, body);
         budget.Hold(context, body.Length);
         if (page.Next is { } next)
             context.Response.Headers["X-Chorus-More"] = KeyRequest.Escape(next.After);
@@ -98,6 +99,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
             else
                 WriteObject(json, pairs);
         });
+        body = Json.EscapeFor(context.Request, body);
         budget.Hold(context, body.Length);
         await RespondAsync(context, reads.Index, body).ConfigureAwait(false);
     }

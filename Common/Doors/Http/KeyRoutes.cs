@@ -88,12 +88,12 @@ public sealed class KeyRoutes
             context.Response.Headers["X-Chorus-Expires"] = KeyJson.TimeOf(expires);
         bool isRaw = context.Request.IsOn("raw") || !Utf8.IsValid(entry.Value.Span) || !Utf8.IsValid(key);
         context.Response.ContentType = isRaw ? "application/octet-stream" : "application/json; charset=utf-8";
-        ReadOnlyMemory<byte> body = isRaw ? entry.Value : KeyJson.Make(json =>
+        ReadOnlyMemory<byte> body = isRaw ? entry.Value : Json.EscapeFor(request, KeyJson.Make(json =>
         {
             json.WriteStartObject();
             KeyJson.WritePair(json, key, entry.Value.Span);
             json.WriteEndObject();
-        });
+        }));
         _budget.Hold(context, body.Length);
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);

@@ -98,7 +98,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     /// <summary>Sends JSON, which counts against the budget until the client has read it.</summary>
     public static Task RespondAsync(HttpContext context, BodyBudget budget, JsonNode node)
     {
-        byte[] body = KeyJson.Make(json => node.WriteTo(json));
+        byte[] body = Json.EscapeFor(context.Request, KeyJson.Make(json => node.WriteTo(json)));
         // The outcome of a write must reach its client.
         if (HttpMethods.IsGet(context.Request.Method))
             budget.Hold(context, body.Length);

@@ -10,6 +10,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Core.Features;
 namespace Chorus.Web;
 
 /// <summary>Writes a long response in small pieces, so that a client that does not read holds little memory.</summary>
+/// <remarks>Characters beyond ASCII may occur only in strings of JSON; see <see cref="Json.NeedsAscii"/>.</remarks>
 internal sealed class PieceWriter
 {
     private const int PieceBytes = 8 << 10;
@@ -22,6 +23,7 @@ internal sealed class PieceWriter
     private readonly PipeWriter _output;
     private readonly Socket? _socket;
     private readonly CancellationToken _stop;
+    private readonly bool _needsAscii;
     private int _unflushedBytes;
     private long _flushedAt = Stopwatch.GetTimestamp();
 
@@ -31,6 +33,7 @@ internal sealed class PieceWriter
     {
         (_output, _stop) = (response.BodyWriter, stop);
         _socket = response.HttpContext.Features.Get<IConnectionSocketFeature>()?.Socket;
+        _needsAscii = Json.NeedsAscii(response.HttpContext.Request);
         // Kestrel's own limit gives a flush only 5 s with HTTP/1.0, which proxies such as nginx speak.
         if (response.HttpContext.Features.Get<IHttpMinResponseDataRateFeature>() is { } rate)
             rate.MinDataRate = null;
@@ -57,15 +60,22 @@ internal sealed class PieceWriter
         response.Headers["X-Accel-Buffering"] = "no";
     }
 
-    public void Write(string text) => _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, _output);
+    public void Write(string text)
+    {
+        if (_needsAscii && !Ascii.IsValid(text))
+            Append(Json.EscapeBeyondAscii(Encoding.UTF8.GetBytes(text)));
+        else
+            _unflushedBytes += (int)Encoding.UTF8.GetBytes(text, _output);
+    }
 
+    /// <summary>Writes whole characters of UTF-8.</summary>
     public async ValueTask WriteAsync(ReadOnlyMemory<byte> bytes)
     {
-        for (int at = 0; at < bytes.Length; at += PieceBytes)
+        while (!bytes.IsEmpty)
         {
-            int length = Math.Min(PieceBytes, bytes.Length - at);
-            _output.Write(bytes.Span.Slice(at, length));
-            if ((_unflushedBytes += length) >= PieceBytes)
+            int written = WritePiece(bytes.Span);
+            bytes = bytes[written..];
+            if (_unflushedBytes >= PieceBytes)
                 await FlushAsync().ConfigureAwait(false);
         }
     }
@@ -80,5 +90,28 @@ internal sealed class PieceWriter
         if (result.IsCompleted || result.IsCanceled)
             throw new OperationCanceledException("the client has gone");
         (_unflushedBytes, _flushedAt) = (0, Stopwatch.GetTimestamp());
+    }
+
+    // Returns how many of the bytes it has written.
+    private int WritePiece(ReadOnlySpan<byte> bytes)
+    {
+        ReadOnlySpan<byte> piece = bytes[..Math.Min(PieceBytes, bytes.Length)];
+        if (!_needsAscii || Ascii.IsValid(piece))
+        {
+            Append(piece);
+            return piece.Length;
+        }
+        // Escapes make a piece up to three times as long. It must not end before a continuation byte of UTF-8.
+        int length = Math.Min(PieceBytes / 3, bytes.Length);
+        while (length < bytes.Length && (bytes[length] & 0xC0) == 0x80)
+            length++;
+        Append(Json.EscapeBeyondAscii(bytes[..length]));
+        return length;
+    }
+
+    private void Append(ReadOnlySpan<byte> bytes)
+    {
+        _output.Write(bytes);
+        _unflushedBytes += bytes.Length;
     }
 }

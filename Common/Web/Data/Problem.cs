@@ -117,7 +117,7 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
             context.Response.Headers.RetryAfter = "1";
         context.Response.ContentType = "application/problem+json";
         context.Response.Headers.CacheControl = "no-store";
-        return context.Response.WriteAsync(ToJson(leader) + "\n");
+        return Json.WriteLineAsync(context, ToJson(leader));
     }
 }
 
