@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Doors;
+using Chorus.Tests.Subscriptions;
 
 namespace Chorus.Tests.Queues;
 
@@ -299,7 +300,66 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Empty(await TakeAsync());
     }
 
+    [Fact]
+    public async Task Suspects_run_one_at_a_time_even_if_takes_race_and_hold_up_no_new_job()
+    {
+        await MakeSuspectsAsync();
+
+        for (int round = 0; round < 3; round++)
+        {
+            JsonNode[][] takes = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => TakeAsync("limit=3&lease=1h")));
+            JsonNode suspect = Assert.Single(takes.SelectMany(jobs => jobs));
+            Assert.Equal("true 3", $"{suspect["suspect"]} {suspect["attempt"]}");
+            await PublishAsync("new");
+            JsonNode fresh = Assert.Single(await TakeAsync("limit=3&lease=1h"));
+            Assert.Null(fresh["suspect"]);
+            await SettleAsync("ack", [suspect, fresh]);
+        }
+    }
+
+    [Fact]
+    public async Task A_waiting_take_gets_a_suspect_when_the_one_before_is_done()
+    {
+        await MakeSuspectsAsync();
+        JsonNode[] first = await TakeAsync("lease=1h");
+        Task<JsonNode[]> next = TakeAsync("wait=60");
+        Assert.Empty(await TakeAsync("wait=0.2"));
+
+        await SettleAsync("ack", first);
+
+        Assert.Single(await next);
+    }
+
+    [Fact]
+    public async Task Workers_that_say_whether_they_hold_a_suspect_get_one_each()
+    {
+        await MakeSuspectsAsync();
+
+        Assert.Empty((await TakeHoldingAsync("true"))["messages"]!.AsArray());
+        Assert.Single((await TakeHoldingAsync("false"))["messages"]!.AsArray());
+        Assert.Single((await TakeHoldingAsync("false"))["messages"]!.AsArray());
+        await TakeHoldingAsync("perhaps", 400);
+
+        async Task<JsonNode> TakeHoldingAsync(string holds, int status = 200)
+        {
+            using var request = new HttpRequestMessage(HttpMethod.Post, $"topic/{_topic}/consumer/c/take?limit=3");
+            request.Headers.Add("X-Chorus-Holds-Suspect", holds);
+            return await servers.Http.SendAsync(request).JsonAsync(status);
+        }
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
+
+    // Three jobs whose worker has crashed twice.
+    private async Task MakeSuspectsAsync()
+    {
+        await PublishAsync("a", "b", "c");
+        for (int crash = 0; crash < 2; crash++)
+            Assert.Equal(3, (await TakeAsync("limit=3&lease=0.1&wait=60")).Length);
+        await Waiting.UntilAsync(
+            async () => (await GetAsync($"{_topic}/consumer/c/jobs?state=running"))["jobs"]!.AsArray().Count == 0,
+            "the leases have lapsed");
+    }
 
     private Task<JsonNode> ReplayAloneAsync(int offset, int status) =>
         PostAsync("consumer/c/replay", $$"""{"offset": {{offset}}, "alone": true}""", status);

@@ -18,6 +18,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private const int QuestionMsMax = 1_000;
     private const string LetterRefused = "its dead letter was refused";
 
+    // A header and not a parameter, which servers before 0.9.0 would refuse.
+    private const string SuspectHeader = "X-Chorus-Holds-Suspect";
+
     // How many takes may follow the end of the wait because those before have brought only dead letters.
     private const int LateTakesMax = 16;
 
@@ -29,7 +32,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 
     public async Task AnswerAsync(HttpContext context)
     {
-        var queue = new DoorQueue(context, requests, pages);
+        var queue = new DoorQueue(context, requests, pages) { HoldsSuspect = HoldsSuspect(context.Request) };
         TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
@@ -47,13 +50,24 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         TopicStep take = queue.StepOf(Kind.Take);
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = settings.LeaseMs;
-        take.TakesSuspect = true;
+        take.TakesSuspect = queue.HoldsSuspect is not true;
         Task ServeAsync() => RespondAsync(context, queue, take, settings, wait);
 
         if (wait == TimeSpan.Zero)
             await ServeAsync().ConfigureAwait(false);
         else
             await guard.Streams.RunAsync(context, StreamKind.Worker, ServeAsync).ConfigureAwait(false);
+    }
+
+    private static bool? HoldsSuspect(HttpRequest request)
+    {
+        string? text = request.Headers[SuspectHeader];
+        if (text is null)
+            return null;
+        return bool.TryParse(text, out bool holds)
+            ? holds
+            : throw new ProblemException(Problem.BadRequest(
+                $"{SuspectHeader} must be true or false", "Send one of these, or leave the header out"));
     }
 
     private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>
@@ -73,6 +87,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         json.WriteStartObject();
         MessageJson.WriteFields(json, job.Message);
         json.WriteNumber("attempt", job.Receipt.Job.Attempt);
+        if (job.Receipt.Job.Suspect)
+            json.WriteBoolean("suspect", true);
         json.WriteString("receipt", job.Receipt.Format(queue.Topic, queue.Consumer));
         json.WriteEndObject();
     }
@@ -101,6 +117,11 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             StoredMessage? message;
             try
             {
+                if (await IsSecondSuspectAsync(queue, receipt.Job).ConfigureAwait(false))
+                {
+                    back.Add(receipt.For(JobAction.Refund));
+                    continue;
+                }
                 message = await queue.ReadAsync(taken, receipt.Job).ConfigureAwait(false);
             }
             catch (ChorusClientException error)
@@ -122,6 +143,18 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         }
         await GiveBackAsync(queue, back).ConfigureAwait(false);
         return jobs.Count > 0 || unreadable is null ? jobs : throw unreadable;
+    }
+
+    // Two takes of one worker, perhaps at different servers, can both see that no suspect runs, and each lease one.
+    // The take that came first in the log keeps its job.
+    private async ValueTask<bool> IsSecondSuspectAsync(DoorQueue queue, TakenJob job)
+    {
+        if (!job.Suspect || queue.HoldsSuspect is not null)
+            return false;
+        // After this linearizable read, the replica has applied all earlier takes.
+        await requests.FindAsync(queue.Topic, false, default).ConfigureAwait(false);
+        TopicPage answer = await AskAsync(queue.StepOf(Kind.Take), TimeSpan.Zero, default).ConfigureAwait(false);
+        return answer.RunningSuspect != 0 && answer.RunningSuspect < job.Receipt.Index;
     }
 
     // A full dead-letter topic must not hold up the other jobs.
@@ -149,7 +182,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         {
             jobs = await TakeAsync(queue, take, settings, wait, stop.Token).ConfigureAwait(false);
             context.RequestAborted.ThrowIfCancellationRequested();
-            body = JsonOf(queue, jobs);
+            body = Json.EscapeFor(context.Request, JsonOf(queue, jobs));
             guard.Budget.Hold(context, body.Length);
         }
         catch (Exception error) when (error is OperationCanceledException or ProblemException)
@@ -178,6 +211,13 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             // Before that, this replica may still show a consumer that the caller has deleted.
             if (isCurrent && answer.HasHasJobs)
                 queue.SeenIn = answer.TopicId;
+            bool mayHoldSuspect = queue.HoldsSuspect ?? answer.RunningSuspect != 0;
+            if (take.TakesSuspect == mayHoldSuspect)
+            {
+                // The answer has counted the wrong jobs.
+                take.TakesSuspect = !mayHoldSuspect;
+                continue;
+            }
             bool isBehind = answer.State != PageState.Ok || answer.Lagging;
             bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs;
             if (isBehind || !(mayHaveJobs || isCurrent))
