@@ -158,6 +158,14 @@ internal static class FindingCatalogue
         HoldsWait = false,
     });
 
+    public static readonly FindingKind StreamsRefused = Add(new(
+        "streams_refused", Severity.Warning, FindingSource.Server, "A server has too many streams.",
+        "Within 30 seconds, a replica or Logger was at its limit of HTTP streams, and has refused one or closed "
+            + "another in its place.")
+    {
+        HoldsWait = false,
+    });
+
     public static readonly FindingKind CertificateNotReloaded = Add(new(
         "certificate_not_reloaded", Severity.Warning, FindingSource.Server, "A server cannot load its TLS files.",
         "The TLS files of a replica or Logger have changed and cannot be used. It goes on with the previous ones, but "
@@ -359,6 +367,15 @@ internal static class FindingCatalogue
     public static readonly FindingKind DescriptorsLow = Add(new(
         "descriptors_low", Severity.Notice, FindingSource.Server, "A server is short of file descriptors.",
         "A replica or Logger uses 80 % of the file descriptors that connections may take."));
+
+    public static readonly FindingKind StreamsNearLimit = Add(new(
+        "streams_near_limit", Severity.Notice, FindingSource.Server, "A server is near its limit of streams.",
+        "A replica or Logger has 80 % of the HTTP streams that it can hold, or of those that may have tickets."));
+
+    public static readonly FindingKind DeduplicationShortened = Add(new(
+        "deduplication_shortened", Severity.Notice, FindingSource.Server, "Repeated publishes may be stored twice.",
+        "The cluster has seen 32,768 idempotency keys of publishes within ten minutes, or as many named producers "
+            + "within seven days. It forgets the oldest early."));
 
     public static readonly FindingKind HardLinksRefused = Add(new(
         "hard_links_refused", Severity.Notice, FindingSource.Server, "A replica writes large batches twice.",

@@ -184,6 +184,22 @@ internal static class ReplicaFindings
             foreach (Finding finding in TransactionFindings.Of(transactions))
                 yield return finding;
         }
+        if (leads && topics.HasIdempotencyWindowMicros)
+        {
+            yield return FindingCatalogue.DeduplicationShortened.Of(
+                "so many publishes have an idempotency key that the cluster remembers only those of the last "
+                    + $"{FindingText.Duration(topics.IdempotencyWindowMicros)}, instead of ten minutes; a later "
+                    + "repeat is stored twice",
+                "Publish in transactions (POST /txn), whose keys have no such limit, or in larger batches");
+        }
+        if (leads && topics.HasProducerWindowMicros)
+        {
+            yield return FindingCatalogue.DeduplicationShortened.Of(
+                "there are so many named producers that the cluster remembers only those of the last "
+                    + $"{FindingText.Duration(topics.ProducerWindowMicros)}, instead of seven days; a later repeat "
+                    + "is stored twice",
+                "Give each producer one lasting name, instead of a new one for each run");
+        }
         if (topics.MissingBytes > 0)
         {
             yield return FindingCatalogue.MessagesMissing.At(

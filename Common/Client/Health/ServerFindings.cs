@@ -11,6 +11,7 @@ internal static class ServerFindings
 
     private const double HeapShareMax = 0.9;
     private const double DescriptorShareMax = 0.8;
+    private const double StreamShareMax = 0.8;
 
     public static IEnumerable<Finding> Of(string id, ServerFacts facts) =>
         [.. OfDisk(id, facts), .. OfProcess(id, facts.Process), .. OfClock(id, facts.ClockAheadMs)];
@@ -66,6 +67,17 @@ internal static class ServerFindings
             string percent = FindingText.Invariant($"{process.DescriptorShare * 100:0} %");
             yield return FindingCatalogue.DescriptorsLow.At(
                 id, $"{id} uses {percent} of the file descriptors that connections may take", DescriptorReserve.Cure);
+        }
+        if (process.HasRefusedStreams)
+        {
+            yield return FindingCatalogue.StreamsRefused.At(
+                id, $"{id} refuses HTTP streams: it holds as many as it can", process.StreamCure);
+        }
+        else if (process.StreamShare >= StreamShareMax)
+        {
+            string percent = FindingText.Invariant($"{process.StreamShare * 100:0} %");
+            yield return FindingCatalogue.StreamsNearLimit.At(
+                id, $"{id} is at {percent} of its limit of HTTP streams", process.StreamCure);
         }
         if (process.HeapShare >= HeapShareMax)
         {
@@ -130,6 +142,15 @@ internal sealed record ProcessFacts
 
     /// <inheritdoc cref="DescriptorReserve.IsExhausted"/>
     public bool IsOutOfDescriptors { get; init; }
+
+    /// <summary>How near its HTTP streams are to their limit, from 0 to 1.</summary>
+    public double StreamShare { get; init; }
+
+    /// <summary>Whether it has recently refused or closed a stream at that limit.</summary>
+    public bool HasRefusedStreams { get; init; }
+
+    /// <summary>How to make room for more streams.</summary>
+    public string StreamCure { get; init; } = "";
 
     /// <summary>The ports that do not speak ZeroMQ, for <c>doctor</c> to try.</summary>
     public IReadOnlyList<AdvertisedPort> Ports { get; init; } = [];

@@ -1,6 +1,8 @@
 using System.Buffers;
+using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Store;
 using Chorus.Raft;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
@@ -124,6 +126,29 @@ public sealed class TopicStateTests
         Write(Publish("other", 1));
 
         Assert.Equal((uint)skipped, Write(step).Results[0].Skipped);
+    }
+
+    [Theory]
+    [InlineData(false, 10, "60 s, instead of ten minutes")]
+    [InlineData(true, 7 * 24 * 60, "60 s, instead of seven days")]
+    public void Producers_that_are_forgotten_early_are_reported(bool isLasting, int minutes, string text)
+    {
+        for (int i = 1; i < Producers.CountMax; i++)
+            Write(new TopicStep(Publish($"p{i}", 1)) { Lasting = isLasting });
+        Assert.Empty(FindingsAfter(1));
+
+        Write(new TopicStep(Publish("last", 1)) { Lasting = isLasting });
+
+        Assert.Contains(text, Assert.Single(FindingsAfter(1)).Message);
+        Assert.Empty(FindingsAfter(minutes));
+
+        IReadOnlyList<Finding> FindingsAfter(int passedMinutes)
+        {
+            var summary = new TopicSummary();
+            DateTimeOffset now = DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000).AddMinutes(passedMinutes);
+            TopicSummaries.AddShortenedWindows(summary, _store.Topics.Producers, now);
+            return ReplicaFindings.Of(new Status { Role = "leader", Leader = "a", Topics = summary.ToByteString() });
+        }
     }
 
     [Fact]

@@ -423,6 +423,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         TopicSummary summary = TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
+        TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);
         return Timers.AddTo(summary);
     }
 
