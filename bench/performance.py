@@ -85,7 +85,7 @@ COMMANDS = {
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
-    "fanout": Command("bench/fanout", 270, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING], takes_old=False),
+    "fanout": Command("bench/fanout", 360, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING], takes_old=False),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
     "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),

@@ -1,4 +1,5 @@
 using Chorus.Common.Health;
+using Chorus.Common.Metrics;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;
 
@@ -23,6 +24,9 @@ internal static class ProcessHealth
             DescriptorShare = DescriptorReserve.UsedShare,
             HasRefusedConnections = DescriptorReserve.HasRefused,
             IsOutOfDescriptors = DescriptorReserve.IsExhausted,
+            StreamShare = StreamUsage.Process.UsedShare,
+            HasRefusedStreams = StreamUsage.Process.HasRefused,
+            StreamCure = StreamUsage.Process.Cure,
             Ports = ports,
         };
     }

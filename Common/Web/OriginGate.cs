@@ -20,14 +20,16 @@ internal static class OriginGate
         HttpContext context, RequestDelegate next, IReadOnlyList<string> origins, RefusedOrigins refused)
     {
         HttpRequest request = context.Request;
+        if (!IsForMessages(request))
+            return next(context);
+        // Also without an origin, or a cache could give this response to a page, which may not read it.
+        IHeaderDictionary headers = context.Response.Headers;
+        headers.Vary = "Origin";
         // A proxy may serve the console under an allowed origin, whose requests then need no exception.
-        if (request.Headers.Origin is not [{ } origin] || !IsForMessages(request)
-            || request.Headers["Sec-Fetch-Site"] == "same-origin")
+        if (request.Headers.Origin is not [{ } origin] || request.Headers["Sec-Fetch-Site"] == "same-origin")
             return next(context);
         bool isPreflight =
             HttpMethods.IsOptions(request.Method) && request.Headers.AccessControlRequestMethod.Count > 0;
-        IHeaderDictionary headers = context.Response.Headers;
-        headers.Vary = "Origin";
         if (!origins.Contains(origin))
         {
             refused.Note(request, origin);

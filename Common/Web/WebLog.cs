@@ -2,7 +2,7 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
-/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 502, 520, 521, 4004 and 9607.</summary>
+/// <summary>Lines of the HTTP and TCP servers. Event ids 500 to 504, 520, 521, 4004 and 9607.</summary>
 internal static partial class WebLog
 {
     [LoggerMessage(500, LogLevel.Information, "HTTP at {Address}")]
@@ -17,6 +17,9 @@ internal static partial class WebLog
     [LoggerMessage(503, LogLevel.Warning,
         "refuses the requests of a page at {Origin}. If that site is yours, name it in -http-origin")]
     public static partial void OriginRefused(this ILogger logger, string origin);
+
+    [LoggerMessage(504, LogLevel.Warning, "refuses HTTP streams, because it has {Reached}. {Cure}")]
+    public static partial void StreamsRefused(this ILogger logger, string reached, string cure);
 
     [LoggerMessage(520, LogLevel.Information, "{Protocol} at {Address}")]
     public static partial void Opened(this ILogger logger, string protocol, string address);

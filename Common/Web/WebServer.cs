@@ -2,6 +2,7 @@ using System.Net;
 using System.Net.Sockets;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
+using Chorus.Common.Metrics;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
@@ -34,7 +35,10 @@ namespace Chorus.Web;
 /// </remarks>
 public sealed class WebServer : IDisposable
 {
-    /// <summary>Most connections at the same time; more are closed at once.</summary>
+    /// <summary>
+    /// Most connections at the same time, unless memory and file descriptors allow more. Further ones are closed at
+    /// once.
+    /// </summary>
     public const int ConnectionsMax = 10_000;
 
     // A prefix and an `after` of 4 KiB each need 24 KiB when every byte is escaped.
@@ -128,7 +132,8 @@ public sealed class WebServer : IDisposable
         if (tls is not null)
             kestrel.ConfigureEndpointDefaults(listener => Https.Use(listener, tls));
         kestrel.AddServerHeader = false;
-        kestrel.Limits.MaxConcurrentConnections = ConnectionsMax;
+        // Streams leave a tenth of the connections for workers and short requests.
+        kestrel.Limits.MaxConcurrentConnections = Math.Max(ConnectionsMax, StreamUsage.Process.StreamsMax * 10L / 9);
         kestrel.Limits.MaxRequestLineSize = RequestLineBytesMax;
         if (endpoint.Host == "*")
             kestrel.ListenAnyIP(endpoint.Port);

@@ -31,6 +31,12 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
     private const string Algorithm = "ES256";
     private const string Audience = "chorus";
 
+    /// <summary>
+    /// A hash of its signed part. Its whole text would not identify it, because the holder can change the signature's
+    /// padding, white space and even its numbers, and keep it valid.
+    /// </summary>
+    public UInt128 Id { get; private init; }
+
     /// <summary>Whether a text has the three parts of a signed token.</summary>
     public static bool HasForm(string text) => text.AsSpan().Count('.') == 2;
 
@@ -76,7 +82,8 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
                 throw new TicketException(
                     "the signature of the ticket is wrong", "Sign it with the private key of the signer in its kid");
             }
-            return Read(ParseObject(parts[1]), signer, now);
+            UInt128 id = BitConverter.ToUInt128(SHA256.HashData(signed));
+            return Read(ParseObject(parts[1]), signer, now) with { Id = id };
         }
         catch (KeyFilterException error)
         {
@@ -189,11 +196,14 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
         // Go writes null for a list that is empty.
         if (!claims.TryGetProperty(name, out JsonElement list) || list.ValueKind == JsonValueKind.Null)
             return [];
+        // The libraries of .NET write a claim with a single value as a string.
+        if (list.ValueKind == JsonValueKind.String)
+            return [Encoding.UTF8.GetBytes(list.GetString()!)];
         if (list.ValueKind != JsonValueKind.Array
             || list.EnumerateArray().Any(item => item.ValueKind != JsonValueKind.String))
         {
             throw new TicketException(
-                $"the {name} of the ticket are not an array of strings", "Write an array even for a single entry");
+                $"the {name} of the ticket are not an array of strings", "Write each entry as a string");
         }
         return [.. list.EnumerateArray().Select(item => Encoding.UTF8.GetBytes(item.GetString()!))];
     }

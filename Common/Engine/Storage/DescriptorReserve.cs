@@ -39,6 +39,9 @@ internal static class DescriptorReserve
     /// <summary>How many message files may stay open.</summary>
     public static int MessageFilesMax => Limit > 4_096 ? Math.Min(Limit / 4, 32_768) : 32;
 
+    /// <summary>How many descriptors lie outside the reserve.</summary>
+    public static int Unreserved => OperatingSystem.IsWindows() ? int.MaxValue : First;
+
     /// <summary>Whether a connection was closed for the reserve within the last 30 seconds.</summary>
     public static bool HasRefused => Environment.TickCount64 < Volatile.Read(ref s_refusesUntilMs);
 

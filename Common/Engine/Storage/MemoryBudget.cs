@@ -34,10 +34,12 @@ internal sealed class MemoryBudget(long bytesMax)
     public static long Share(int divisor, long bytesMax) => Math.Min(bytesMax, LimitBytes / divisor);
 
     /// <summary>Takes bytes, which the caller must <see cref="Release"/>; false if they do not fit.</summary>
-    public bool TryTake(long bytes)
+    /// <param name="bytes">How many.</param>
+    /// <param name="spareBytes">So many must remain for others.</param>
+    public bool TryTake(long bytes, long spareBytes = 0)
     {
         long used = UsedBytes;
-        while (bytes <= bytesMax - used)
+        while (bytes <= bytesMax - spareBytes - used)
         {
             long seen = Interlocked.CompareExchange(ref _usedBytes, used + bytes, used);
             if (seen == used)

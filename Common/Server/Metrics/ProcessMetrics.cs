@@ -23,6 +23,10 @@ public static class ProcessMetrics
         set.Add("chorus_buffer_bytes", MemoryBudget.Process.UsedBytes);
         set.Add("chorus_buffer_budget_bytes", MemoryBudget.Process.BytesMax);
         set.Add("chorus_buffer_refusals_total", MemoryBudget.Process.Refusals);
+        set.Add("chorus_http_streams", StreamUsage.Process.Streams);
+        set.Add("chorus_http_streams_limit", StreamUsage.Process.StreamsMax);
+        set.Add("chorus_http_ticket_streams", StreamUsage.Process.Tickets);
+        set.Add("chorus_http_stream_refusals_total", StreamUsage.Process.Refusals);
         try
         {
             var disk = new DriveInfo(Path.GetFullPath(folder));

@@ -15,8 +15,16 @@ internal sealed class BodyBudget(MemoryBudget budget)
     /// <summary>A body up to this size is not counted.</summary>
     public const int SmallBytes = 16 << 10;
 
+    private readonly Lock _lock = new();
+    private readonly TicketShares _tickets = new();
+
+    /// <summary>Shared by all HTTP addresses of this process.</summary>
+    public static BodyBudget Process { get; } = new(MemoryBudget.Process);
+
     /// <summary>Whether readers that can choose should take small pieces.</summary>
     public bool IsHalfUsed => budget.UsedBytes >= budget.BytesMax / 2;
+
+    private long FreeBytes => budget.BytesMax - budget.UsedBytes;
 
     /// <summary>As <see cref="Hold"/>, for a request body with its copies.</summary>
     public void HoldReceived(HttpContext context, long bytes) => Hold(context, bytes > SmallBytes ? Copies * bytes : 0);
@@ -29,9 +37,8 @@ internal sealed class BodyBudget(MemoryBudget budget)
         long now = bytes > SmallBytes ? bytes : 0;
         if (now == before)
             return;
-        if (now < before)
-            budget.Release(before - now);
-        else if (!budget.TryTake(now - before))
+        bool fits = TicketGate.TicketOf(context) is null ? TryChange(now - before) : TryHoldForTicket(context, now);
+        if (!fits)
         {
             throw new ProblemException(new Problem(
                 StatusCodes.Status503ServiceUnavailable, "overloaded", "Too many large bodies",
@@ -39,6 +46,57 @@ internal sealed class BodyBudget(MemoryBudget budget)
                 "Try again, or use another replica"));
         }
         context.Features.Set(new Held(now));
+    }
+
+    // A request without a ticket goes before all tickets.
+    private bool TryChange(long changeBytes)
+    {
+        if (changeBytes < 0)
+        {
+            budget.Release(-changeBytes);
+            return true;
+        }
+        if (FreeBytes < changeBytes)
+        {
+            lock (_lock)
+                MakeRoom(changeBytes, keptBytes: 0);
+        }
+        return budget.TryTake(changeBytes);
+    }
+
+    // Tickets leave a quarter of the budget free, because writes at the other ports cannot displace them.
+    private bool TryHoldForTicket(HttpContext context, long bytes)
+    {
+        long spareBytes = budget.BytesMax / 4;
+        lock (_lock)
+        {
+            // A request that was displaced has lost its bytes already.
+            long changeBytes = bytes - _tickets.HeldBy(context);
+            if (changeBytes > 0)
+            {
+                MakeRoom(changeBytes + spareBytes, keptBytes: _tickets.HeldByTicketOf(context) + changeBytes);
+                if (!budget.TryTake(changeBytes, spareBytes))
+                    return false;
+            }
+            else
+            {
+                budget.Release(-changeBytes);
+            }
+            _tickets.Set(context, bytes);
+            return true;
+        }
+    }
+
+    // Closes requests of the tickets that hold more than keptBytes, unless even all tickets would not free enough.
+    private void MakeRoom(long neededBytes, long keptBytes)
+    {
+        while (FreeBytes < neededBytes && FreeBytes + _tickets.Total >= neededBytes)
+        {
+            long freedBytes = _tickets.DisplaceAbove(keptBytes);
+            if (freedBytes == 0)
+                return;
+            budget.Release(freedBytes);
+        }
     }
 
     private sealed record Held(long Bytes);

@@ -3,7 +3,6 @@ using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Chorus.Common.Storage;
 using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
@@ -24,10 +23,10 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
     public Func<string?>? Leader { get; init; }
 
     /// <summary>What a request holds here is released at its end.</summary>
-    public BodyBudget Budget { get; init; } = new(MemoryBudget.Process);
+    public BodyBudget Budget { get; init; } = BodyBudget.Process;
 
     /// <summary>Counts the requests that stay open.</summary>
-    public StreamLimit Streams { get; } = new(StreamLimit.Default);
+    public StreamLimit Streams { get; } = StreamLimit.Process;
 
     /// <summary>Refuses the request if its token is limited to other keys, or to other prefixes.</summary>
     public static void Permit(HttpContext context, ReadOnlySpan<byte> key)

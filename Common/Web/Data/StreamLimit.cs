@@ -1,5 +1,7 @@
-using Chorus.Common.Storage;
+using Chorus.Common.Metrics;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Logging;
 
 namespace Chorus.Web;
 
@@ -16,24 +18,26 @@ internal enum StreamKind
     Worker,
 }
 
-/// <summary>Limits the requests that stay open. One more is refused at once. Thread-safe.</summary>
-internal sealed class StreamLimit(int streamsMax)
+/// <summary>
+/// Limits the requests that stay open. One more takes a place from the ticket that has the most, or is refused at once.
+/// Thread-safe.
+/// </summary>
+internal sealed class StreamLimit(StreamUsage usage)
 {
-    /// <summary>A stream whose client does not read holds some tens of KiB. Others need connections, too.</summary>
-    public static readonly int Default = (int)Math.Min(9_000, MemoryBudget.LimitBytes / (96 << 10));
-
     private readonly Lock _lock = new();
-    private readonly int _ticketsMax = streamsMax * 3 / 4;
-    private readonly int _workerReserve = streamsMax / 20;
-    private int _streams;
-    private int _tickets;
+    private readonly TicketShares _tickets = new();
+    private readonly int _workerReserve = usage.StreamsMax / 20;
+    private int _withoutTickets;
     private ShortCollections? _collections;
+
+    /// <summary>Shared by all HTTP addresses of this process.</summary>
+    public static StreamLimit Process { get; } = new(StreamUsage.Process);
 
     /// <summary>Runs a request that stays open.</summary>
     /// <exception cref="ProblemException">There are too many.</exception>
     public async Task RunAsync(HttpContext context, StreamKind kind, Func<Task> stream)
     {
-        if (Enter(kind) is { } reached)
+        if (Enter(context, kind) is { } reached)
         {
             // Otherwise the refused clients would keep the connections that are left for short requests.
             context.Response.Headers.Connection = "close";
@@ -48,34 +52,56 @@ internal sealed class StreamLimit(int streamsMax)
         finally
         {
             lock (_lock)
-                Count(kind, -1);
+                Count(context, kind, isOpen: false);
         }
     }
 
     // Returns the limit that was reached; null if the request is counted.
-    private string? Enter(StreamKind kind)
+    private string? Enter(HttpContext context, StreamKind kind)
     {
         lock (_lock)
         {
-            if (_streams >= streamsMax + (kind == StreamKind.Worker ? _workerReserve : 0))
-                return $"{_streams} streams open";
-            if (kind == StreamKind.Ticket && _tickets >= _ticketsMax)
-                return $"{_tickets} streams with tickets open";
-            Count(kind, 1);
+            if (ReachedLimit(kind) is { } reached)
+            {
+                NoteRefusal(context, reached);
+                // The other ticket must keep at least as many, or the two would displace each other in turn.
+                if (_tickets.DisplaceAbove(_tickets.HeldByTicketOf(context) + 1) == 0)
+                    return reached;
+            }
+            Count(context, kind, isOpen: true);
             return null;
         }
     }
 
-    private void Count(StreamKind kind, int change)
+    private string? ReachedLimit(StreamKind kind)
     {
-        _streams += change;
+        if (usage.Streams >= usage.StreamsMax + (kind == StreamKind.Worker ? _workerReserve : 0))
+            return $"{usage.Streams} streams open";
+        if (kind == StreamKind.Ticket && usage.Tickets >= usage.TicketsMax)
+            return $"{usage.Tickets} streams with tickets open";
+        return null;
+    }
+
+    private void NoteRefusal(HttpContext context, string reached)
+    {
+        if (!usage.HasRefused && context.RequestServices?.GetService<ILoggerFactory>() is { } loggers)
+            loggers.CreateLogger("web").StreamsRefused(reached, usage.Cure);
+        usage.NoteRefusal();
+    }
+
+    private void Count(HttpContext context, StreamKind kind, bool isOpen)
+    {
         if (kind == StreamKind.Ticket)
-            _tickets += change;
-        if (_streams >= ShortCollections.StreamsMin)
+            _tickets.Set(context, isOpen ? 1 : 0);
+        else
+            _withoutTickets += isOpen ? 1 : -1;
+        usage.Tickets = (int)_tickets.Total;
+        usage.Streams = usage.Tickets + _withoutTickets;
+        if (usage.Streams >= ShortCollections.StreamsMin)
         {
             _collections ??= new ShortCollections();
         }
-        else if (_streams < ShortCollections.StreamsMin / 2)
+        else if (usage.Streams < ShortCollections.StreamsMin / 2)
         {
             _collections?.Dispose();
             _collections = null;

@@ -101,6 +101,26 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task The_metrics_count_an_open_stream()
+    {
+        using var stream = new EventStream(await GetAsync("stream"));
+
+        using HttpResponseMessage response = await server["reader"].SendAsync("GET", "metrics");
+
+        string metrics = await response.Content.ReadAsStringAsync();
+        Assert.Matches("\nchorus_http_streams [1-9]", metrics);
+        Assert.Matches("\nchorus_http_ticket_streams [1-9]", metrics);
+    }
+
+    [Fact]
+    public async Task A_response_varies_by_origin_even_if_its_request_has_none()
+    {
+        using HttpResponseMessage response = await GetAsync("");
+
+        Assert.Contains("Origin", response.Headers.Vary);
+    }
+
+    [Fact]
     public async Task Expiry_ends_streams_and_long_polls()
     {
         using var stream = new EventStream(await BeforeExpiryAsync(Topic, "stream"));

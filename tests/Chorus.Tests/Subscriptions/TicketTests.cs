@@ -23,6 +23,8 @@ public sealed class TicketTests : IDisposable
     [InlineData("2000", "87430")]
     [InlineData("2000", "2000.5,'nbf':1030,'sub':{},'prefixes':null")]
     [InlineData("'keys':['all']", "'prefixes':['al']")]
+    [InlineData("'keys':['all']", "'prefixes':'al'")]
+    [InlineData("['all']", "'all'")]
     public void A_ticket_may_vary_as_libraries_and_clocks_do(string part, string replacement) =>
         Assert.True(Verify(_signer.Sign(Header, Claims.Replace(part, replacement))).Keys.Matches("all"u8));
 
@@ -44,10 +46,11 @@ public sealed class TicketTests : IDisposable
     [InlineData("'inbox'", "'payroll'", "outside the prefixes")]
     [InlineData("'inbox'", "'inbox','topic':'inbox2'", "well-formed")]
     [InlineData("['all']", "[]", "no key")]
-    [InlineData("['all']", "'all'", "array of strings")]
+    [InlineData("['all']", "7", "array of strings")]
     [InlineData("['all']", "[7]", "array of strings")]
     [InlineData("['all']", @"['\ud800']", "well-formed")]
     [InlineData("['all']", "[],'prefixes':['']", "empty prefix")]
+    [InlineData("['all']", "[],'prefixes':''", "empty prefix")]
     [InlineData(Claims, "[]", "well-formed")]
     public void A_wrong_field_is_named(string part, string replacement, string cause)
     {
