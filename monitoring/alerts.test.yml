@@ -392,3 +392,21 @@ tests:
       - {expr: *firing, eval_time: 9m, exp_samples: []}
       - {expr: *firing, eval_time: 20m, exp_samples: [
           {labels: '{alertname="ChorusWarningFinding",severity="warning"}', value: 1}]}
+
+  - name: the findings of a Logger that is not scraped fire at the leader, also over an election
+    interval: 30s
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x50'}
+      - {series: 'chorus_finding{job="chorus",instance="b",code="logger_impaired",severity="warning"}', values: '_x8 1x32 stale'}
+      - {series: 'chorus_observer_finding{job="chorus",instance="a",member="log0",code="bucket_impaired",severity="warning"}', values: '1x5 stale'}
+      - {series: 'chorus_observer_finding{job="chorus",instance="b",member="log0",code="bucket_impaired",severity="warning"}', values: '_x8 1x32 stale'}
+      - {series: 'chorus_observer_finding{job="chorus",instance="b",member="log0",code="messages_lost",severity="critical"}', values: '_x8 1x32 stale'}
+      - {series: 'chorus_observer_finding{job="chorus",instance="b",member="log0",code="bucket_damaged",severity="notice"}', values: '_x8 1x32 stale'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 6m, exp_samples: [
+          {labels: '{alertname="ChorusLoggerWarning",severity="warning"}', value: 1}]}
+      - {expr: *firing, eval_time: 20m, exp_samples: [
+          {labels: '{alertname="ChorusLoggerCritical",severity="critical"}', value: 1},
+          {labels: '{alertname="ChorusLoggerWarning",severity="warning"}', value: 1},
+          {labels: '{alertname="ChorusLoggerNotice",severity="notice"}', value: 1}]}
+      - {expr: *firing, eval_time: 23m, exp_samples: []}

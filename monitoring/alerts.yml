@@ -172,6 +172,29 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is {{ $value | humanizeDuration }} behind"
           description: See Client status. If it stays behind, it cannot keep up with the writes.
+      # The leader exports the findings of its Loggers. These alerts last through an election.
+      - alert: ChorusLoggerCritical
+        expr: max without (instance) (max_over_time(chorus_observer_finding{severity="critical"}[1m]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The Logger {{ $labels.member }} reports {{ $labels.code }}"
+          description: Client status names the cause and the cure.
+      - alert: ChorusLoggerWarning
+        expr: max without (instance) (max_over_time(chorus_observer_finding{severity="warning"}[1m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Logger {{ $labels.member }} reports {{ $labels.code }}"
+          description: Client status names the cause and the cure.
+      - alert: ChorusLoggerNotice
+        expr: max without (instance) (max_over_time(chorus_observer_finding{severity="notice"}[1m]))
+        for: 15m
+        labels: {severity: notice}
+        annotations:
+          summary: "The Logger {{ $labels.member }} reports {{ $labels.code }}"
+          description: Client status names the cause and the cure.
+      # The next four alerts need the metrics of the Loggers themselves.
       - alert: ChorusLoggerDoesNotRecord
         expr: chorus_record_recording == 0
         for: 5m
@@ -295,7 +318,7 @@ groups:
       - alert: ChorusWarningFinding
         expr: |
           chorus_finding{severity="warning",
-            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired|timer_overdue"}
+            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_impaired|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired|timer_overdue"}
           or (chorus_finding{code=~"disk_full|disk_hangs"} unless on (job, instance) chorus_info)
         for: 5m
         labels: {severity: warning}

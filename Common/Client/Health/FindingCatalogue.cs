@@ -288,6 +288,15 @@ internal static class FindingCatalogue
         "logger_down", Severity.Warning, FindingSource.Server, "A Logger does not answer.",
         "The leader has had no report from a Logger for 2.5 seconds. Its backup is getting old."));
 
+    public static readonly FindingKind LoggerImpaired = Add(new(
+        "logger_impaired", Severity.Warning, FindingSource.Server, "A Logger reports a problem.",
+        "A Logger has told the leader of a warning or a critical finding, such as `bucket_impaired`. Views that reach "
+            + "the Logger show that finding instead.")
+    {
+        HoldsWait = false,
+        Alert = "ChorusLoggerWarning",
+    });
+
     public static readonly FindingKind LoggerNotRecording = Add(new(
         "logger_not_recording", Severity.Warning, FindingSource.Server, "A Logger does not record.",
         "A Logger runs, but does not store the log. The finding names its state and the cause.")

@@ -241,6 +241,8 @@ internal static class ReplicaFindings
             };
             if (finding is not null)
                 yield return finding;
+            if (OfLoggerReport(leader, id) is { } reported)
+                yield return reported;
             if (member.SlowRoundTripMicros == 0)
                 continue;
             yield return FindingCatalogue.LinkSlow.At(
@@ -299,6 +301,20 @@ internal static class ReplicaFindings
         return FindingCatalogue.LoggerBehind.At(
             id, $"{id} (observer) is {member.LagMs / 1_000} s behind the leader",
             "If the lag does not shrink, check its disk and its link before the replicas remove what it lacks");
+    }
+
+    // Under a code of its own, because a script would take disk_full in a replica's status for the replica's disk.
+    private static Finding? OfLoggerReport(Status leader, string id)
+    {
+        string[] codes =
+        [
+            .. ReportedFindings.Of(leader, id).Where(kind => kind.FailsCheck).Select(kind => kind.Code),
+        ];
+        if (codes.Length == 0)
+            return null;
+        return FindingCatalogue.LoggerImpaired.At(
+            id, $"{id} (observer) reports {string.Join(", ", codes)}",
+            "For the cause and the cure, see its log, or run Client status on a machine that reaches its -hrecov port");
     }
 
     private static double ShareOf(ulong bytes, ulong quotaBytes) => quotaBytes == 0 ? 0 : (double)bytes / quotaBytes;

@@ -84,6 +84,8 @@ internal static class ClusterFindings
     {
         if (ofMember.Kind == FindingCatalogue.LoggerDown)
             return status.Loggers.Any(logger => logger.Id == ofMember.Node && logger.Following is { Why.Length: > 0 });
+        if (ofMember.Kind == FindingCatalogue.LoggerImpaired)
+            return status.Loggers.Any(logger => logger.Id == ofMember.Node && logger.Following is not null);
         bool isMissed = ofMember.Kind == FindingCatalogue.VoterNotReplicating
             || ofMember.Kind == FindingCatalogue.LearnerNotReplicating;
         return isMissed && !Answers(status, ofMember.Node);

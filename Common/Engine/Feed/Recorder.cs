@@ -450,7 +450,8 @@ public sealed class Recorder : ILogSink
         foreach (string address in _membership.ReportAddresses)
             TransferRequests.TrySendReport(
                 _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit,
-                _ports.ArchivedUntil?.Invoke() ?? default, Protocol.CommandVersions.Newest);
+                _ports.ArchivedUntil?.Invoke() ?? default, Protocol.CommandVersions.Newest,
+                _ports.Findings?.Invoke() ?? 0);
     }
 
     private long Next(long now)

@@ -43,6 +43,9 @@ public sealed record RecorderPorts
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>; null: it archives no messages.</summary>
     internal Func<LogIndex>? ArchivedUntil { get; init; }
 
+    /// <summary>See <see cref="ObserverReport.Findings"/>. It must not block; null: none are reported.</summary>
+    internal Func<ulong>? Findings { get; init; }
+
     /// <summary>What other observers that follow this one have reported; null when nobody takes reports.</summary>
     public ObserverReports? Reports { get; init; }
 

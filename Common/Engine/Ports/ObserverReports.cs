@@ -60,4 +60,7 @@ public readonly record struct ObserverReport(
 
     /// <summary>The newest command version that it supports; 0 before 0.7.0.</summary>
     internal uint CommandVersion { get; init; }
+
+    /// <summary>A bit for each kind of finding that it has (<c>ReportedFindings</c>); 0 before 0.9.0.</summary>
+    internal ulong Findings { get; init; }
 }

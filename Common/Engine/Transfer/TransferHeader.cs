@@ -87,7 +87,7 @@ public readonly record struct TransferHeader
 
     /// <summary>
     /// Content Image and Snapshot: length of the whole file; 0 while it is not known, to whom <see
-    /// cref="IsGrowingTaken"/>.
+    /// cref="IsGrowingTaken"/>. Report: a bit for each kind of finding that the observer has.
     /// </summary>
     public long Length { get; init; }
 

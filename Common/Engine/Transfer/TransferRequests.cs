@@ -48,12 +48,12 @@ public static class TransferRequests
         TrySendReport(transport, address, clusterId, id, incarnation, durable, default, commandVersion: 0);
 
     /// <summary>
-    /// The same with <see cref="Replica.ObserverReport.ArchivedUntil"/> and
-    /// <see cref="Replica.ObserverReport.CommandVersion"/>.
+    /// The same with <see cref="Replica.ObserverReport.ArchivedUntil"/>,
+    /// <see cref="Replica.ObserverReport.CommandVersion"/> and <see cref="Replica.ObserverReport.Findings"/>.
     /// </summary>
     internal static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
-        in RecordHeader durable, LogIndex archivedUntil, byte commandVersion)
+        in RecordHeader durable, LogIndex archivedUntil, byte commandVersion, ulong findings = 0)
     {
         Span<byte> frame = stackalloc byte[TransferHeader.SizeBytes];
         Span<byte> name = stackalloc byte[NodeId.LengthMax];
@@ -67,6 +67,7 @@ public static class TransferRequests
             Count = commandVersion,
             Chain = durable.Chain,
             Position = durable.TimeMicros,
+            Length = (long)findings,
         }.Encode(frame);
         return transport.TrySend(address, frame, name[..Encoding.ASCII.GetBytes(id.Value, name)]);
     }

@@ -47,6 +47,9 @@ public static class MetricCatalogue
             "chorus_observer_lag_seconds", MetricKind.Gauge, "member",
             "Same as chorus_member_lag_seconds, for observers only."),
         new(
+            "chorus_observer_finding", MetricKind.Gauge, "member,code,severity",
+            "At the leader: 1 for each finding that a Logger reports; absent while there are none."),
+        new(
             "chorus_clock_ahead_seconds", MetricKind.Gauge, "",
             "How far the clock of the machine is ahead of the time in the log."),
         new(

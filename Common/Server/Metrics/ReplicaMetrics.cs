@@ -151,6 +151,11 @@ public static class ReplicaMetrics
             string id = member.Member.Id;
             (string, string)[] labels = [("member", id), ("kind", member.Member.Kind.ToString().ToLowerInvariant())];
             set.Add("chorus_member_up", member.RecentlyActive, labels);
+            foreach (FindingKind kind in ReportedFindings.Of(leader, id))
+            {
+                set.Add(
+                    "chorus_observer_finding", 1, ("member", id), ("code", kind.Code), ("severity", kind.SeverityName));
+            }
             if (member.RoundTrip is { } trip)
                 set.Add("chorus_peer_round_trip_seconds", trip, ("member", id));
             if (!ClusterStatus.IsLagKnown(leader, member))

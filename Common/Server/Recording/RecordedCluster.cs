@@ -421,6 +421,7 @@ internal sealed class RecordedCluster : IDisposable
                 IsCopyAhead = () => _remote is { IsAhead: true },
                 ShortageBytes = _topics!.ShortageBytes,
                 ArchivedUntil = () => _topics!.ArchivedUntil,
+                Findings = new FindingReporter(() => LoggerFindings.Of(Status()), _clock).Current,
                 Reports = _reports,
                 Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
                 Clock = _clock,

@@ -71,6 +71,11 @@ internal static class FindingConditions
         ["no_room_for_messages"] = scene =>
             scene.Follower.Topics = new TopicSummary { AtReserve = true }.ToByteString(),
         ["logger_down"] = scene => (scene.Logger, scene.Member("log").RecentlyActive) = (null, false),
+        ["logger_impaired"] = scene =>
+        {
+            scene.Logger = null;
+            scene.ReportToLeader(FindingCatalogue.BucketImpaired);
+        },
         ["logger_not_recording"] = scene => scene.Logger = new() { State = "gap", Why = "it is lost", Cure = "Wait" },
         ["logger_behind"] = scene => (scene.Member("log").LagEntries, scene.Member("log").LagMs) = (5, 31_000),
         ["archive_stopped"] = scene => scene.Count(LoggerStatus.ArchiveStopped),

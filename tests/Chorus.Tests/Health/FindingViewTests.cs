@@ -20,7 +20,7 @@ public sealed class FindingViewTests : IDisposable
     [
         "certificate_invalid", "not_heard_by_leader", "replica_starting", "memory_low", "disk_slow",
         "other_cluster_calls", "connections_refused", "certificate_not_reloaded", "descriptors_low",
-        "streams_refused", "streams_near_limit",
+        "streams_refused", "streams_near_limit", "logger_impaired",
     ];
 
     // These depend on the flags or on the keyring of Client, and have tests of their own below.

@@ -88,6 +88,10 @@ internal sealed class HealthScene : IDisposable
             (replica.Role, replica.Leader) = ("follower", "");
     }
 
+    /// <summary>Lets the leader know of findings of the Logger.</summary>
+    public void ReportToLeader(params FindingKind[] kinds) =>
+        Leader.AddDetails(new ServerDetails { ObserverFindings = { ["log"] = ReportedFindings.Encode(kinds) } });
+
     public void Count(string counter) => Logger = Logger! with { Counters = [new(counter, 1)] };
 
     public void AddConsumer(ConsumerProgress progress, JobCounts? jobs = null)

@@ -292,6 +292,7 @@ public sealed class TransferServer : IDisposable
             {
                 ArchivedUntil = report.Until,
                 CommandVersion = report.Count,
+                Findings = (ulong)report.Length,
             });
         }
         return true;

@@ -98,7 +98,8 @@ internal sealed class StatusReport(
         status.Counters.Add("chorus_peer_messages_dropped_total", (ulong)replica.Link.DroppedTotal);
         status.Counters.Add("chorus_client_frames_dropped_total", (ulong)replica.Ports.Clients.DroppedTotal);
         facts = progress.Facts();
-        status.AddDetails(new ServerDetails { Ports = { facts.Process.Ports } });
+        status.AddDetails(
+            new ServerDetails { Ports = { facts.Process.Ports }, ObserverFindings = { ObserverFindings() } });
         status.Findings = ReplicaFindings.Encode(status, facts);
         return status;
     }
@@ -138,7 +139,7 @@ internal sealed class StatusReport(
         if (member.Kind == MemberKind.Observer && replica.Ports.Reports?.Find(member) is { } report)
         {
             status.MatchIndex = report.DurableIndex.Value;
-            status.RecentlyActive = _clock.MonotonicMicros - report.ReceivedAtMicros < ReportPatienceMicros;
+            status.RecentlyActive = IsRecent(report);
         }
         if (member is { Kind: MemberKind.Voter } && member.Id != _options.Id
             && _node.Configuration.Find(_options.Id) is { Kind: MemberKind.Voter })
@@ -147,6 +148,23 @@ internal sealed class StatusReport(
             AddLag(status, member.Kind == MemberKind.Observer ? _node.Commit : _node.LastIndex);
         return status;
     }
+
+    // The findings of a Logger that has fallen silent may be long over; it is reported as down instead.
+    private Dictionary<string, ulong> ObserverFindings()
+    {
+        Dictionary<string, ulong> findings = [];
+        if (_node.Role != Role.Leader)
+            return findings;
+        foreach (Raft.Member member in _node.Configuration.All.Where(member => member.Kind == MemberKind.Observer))
+        {
+            if (replica.Ports.Reports?.Find(member) is { Findings: not 0 } report && IsRecent(report))
+                findings[member.Id.Value] = report.Findings;
+        }
+        return findings;
+    }
+
+    private bool IsRecent(ObserverReport report) =>
+        _clock.MonotonicMicros - report.ReceivedAtMicros < ReportPatienceMicros;
 
     private string Text(in PeerStatus peer) => peer.Wait switch
     {

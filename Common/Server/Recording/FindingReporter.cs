@@ -1,0 +1,40 @@
+using Chorus.Common.Health;
+using Chorus.Common.Replica;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>Keeps the findings of one recording ready for its reports to the replicas. Used by the loop.</summary>
+/// <param name="examine">Runs on the thread pool, because it may look at the disk.</param>
+/// <param name="clock">The loop's clock.</param>
+internal sealed class FindingReporter(Func<IEnumerable<Finding>> examine, IClock clock)
+{
+    private const long PauseMicros = 500_000;
+    private const long HangMicros = 10_000_000;
+
+    private Task<ulong>? _examining;
+    private long _beganMicros;
+    private ulong _previous;
+    private ulong _confirmed;
+
+    /// <summary>The value of <see cref="ObserverReport.Findings"/>. It does not block.</summary>
+    public ulong Current()
+    {
+        long elapsedMicros = clock.MonotonicMicros - _beganMicros;
+        if (_examining is { IsCompleted: false })
+        {
+            bool hangs = elapsedMicros >= HangMicros;
+            return hangs ? _confirmed | ReportedFindings.Encode(FindingCatalogue.DiskHangs) : _confirmed;
+        }
+        if (_examining is not null && elapsedMicros < PauseMicros)
+            return _confirmed;
+        if (_examining is { IsCompletedSuccessfully: true })
+        {
+            // Two examinations must agree, or the leader would warn of every Logger that has just started.
+            _confirmed = _previous & _examining.Result;
+            _previous = _examining.Result;
+        }
+        _beganMicros = clock.MonotonicMicros;
+        _examining = Task.Run(() => ReportedFindings.Encode([.. examine().Select(finding => finding.Kind)]));
+        return _confirmed;
+    }
+}
