@@ -34,6 +34,9 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     /// <summary>Told what the join waits for, whenever that changes.</summary>
     public Action<string>? Waits { get; init; }
 
+    /// <summary>Whether <see cref="Confirm"/> was refused because the node has the data of another cluster.</summary>
+    public bool HasMetOtherCluster { get; private set; }
+
     /// <summary>Joins.</summary>
     /// <param name="target">Join socket of any member.</param>
     /// <param name="request">The node as it wants to be named.</param>
@@ -85,7 +88,8 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
     /// </summary>
     /// <remarks>
     /// Another cluster refuses it. That may be a member which has lost its volume and founded an empty cluster, so the
-    /// node goes on with the other voters of its own. Only a single voter stops, and so does its Logger.
+    /// node goes on with the other voters of its own. Only a single voter stops, and so does its Logger. Any other
+    /// Logger stops later, if it hears none of those voters.
     /// </remarks>
     /// <param name="target">Join socket of any member.</param>
     /// <param name="request">The node as it wants to be named.</param>
@@ -104,6 +108,7 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
             if (voters is [{ } only] && (isLogger || only.Id.Value == request.Member.Id))
                 ThrowIfRefused(target, reply);
             logger.JoinReachesOtherCluster(target.ToString(), reply.Cure);
+            HasMetOtherCluster = true;
             return null;
         }
         bool isNonVoter = request.ProtocolVersion == JoinRequestHandler.NonVoterVersion;

@@ -23,6 +23,9 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
     /// <summary>Whether it waits for a response.</summary>
     public bool IsAsking => _attempt is not null;
 
+    /// <summary>Whether it was ever refused because the node has the data of another cluster.</summary>
+    public bool HasMetOtherCluster { get; private set; }
+
     /// <summary>One round.</summary>
     /// <param name="isLost">Whether the known members deliver nothing.</param>
     /// <param name="nowMicros">Monotonic time.</param>
@@ -44,6 +47,7 @@ internal sealed class MemberSearch(ZmqContext context, HostEndpoint join, JoinRe
             if (!_attempt.IsOver)
                 return null;
             reply = _attempt.Reply;
+            HasMetOtherCluster |= reply is not null && ReleasedTexts.SaysOtherCluster(reply);
         }
         catch (Exception error) when (error is ChorusException or ZmqException)
         {

@@ -43,6 +43,9 @@ public sealed record LoggerHostOptions
     /// <summary>Whether the other groups of the first cluster's sharded store are recorded too.</summary>
     internal bool FollowsShards { get; init; }
 
+    /// <summary>How long a Logger that another cluster refuses looks for its own.</summary>
+    internal TimeSpan SearchPatience { get; init; } = JoinClient.Patience;
+
     /// <summary>Makes what copies each cluster to a bucket; null: nothing is copied.</summary>
     internal Func<RemoteCopySource, IRemoteCopy>? RemoteCopy { get; init; }
 

@@ -58,6 +58,9 @@ internal sealed class OpenedObserver : IDisposable
     /// <summary>The members, as the cluster names them now; empty when it was not asked or did not answer.</summary>
     public IReadOnlyList<Member> Members { get; }
 
+    /// <summary>Whether another cluster has answered at <c>-join</c>.</summary>
+    public bool HasMetOtherCluster { get; private set; }
+
     /// <summary>Joins, or shows that one has joined before, and opens the record. Takes as long as it takes.</summary>
     /// <param name="options">The cluster.</param>
     /// <param name="host">The process.</param>
@@ -102,9 +105,11 @@ internal sealed class OpenedObserver : IDisposable
                 $"-join: {options.Folder} holds no log that says which cluster '{options.Id}' observes",
                 "Give -join with the -hjoin address of any member");
         }
-        return Open(
+        OpenedObserver? opened = Open(
             directory, options, host, context, logger, following, wake,
             welcome is null ? [] : [.. welcome.Members.Select(ToMember)], isCopied: false, stop);
+        opened?.HasMetOtherCluster = client.HasMetOtherCluster;
+        return opened;
     }
 
     /// <summary>Ends the disk's thread, then closes the files.</summary>

@@ -36,6 +36,7 @@ internal sealed class RecordedCluster : IDisposable
     private readonly FollowingView _following = new();
     private readonly SnapshotView _snapshots = new();
     private readonly FeedGroups? _heardGroups;
+    private readonly ReplacementWatch _replacement;
     private CancellationToken _stop;
     private NodeDirectory? _directory;
     private FileWatcher? _files;
@@ -77,6 +78,7 @@ internal sealed class RecordedCluster : IDisposable
         (_options, _host, _context, _poller, _sockets) = (options, host, context, poller, sockets);
         (_clock, _loggers, _wake) = (clock, loggers, wake);
         _logger = loggers.CreateLogger("logger");
+        _replacement = new ReplacementWatch(host.SearchPatience);
         if (!host.FollowsShards)
             _heardGroups = new FeedGroups(() => ClusterId, group => _logger.RecordsOneGroup(options.Id, group));
         _following.Show(OpenedObserver.Starting);
@@ -208,6 +210,7 @@ internal sealed class RecordedCluster : IDisposable
             StoreMembers();
             ShowSources();
             SearchMembers();
+            ThrowIfReplaced();
             if (_recorder.NeedsReopening)
                 Reopen();
         }
@@ -239,7 +242,7 @@ internal sealed class RecordedCluster : IDisposable
         }
     }
 
-    /// <summary>Says how far it came.</summary>
+    /// <summary>Says how far it came. A run that has met only another cluster fails, however short it was.</summary>
     public void SayEnd(bool isDrained, long patienceSeconds)
     {
         if (_recorder is not { } recorder || Failure is not null)
@@ -247,6 +250,8 @@ internal sealed class RecordedCluster : IDisposable
         _files!.CheckAll();
         if (_files.TryTake() is { } lost)
             Fail(lost.ToError());
+        else if (_replacement.IsSuspected)
+            Fail(ReplacementWatch.ErrorFor(_options));
         else if (isDrained)
             _logger.ClusterEnded(_options.Id, recorder.DurableIndex.Value);
         else
@@ -441,6 +446,18 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _announced = [.. members.Select(OpenedObserver.ToMember)];
         _recorder!.Announce(_announced);
+        _replacement.HasHeardReplica = true;
+    }
+
+    private void ThrowIfReplaced()
+    {
+        if (_search is null || _replacement.HasHeardReplica)
+            return;
+        _replacement.HasHeardReplica = _recorder!.Follower.Heard.Any(source => source.Role != FeedRole.Logger);
+        bool isRefused = _opened!.HasMetOtherCluster || _search.HasMetOtherCluster;
+        bool isSearching = _following.Newest is { State: "searching" or "ahead of sources" };
+        if (_replacement.Judge(isRefused, isSearching, _clock.MonotonicMicros))
+            throw ReplacementWatch.ErrorFor(_options);
     }
 
     private void StoreMembers()
