@@ -155,6 +155,8 @@ internal sealed class LoggerCommand
                 FeedEndpoint = feed.Count > 0
                     ? feed[i]
                     : Shifted(raft[i], MemberAddresses.FeedPortOffset, _feed.Name),
+                IsTransferDerived = transfer.Count == 0,
+                IsFeedDerived = feed.Count == 0,
                 Folder = RecordFolder.Find(folders[folders.Count > 1 ? i : 0], id, isBase: folders.Count == 1),
                 Upstream = upstream.Count > 0 ? upstream[i] : "",
             }),

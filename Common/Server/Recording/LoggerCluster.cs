@@ -28,6 +28,12 @@ public sealed record LoggerCluster
     /// <summary>Name of the member to follow rather than any other while it can be followed; empty: none.</summary>
     public string Upstream { get; init; } = "";
 
+    /// <summary>Whether <see cref="TransferEndpoint"/> was not given, and follows from <c>-raft</c>.</summary>
+    internal bool IsTransferDerived { get; init; }
+
+    /// <summary>The same for <see cref="FeedEndpoint"/>.</summary>
+    internal bool IsFeedDerived { get; init; }
+
     /// <summary>Address of Transfer where others could not guess it from the peer address; otherwise empty.</summary>
     /// <param name="advertisedHost">Host by which others reach this machine; null: as the endpoints say.</param>
     internal string DistinctTransferAddress(string? advertisedHost) =>

@@ -138,13 +138,15 @@ internal sealed class RecordedCluster : IDisposable
         _files.Add(
             _directory.Files, FileWatcher.IsOfNode,
             "Then start the logger again: it fetches what it lacks while its sources still have it");
-        _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), "-feed", _logger);
+        string feedFlag = _options.IsFeedDerived ? RaftFlagFor(_options.FeedEndpoint) : "-feed";
+        string transferFlag = _options.IsTransferDerived ? RaftFlagFor(_options.TransferEndpoint) : "-hrecov";
+        _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), feedFlag, _logger);
         _remote = _host.RemoteCopy?.Invoke(new RemoteCopySource(_options.Id, _directory, _view, _context));
         if (_remote is null && _host.IsUnattended)
             _shortage = new DiskShortage(_options.Id, _directory.Storage, _logger);
         _topics = new RecordedTopics(
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _shortage);
-        var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), "-hrecov", null, _logger)
+        var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
             Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).Answer,
             Signpost = new Signpost(
@@ -314,6 +316,13 @@ internal sealed class RecordedCluster : IDisposable
         following.Details = new ServerDetails { Ports = { process.Ports } }.ToByteString();
         following.Findings = LoggerFindings.Encode(
             description, report, process, _topics?.Disks.Oldest, _shortage is { HasDeleted: true });
+    }
+
+    // For the error about a port in use. The ports of all groups of a sharded store follow from the one -raft.
+    private string RaftFlagFor(HostEndpoint derived)
+    {
+        HostEndpoint raft = _host.FollowsShards ? _host.Clusters[0].PeerEndpoint : _options.PeerEndpoint;
+        return $"-raft (this is its port + {derived.Port - raft.Port})";
     }
 
     private NodeDirectory OpenDirectory()

@@ -169,11 +169,12 @@ internal sealed class RecordedGroups(
     private void Open(KnownGroup group, HostEndpoint? join)
     {
         LoggerCluster first = _first.Options;
-        RecordedCluster cluster = make(new LoggerCluster
+        RecordedCluster cluster = make(first with
         {
             Id = IdOf(group),
             Folder = FolderOf(group),
             JoinEndpoint = join,
+            Upstream = "",
             PeerEndpoint = Shifted(first.PeerEndpoint, group.Number - 1),
             TransferEndpoint = Shifted(first.TransferEndpoint, group.Number - 1),
             FeedEndpoint = Shifted(first.FeedEndpoint, group.Number - 1),

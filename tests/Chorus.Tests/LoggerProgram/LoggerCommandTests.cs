@@ -1,6 +1,9 @@
 using System.CommandLine;
+using System.Net;
+using System.Net.Sockets;
 using Chorus.Common.Hosting;
 using Chorus.Logger;
+using Chorus.Tests.Log;
 
 namespace Chorus.Tests.LoggerProgram;
 
@@ -94,6 +97,24 @@ public sealed class LoggerCommandTests
         Assert.Equal(ExitCodes.Usage, code);
         Assert.Null(options);
         Assert.Contains(expected, error, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(4000, "-hrecov")]
+    [InlineData(2000, "-feed")]
+    public void A_port_in_use_that_follows_from_raft_is_blamed_on_that_flag(int offset, string otherFlag)
+    {
+        using var folder = new TemporaryDirectory();
+        int[] ports = FreePorts.Take(2);
+        using var taken = new TcpListener(IPAddress.Loopback, ports[0]);
+        taken.Start();
+        LoggerOptions options = Accept(
+            "-id", "a", "-raft", $":{ports[0] - offset}", otherFlag, $":{ports[1]}", "-logfolder", folder.Path);
+
+        using var logger = new RunningLogger(options.Host);
+
+        Assert.Equal(ExitCodes.Failed, logger.WaitForEnd());
+        Assert.Contains($"with -raft (this is its port + {offset})", logger.View.Statuses[0].Trouble);
     }
 
     private static LoggerOptions Accept(params string[] args)
