@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Kafka.Hosts;
@@ -59,8 +60,9 @@ internal sealed class LoggerCommand
     private readonly FlagOption<int> _nice = Flag.Integer(
         "nice", "N", "run at a lower CPU priority (nice value), so that replicas on the same machine come first", 0, 0,
         Background.NiceMax);
-    private readonly FlagOption<HostEndpoint?> _http = Flag.Endpoint(
-        "http", "serve messages, health, status and metrics over HTTP at this address (default: off)");
+    private readonly FlagOption<IReadOnlyList<HostEndpoint>> _http = Flag.Endpoints(
+        "http", "serve messages, health, status and metrics over HTTP, at one address for each cluster or one for all "
+            + "(default: off)");
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafka = Flag.Endpoints(
         "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only (default: off)");
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafkaAdvertise = Flag.Endpoints(
@@ -118,8 +120,9 @@ internal sealed class LoggerCommand
         Format = parsed.GetValue(_format),
         Insecure = parsed.GetValue(_insecure),
         Nice = parsed.GetValue(_nice),
-        Http = parsed.GetValue(_http),
-        HttpOrigins = _origins.Read(parsed, parsed.GetValue(_http)),
+        Keyrings = KeyringChoice.Parse(Keyring.ChosenFolder, Keyring.ChosenName, parsed.GetValue(_id)!),
+        Http = HttpPortsOf(parsed),
+        HttpOrigins = _origins.Read(parsed, parsed.GetValue(_http) is [var http, ..] ? http : null),
         Kafka = KafkaPortsOf(parsed),
         Bucket = _bucket.Read(parsed, Environment.GetEnvironmentVariable),
         Tls = _tls.Read(parsed),
@@ -163,6 +166,9 @@ internal sealed class LoggerCommand
         ];
     }
 
+    private IReadOnlyList<HostEndpoint> HttpPortsOf(ParseResult parsed) =>
+        parsed.GetValue(_http) is [var shared] ? [shared] : OfEach(parsed, _http, parsed.GetValue(_id)!.Count);
+
     private ArchivePort[] KafkaPortsOf(ParseResult parsed)
     {
         IReadOnlyList<string> ids = parsed.GetValue(_id)!;
@@ -187,7 +193,8 @@ internal sealed class LoggerCommand
         return values;
     }
 
-    private static void CheckCount(string flag, int count, int ids)
+    /// <summary>Refuses a list that does not have one value for each name in <c>-id</c>.</summary>
+    public static void CheckCount(string flag, int count, int ids)
     {
         if (count != ids)
             throw ChorusException.Usage(

@@ -1,6 +1,5 @@
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
-using Chorus.Common.Messaging;
 using Chorus.Kafka.Hosts;
 using Chorus.Raft;
 using static Chorus.Common.Hosting.FlagChecks;
@@ -30,8 +29,11 @@ internal sealed record LoggerOptions
     /// </summary>
     public int Nice { get; init; }
 
-    /// <summary>Where health, figures and status are served by HTTP; null: nowhere.</summary>
-    public HostEndpoint? Http { get; init; }
+    /// <summary>No keyring, one for all clusters, or one for each.</summary>
+    public IReadOnlyList<KeyringChoice> Keyrings { get; init; } = [];
+
+    /// <summary>Where HTTP is served: nowhere, at one address for all clusters, or at one for each.</summary>
+    public IReadOnlyList<HostEndpoint> Http { get; init; } = [];
 
     /// <summary>The origins whose pages may use the messages there.</summary>
     public IReadOnlyList<string> HttpOrigins { get; init; } = [];
@@ -114,7 +116,7 @@ internal sealed record LoggerOptions
         foreach ((string flag, HostEndpoint endpoint) in listeners)
         {
             Require(
-                endpoint.IsLoopback || Keyring.IsChosen || Insecure,
+                endpoint.IsLoopback || Keyrings.Count > 0 || Insecure,
                 $"{flag}: {endpoint} can be reached from other machines, and connections are neither encrypted nor "
                     + "authenticated",
                 "Use CURVE keys (-keyring), add -insecure if the network is trusted, or listen on this machine only, "
@@ -131,11 +133,14 @@ internal sealed record LoggerOptions
                 $"{flags} name the port {same.Key} {same.Count()} times", "Give each cluster its own ports");
         }
         Require(
-            listeners.All(listener => listener.Endpoint.Port != Http?.Port),
-            $"-http: another flag uses port {Http?.Port}", "Choose a different port");
-        if (Tls is not null && Http is null && Kafka.Count == 0)
+            Keyrings.Count <= 1 || Http.Count != 1,
+            "-http has one address for clusters with different keyrings, so the callers of one could read the others",
+            "Give each cluster its own address, as in -http :18003,:18004");
+        HashSet<int> used = [.. listeners.Select(listener => listener.Endpoint.Port)];
+        foreach (HostEndpoint at in Http)
+            Require(used.Add(at.Port), $"-http: another flag or cluster uses port {at.Port}", "Choose another port");
+        if (Tls is not null && Http.Count == 0 && Kafka.Count == 0)
             throw TlsFiles.Unused("-http or -kafka");
-        HashSet<int> used = [.. listeners.Select(listener => listener.Endpoint.Port), Http?.Port ?? 0];
         foreach ((_, _, HostEndpoint at, HostEndpoint advertised) in Kafka)
         {
             Require(used.Add(at.Port), $"-kafka: another flag uses port {at.Port}", "Choose a different port");

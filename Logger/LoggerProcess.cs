@@ -1,6 +1,5 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
-using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Hosts;
 using Chorus.Logger.Recording;
@@ -18,31 +17,29 @@ internal static class LoggerProcess
         Background.EnterProcess(options.Nice);
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         string name = options.Host.Clusters.Count == 1 ? options.Host.Clusters[0].Id : "logger";
-        Keyring.UsualName = options.Host.Clusters[0].Id;
         using var daemon = new Daemon(
             name, options.Host.Clusters[0].Folder, options.Verbose, options.Quiet, options.LogForm);
         return daemon.Run(options.Settings, () =>
         {
+            using var keyrings = new LoggerKeyrings(options, daemon.Loggers);
             LoggerHostOptions host = options.Host with
             {
-                Keys = options.Host.Keys ?? Keyring.OfProcess(),
+                Clusters = [.. options.Host.Clusters.Select(one => one with { Keys = keyrings.Of(one.Id).Keys })],
                 RemoteCopy = options.Bucket?.Open(daemon.Loggers.CreateLogger("bucket"), stop),
             };
             using var scribe = new Scribe(
                 options.Format == LoggerFormat.Text, daemon.Loggers.CreateLogger("scribe"), options.Host.KeepBytes);
             var view = new LoggerView();
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
-            using var tokens = TrustedTokens.Open(options.RequiresTokens, options.Insecure, daemon.Loggers);
-            daemon.ReloadAtHangUp(host.Keys, tls, tokens);
+            daemon.ReloadAtHangUp(tls, keyrings.All);
             using IDisposable? web = LoggerWeb.Start(
-                name, options.Http, tls, tokens, view, daemon.Loggers, stop, GuardOf(options), options.HttpOrigins);
-            using var kafka = LoggerKafka.Start(options.Kafka, tls, tokens, view, daemon.Loggers);
+                name, view, [.. WebPortsOf(options, name, view, keyrings)], tls, options.HttpOrigins, daemon.Loggers,
+                stop);
+            using var kafka = LoggerKafka.Start(options.Kafka, tls, id => keyrings.Of(id).Tokens, view, daemon.Loggers);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
-            AdvertisedPort[] ports = ProcessHealth.PortsOf(
-                options.Tls, [("-http", options.Http), .. options.Kafka.Select(port => ("-kafka", port.Advertised))]);
-            host = host with { DescribeProcess = () => ProcessHealth.Describe(tls, ports) };
+            host = host with { DescribeProcess = id => ProcessHealth.Describe(tls, PortsServing(id, options)) };
             return new LoggerHost(host, daemon.Loggers)
             {
                 Opened = scribe.Add,
@@ -53,10 +50,32 @@ internal static class LoggerProcess
         });
     }
 
-    private static DataGuard? GuardOf(LoggerOptions options) => options.Http is { } endpoint
-        ? new DataGuard(endpoint, options.RequiresTokens || options.Tls?.ClientCa is not null, options.Insecure)
+    private static IEnumerable<LoggerWebPort> WebPortsOf(
+        LoggerOptions options, string name, LoggerView view, LoggerKeyrings keyrings)
+    {
+        bool isShared = options.Http.Count == 1;
+        bool authenticates = options.RequiresTokens || options.Tls?.ClientCa is not null;
+        foreach ((HostEndpoint at, LoggerCluster cluster) in options.Http.Zip(options.Host.Clusters))
         {
-            AdvertisedHost = options.Host.AdvertisedHost,
+            ServerAccess access = keyrings.Of(cluster.Id);
+            var guard = new DataGuard(at, authenticates, options.Insecure)
+            {
+                AdvertisedHost = options.Host.AdvertisedHost,
+            };
+            yield return new(isShared ? name : cluster.Id, at, isShared ? view : view.Of(cluster.Id), guard)
+            {
+                Keys = access.Keys,
+                Tokens = access.Tokens,
+            };
         }
-        : null;
+    }
+
+    private static AdvertisedPort[] PortsServing(string id, LoggerOptions options)
+    {
+        IEnumerable<HostEndpoint> http =
+            options.Http.Where((_, i) => options.Http.Count == 1 || options.Host.Clusters[i].Id == id);
+        IEnumerable<ArchivePort> kafka = options.Kafka.Where(port => port.IsSharded || port.Record == id);
+        return ProcessHealth.PortsOf(
+            options.Tls, [.. http.Select(at => ("-http", at)), .. kafka.Select(port => ("-kafka", port.Advertised))]);
+    }
 }

@@ -16,6 +16,9 @@ internal static class LoggerProgram
             "Logger: records what clusters commit, and inspects the logs of loggers and replicas.").WithExamples(
             new("Logger -id log0 -raft :12003 -join :13000", "observe a cluster"),
             new("Logger -id log0,log1 -raft :12003,:12004 -join :13000,:13001", "observe two clusters"),
+            new(
+                "Logger -id log0,log1 -raft :12003,:12004 -join :13000,:13001 -keyring shop,payroll",
+                "the same, with a keyring for each"),
             new("Logger -id log0 -raft :12003 -join :13000 -bucket s3://acme/chorus", "also upload to a bucket"),
             new("Logger verify data/log0", "check that a log is intact"),
             new("Logger stat data/log0", "show its statistics"),

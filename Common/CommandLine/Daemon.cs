@@ -44,10 +44,10 @@ internal sealed class Daemon : IDisposable
         return serve();
     });
 
-    /// <summary>Has SIGHUP reload these; each is null if the server does not use it.</summary>
-    /// <exception cref="KeyringException">The cluster's secret key cannot be read.</exception>
-    public void ReloadAtHangUp(Keyring? keys, ServerTls? tls, TrustedTokens? tokens) =>
-        _credentials = new Credentials(keys, keys?.ReadServerSecret(), tls, tokens);
+    /// <summary>Has SIGHUP reload the certificate, if there is one, and the keys and tokens of each keyring.</summary>
+    /// <exception cref="KeyringException">A cluster's secret key cannot be read.</exception>
+    public void ReloadAtHangUp(ServerTls? tls, IEnumerable<ServerAccess> keyrings) => _credentials = new Credentials(
+        tls, [.. keyrings.Select(access => new LoadedKeyring(access, access.Keys?.ReadServerSecret()))]);
 
     /// <summary>Closes the log; the limit on the length of a stop covers that too.</summary>
     public void Dispose()
@@ -78,9 +78,12 @@ internal sealed class Daemon : IDisposable
         if (_credentials is not { } credentials)
             return;
         credentials.Tls?.ReloadOnRequest();
-        credentials.Tokens?.ReadOnRequest();
-        if (credentials.Keys is { } keys)
-            ReloadKeys(keys, credentials.ServerSecret);
+        foreach ((ServerAccess access, byte[]? serverSecret) in credentials.Keyrings)
+        {
+            access.Tokens?.ReadOnRequest();
+            if (access.Keys is { } keys)
+                ReloadKeys(keys, serverSecret);
+        }
     }
 
     // The trusted keys are read twice a second by the thread that checks them, which logs its own warnings.
@@ -98,5 +101,12 @@ internal sealed class Daemon : IDisposable
         }
     }
 
-    private sealed record Credentials(Keyring? Keys, byte[]? ServerSecret, ServerTls? Tls, TrustedTokens? Tokens);
+    private sealed record Credentials(ServerTls? Tls, LoadedKeyring[] Keyrings);
+
+    private sealed record LoadedKeyring(ServerAccess Access, byte[]? ServerSecret);
 }
+
+/// <summary>What a server has read from one keyring.</summary>
+/// <param name="Keys">Null without <c>-keyring</c>.</param>
+/// <param name="Tokens">Null without <c>-auth</c>.</param>
+internal sealed record ServerAccess(Keyring? Keys, TrustedTokens? Tokens);

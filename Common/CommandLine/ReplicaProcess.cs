@@ -33,8 +33,8 @@ public static class ReplicaProcess
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
-            using var tokens = TrustedTokens.Open(options.RequiresTokens, host.Insecure, daemon.Loggers);
-            daemon.ReloadAtHangUp(host.Keys, tls, tokens);
+            using var tokens = TrustedTokens.Open(host.Keys, options.RequiresTokens, host.Insecure, daemon.Loggers);
+            daemon.ReloadAtHangUp(tls, [new ServerAccess(host.Keys, tokens)]);
             TopicReads? topicReads = null;
             var surroundings = new ReplicaSurroundings
             {

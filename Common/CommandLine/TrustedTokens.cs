@@ -52,9 +52,9 @@ internal sealed partial class TrustedTokens : IDisposable
             "-auth needs -keyring: it holds the tokens, and without it the ZeroMQ ports stay open",
             "Create a keyring (docs/encryption-and-access.md) and a token: Client access token NAME -role ROLE"));
 
-    /// <summary>The tokens of this process's keyring; null without <c>-auth</c>.</summary>
-    public static TrustedTokens? Open(bool isRequired, bool isInsecure, ILoggerFactory loggers) =>
-        isRequired ? new TrustedTokens(Keyring.ChosenFolder!, isInsecure, loggers.CreateLogger("access")) : null;
+    /// <summary>The tokens of a keyring; null without <c>-auth</c>.</summary>
+    public static TrustedTokens? Open(Keyring? keys, bool isRequired, bool isInsecure, ILoggerFactory loggers) =>
+        isRequired ? new TrustedTokens(keys!.Folder, isInsecure, loggers.CreateLogger("access")) : null;
 
     /// <summary>Whether a caller may send a token on this connection.</summary>
     public bool IsSafe(IPAddress? peer, bool isEncrypted) =>

@@ -1,5 +1,6 @@
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -20,53 +21,78 @@ public static class LoggerWeb
     /// <returns>Ends with the process; null without an endpoint.</returns>
     /// <exception cref="ChorusException">The port is in use, or the host is not one of this machine.</exception>
     public static IDisposable? Start(
-        string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop) =>
-        Start(name, endpoint, null, null, view, loggers, stop);
-
-    /// <summary>The same, with TLS and tokens unless they are null, and with a guard for the messages.</summary>
-    internal static IDisposable? Start(
-        string name, HostEndpoint? endpoint, ServerTls? tls, TrustedTokens? tokens, LoggerView view,
-        ILoggerFactory loggers, CancellationToken stop, DataGuard? guard = null, IReadOnlyList<string>? origins = null)
+        string name, HostEndpoint? endpoint, LoggerView view, ILoggerFactory loggers, CancellationToken stop)
     {
         if (endpoint is not { } at)
             return null;
-        var health = new LoggerHealth(view, new SystemClock(), stop);
-        MetricSet Collect()
-        {
-            var set = new MetricSet();
-            set.Add("chorus_ready", health.Ready().All(check => check.Trouble is null));
-            LoggerMetrics.AddTo(set, view);
-            ProcessMetrics.AddTo(set, view.Records.Count > 0 ? view.Records[0].Folder : ".");
-            Https.AddMetrics(set, tls);
-            return set;
-        }
+        var port = new LoggerWebPort(name, at, view, new DataGuard(at, authenticates: false, isInsecure: false));
+        return Start(name, view, [port], null, [], loggers, stop);
+    }
 
-        // A logger of several clusters shows the first one.
-        var probe = new ClusterProbe(() => MembersOf(view))
+    /// <summary>Starts a server for each port, and one meter for the whole process; null without ports.</summary>
+    internal static IDisposable? Start(
+        string name, LoggerView view, IReadOnlyList<LoggerWebPort> ports, ServerTls? tls, IReadOnlyList<string> origins,
+        ILoggerFactory loggers, CancellationToken stop)
+    {
+        if (ports.Count == 0)
+            return null;
+        var health = new LoggerHealth(view, new SystemClock(), stop);
+        var running = new Running(new ChorusMeter(() => Collect(view, health, tls), [new("id", name)]));
+        try
+        {
+            foreach (LoggerWebPort port in ports)
+                running.Servers.Add(Serve(port, tls, origins, loggers, stop));
+            return running;
+        }
+        catch
+        {
+            running.Dispose();
+            throw;
+        }
+    }
+
+    private static OwnedWebServer Serve(
+        LoggerWebPort port, ServerTls? tls, IReadOnlyList<string> origins, ILoggerFactory loggers,
+        CancellationToken stop)
+    {
+        LoggerView view = port.View;
+        var health = new LoggerHealth(view, new SystemClock(), stop);
+
+        // A port that serves several clusters shows the first one.
+        var probe = new ClusterProbe(() => MembersOf(view), port.Keys)
         {
             ClusterId = () => view.Records.Count > 0 ? view.Records[0].Describe()?.ClusterId : null,
         };
         var watch = new ClusterWatch(
-            name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"))
+            port.Name, async () => await probe.AskAsync().ConfigureAwait(false), loggers.CreateLogger("web"))
         {
             Store = () => probe.Store,
         };
-        var meter = new ChorusMeter(Collect, [new("id", name)]);
         var pages = new ArchivePages(view);
-        DataGuard data = guard ?? new(at, tokens is not null, false);
+        DataGuard data = port.Guard;
         return OwnedWebServer.Start(
-            at, tls, tokens, origins ?? [], loggers,
+            port.Endpoint, tls, port.Tokens, origins, loggers,
             [
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead(
                     "/status", context => Json.AnswerAsync(context, Status(view, TokenGate.CallerOf(context)))),
-                routes => MetricRoutes.Map(routes, _ => Collect()),
+                routes => MetricRoutes.Map(routes, _ => Collect(view, health, tls)),
                 routes => PageRoutes.Map(routes, watch, stop),
                 routes => TopicReadRoute.Map(routes, pages, data, stop),
-                routes => ArchiveRoutes.Map(routes, pages, data),
+                routes => ArchiveRoutes.Map(routes, view, pages, data),
                 routes => AccessRoute.Map(routes, data, AccessRoute.Archive, () => false),
             ],
-            watch, probe, meter, pages);
+            watch, probe, pages);
+    }
+
+    private static MetricSet Collect(LoggerView view, LoggerHealth health, ServerTls? tls)
+    {
+        var set = new MetricSet();
+        set.Add("chorus_ready", health.Ready().All(check => check.Trouble is null));
+        LoggerMetrics.AddTo(set, view);
+        ProcessMetrics.AddTo(set, view.Records.Count > 0 ? view.Records[0].Folder : ".");
+        Https.AddMetrics(set, tls);
+        return set;
     }
 
     private static string[] MembersOf(LoggerView view) => view.Records.Count == 0 ? [] :
@@ -80,4 +106,31 @@ public static class LoggerWeb
         ["loggers"] = StatusJson.Of(
             [.. view.Statuses.Select(one => one with { Description = VisibleTopics.For(one.Description, caller) })]),
     };
+
+    private sealed class Running(ChorusMeter meter) : IDisposable
+    {
+        public List<OwnedWebServer> Servers { get; } = [];
+
+        // All at once, because each server waits for seconds if one of its clients does not read.
+        public void Dispose()
+        {
+            Task.WaitAll(Servers.Select(server => Task.Factory.StartNew(
+                server.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default)));
+            meter.Dispose();
+        }
+    }
+}
+
+/// <summary>One HTTP port of a Logger.</summary>
+/// <param name="Name">What its console calls the Logger.</param>
+/// <param name="Endpoint">Where it listens.</param>
+/// <param name="View">The recordings that it serves.</param>
+/// <param name="Guard">Guards their messages.</param>
+internal sealed record LoggerWebPort(string Name, HostEndpoint Endpoint, LoggerView View, DataGuard Guard)
+{
+    /// <summary>The keys with which its console asks the cluster; null: those of the process.</summary>
+    public Keyring? Keys { get; init; }
+
+    /// <summary>The tokens that it accepts; null: it requires none.</summary>
+    public TrustedTokens? Tokens { get; init; }
 }

@@ -20,7 +20,8 @@ public sealed class ClusterProbe : IAsyncDisposable
     private ChorusClient? _client;
     private StoreProbe? _store;
     private ByteString? _cluster;
-    private readonly ZmqContext _context = new();
+    private readonly Keyring? _keys;
+    private readonly ZmqContext _context;
     private readonly CancellationTokenSource _stop = new();
     private readonly Pump _pump;
     private readonly Lock _pumpLock = new();
@@ -28,8 +29,16 @@ public sealed class ClusterProbe : IAsyncDisposable
     /// <summary>Connects to nobody yet.</summary>
     /// <param name="servers">Client addresses of some members, as far as they are known; asked each time.</param>
     public ClusterProbe(Func<IReadOnlyList<string>> servers)
+        : this(servers, null)
+    {
+    }
+
+    /// <summary>The same with the keys of that cluster; null: those of the process.</summary>
+    internal ClusterProbe(Func<IReadOnlyList<string>> servers, Keyring? keys)
     {
         _servers = servers;
+        _keys = keys;
+        _context = keys is null ? new ZmqContext() : new ZmqContext(keys);
         _pump = new Pump(_context, new SystemClock(), _stop.Token);
     }
 
@@ -45,6 +54,7 @@ public sealed class ClusterProbe : IAsyncDisposable
         ChorusClient client = _client ??= new ChorusClient(new ChorusClientOptions
         {
             Servers = servers,
+            Keys = _keys,
             Timeout = Timeout,
             WaitsForSlowLinks = true,
             UseSession = false,

@@ -15,10 +15,11 @@ internal sealed class LoggerKafka : IDisposable
     {
     }
 
-    /// <summary>Starts to listen.</summary>
+    /// <summary>Starts to listen. Each port accepts the tokens of the recording that it serves.</summary>
     /// <exception cref="ChorusException">A port is in use, or a host is not one of this machine.</exception>
     public static LoggerKafka Start(
-        IEnumerable<ArchivePort> ports, ServerTls? tls, TrustedTokens? tokens, LoggerView view, ILoggerFactory loggers)
+        IEnumerable<ArchivePort> ports, ServerTls? tls, Func<string, TrustedTokens?>? tokensOf, LoggerView view,
+        ILoggerFactory loggers)
     {
         var kafka = new LoggerKafka();
         try
@@ -26,6 +27,7 @@ internal sealed class LoggerKafka : IDisposable
             foreach (ArchivePort options in ports)
             {
                 var pages = new ArchivePages(view, options.IsSharded ? null : options.Record);
+                TrustedTokens? tokens = tokensOf?.Invoke(options.Record);
                 var port = new KafkaPort(
                     new ArchiveBroker(view, options.Record, pages, new(options.Advertised)), tokens, loggers);
                 kafka._open.AddRange(port, pages);

@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Hosting;
@@ -27,6 +28,9 @@ public sealed record LoggerCluster
 
     /// <summary>Name of the member to follow rather than any other while it can be followed; empty: none.</summary>
     public string Upstream { get; init; } = "";
+
+    /// <summary>The keys of this cluster; null: <see cref="LoggerHostOptions.Keys"/>.</summary>
+    internal Keyring? Keys { get; init; }
 
     /// <summary>Whether <see cref="TransferEndpoint"/> was not given, and follows from <c>-raft</c>.</summary>
     internal bool IsTransferDerived { get; init; }

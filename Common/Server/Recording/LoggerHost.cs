@@ -40,17 +40,18 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
     /// </returns>
     public int Run(CancellationToken stop)
     {
-        using var context = new ZmqContext(options.Keys ?? Keyring.OfProcess(options.Clusters[0].Id));
-        context.Logger = loggers.CreateLogger("keys");
+        using var contexts = new LoggerContexts(options, loggers);
         using var wakeup = new Wakeup();
         using CancellationTokenRegistration registration = stop.Register(wakeup.Signal);
         var poller = new Poller();
         poller.Add(wakeup);
         var sockets = new Dictionary<object, RecordedCluster>();
         List<RecordedCluster> clusters = [.. options.Clusters.Select(Make)];
+        View?.HasSeveralStores = !options.FollowsShards && clusters.Count > 1;
         View?.Show([.. clusters]);
         RecordedGroups? groups = options.FollowsShards
-            ? new RecordedGroups(clusters, Make, cluster => Open([cluster]), View, context.Keys, loggers, stop)
+            ? new RecordedGroups(
+                clusters, Make, cluster => Open([cluster]), View, contexts.Of(options.Clusters[0]).Keys, loggers, stop)
             : null;
         try
         {
@@ -74,7 +75,7 @@ public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers
         }
 
         RecordedCluster Make(LoggerCluster cluster) =>
-            new(cluster, options, context, poller, sockets, _clock, loggers, wakeup.Signal);
+            new(cluster, options, contexts.Of(cluster), poller, sockets, _clock, loggers, wakeup.Signal);
     }
 
     private List<TransferService> Open(List<RecordedCluster> clusters)

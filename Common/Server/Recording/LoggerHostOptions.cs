@@ -49,8 +49,8 @@ public sealed record LoggerHostOptions
     /// <summary>Makes what copies each cluster to a bucket; null: nothing is copied.</summary>
     internal Func<RemoteCopySource, IRemoteCopy>? RemoteCopy { get; init; }
 
-    /// <summary>Says what only the program knows about the Logger's health. Any thread.</summary>
-    internal Func<Health.ProcessFacts>? DescribeProcess { get; init; }
+    /// <summary>Says what only the program knows about the health of the recording with a name. Any thread.</summary>
+    internal Func<string, Health.ProcessFacts>? DescribeProcess { get; init; }
 
     /// <summary>
     /// Settings of each record. A payload as long as a frame may be must fit: what the cluster has committed cannot be

@@ -312,7 +312,7 @@ internal sealed class RecordedCluster : IDisposable
         if (description.Following is not { } following || _following.Newest is not { } report)
             return;
         following.Version = ProgramVersion.Text;
-        ProcessFacts process = _host.DescribeProcess?.Invoke() ?? new();
+        ProcessFacts process = _host.DescribeProcess?.Invoke(_options.Id) ?? new();
         following.Details = new ServerDetails { Ports = { process.Ports } }.ToByteString();
         following.Findings = LoggerFindings.Encode(
             description, report, process, _topics?.Disks.Oldest, _shortage is { HasDeleted: true });

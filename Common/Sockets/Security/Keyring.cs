@@ -51,6 +51,9 @@ public sealed class Keyring
     public static string? ChosenFolder => _chosen.Folder
         ?? (Environment.GetEnvironmentVariable(FolderVariable) is { Length: > 0 } folder ? folder : null);
 
+    /// <summary>The own key that this process was told to use; null or empty: none was named.</summary>
+    internal static string? ChosenName => _chosen.Name ?? Environment.GetEnvironmentVariable(NameVariable);
+
     /// <summary>Has everything that this process connects and listens with use keys, from now on.</summary>
     /// <param name="folder">Where they are; null: as the environment says.</param>
     /// <param name="name">The own key; null: as the environment says.</param>
@@ -71,8 +74,7 @@ public sealed class Keyring
     {
         if (ChosenFolder is not { } folder)
             return null;
-        string? name = _chosen.Name ?? Environment.GetEnvironmentVariable(NameVariable);
-        return Open(folder, name is { Length: > 0 } ? name : nameIfNoneChosen ?? UsualName);
+        return Open(folder, ChosenName is { Length: > 0 } name ? name : nameIfNoneChosen ?? UsualName);
     }
 
     /// <summary>Reads a folder.</summary>

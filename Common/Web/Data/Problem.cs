@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Reading;
 using Microsoft.AspNetCore.Http;
 
@@ -33,6 +34,9 @@ internal sealed record Problem(int Status, string Code, string Title, string Det
     {
         ProblemException refused => refused.Problem,
         TopicGoneException gone => TopicProblems.Gone(gone.Topic).Problem,
+        AmbiguousTopicException => new(
+            StatusCodes.Status409Conflict, "ambiguous_topic", "Several clusters have this topic", error.Message,
+            "Start the Logger with an address for each cluster, as in -http :18003,:18004, and read from one of them"),
         KeyFilterException invalid => BadRequest(invalid.Cause, invalid.Cure),
         JsonFieldException => BadRequest(error.Message, "/openapi.json describes the body"),
         ClientException failed => Of(failed.Result),

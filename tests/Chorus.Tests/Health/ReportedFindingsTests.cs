@@ -86,7 +86,7 @@ public sealed partial class ReportedFindingsTests
         using var logger = new RunningLogger(new LoggerHostOptions
         {
             Clusters = [RunningLogger.Cluster("log0", Path.Combine(folder.Path, "log0"), replica.Join)],
-            DescribeProcess = () => facts,
+            DescribeProcess = _ => facts,
         });
 
         await replica.UntilAsync(

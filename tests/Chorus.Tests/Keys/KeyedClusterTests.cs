@@ -99,7 +99,7 @@ public sealed class KeyedClusterTests : IDisposable
         Assert.Contains("does not trust the CURVE key of client", refused.Message, StringComparison.Ordinal);
     }
 
-    private static SocketEventKind Greet(ZmqContext context, HostEndpoint port, bool isFeed = false)
+    internal static SocketEventKind Greet(ZmqContext context, HostEndpoint port, bool isFeed = false)
     {
         using ZmqSocket socket = isFeed ? new SubscriberSocket(context) : (ZmqSocket)new DealerSocket(context);
         using var monitor = new SocketMonitor(socket);

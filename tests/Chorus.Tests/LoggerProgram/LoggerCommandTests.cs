@@ -71,6 +71,8 @@ public sealed class LoggerCommandTests
     [InlineData("-id is missing: -id NAME,...", "-raft", ":1")]
     [InlineData("-raft has 2 values, -id has 1 value. Give each cluster one value", "-id", "a", "-raft", ":1,:2")]
     [InlineData("-join has 1 value, -id has 2 values", "-id", "a,b", "-raft", ":1,:2", "-join", ":3")]
+    [InlineData("-http has 2 values, -id has 1 value", "-id", "a", "-raft", ":1", "-http", ":2,:3")]
+    [InlineData("-http: another flag or cluster uses port 3", "-id", "a,b", "-raft", ":1,:2", "-http", ":3,:3")]
     [InlineData("-logfolder has 3 values", "-id", "a,b", "-raft", ":1,:2", "-logfolder", "x,y,z")]
     [InlineData("-id: 'a' is given for 2 clusters", "-id", "a,a", "-raft", ":1,:2")]
     [InlineData("is given for 2 clusters", "-id", "a,b", "-raft", ":1,:2", "-logfolder", "x,./x")]

@@ -169,6 +169,7 @@ public sealed partial class MetricTests
         var compacted = new TopicUsage { UncompactedBytes = 1 };
         var topics = new TopicSummary { Largest = { compacted }, Lags = { queue }, TimerTopics = { new TimerUsage() } };
         status.Topics = topics.ToByteString();
+        status.AddDetails(new ServerDetails { ObserverFindings = { ["Observer"] = 1 } });
         foreach (Member.Types.Kind kind in (Member.Types.Kind[])[Member.Types.Kind.Voter, Member.Types.Kind.Observer])
         {
             status.Members.Add(new MemberStatus

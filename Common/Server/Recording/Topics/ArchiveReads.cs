@@ -31,6 +31,16 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Whether it does not know yet which old messages it has.</summary>
     public bool AwaitsListing => old is { IsListed: false };
 
+    /// <summary>Whether it has read its own folder, although it may not have listed its bucket.</summary>
+    public bool IsOpen => archive.IsLoaded;
+
+    /// <summary>Whether it knows a topic with this name, even one that it cannot describe yet.</summary>
+    public bool Has(string name)
+    {
+        lock (archive.Lock)
+            return FindTopic(name, 0) is not null;
+    }
+
     /// <summary>Describes all topics, also deleted ones, as far as they are here.</summary>
     public TopicInfo[] List()
     {

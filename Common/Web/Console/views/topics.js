@@ -36,6 +36,7 @@ function columnsOf(isStore) {
   const nameOf = (topic) => [
     rowLink(addressOf(["topics", topic.topic]), topic.topic),
     topic.compact && [" ", badge("compacted")],
+    topic.ambiguous && [" ", badge("in several clusters")],
     topic.timers > 0 && [" ", badge(count(topic.timers, "timer"))],
   ];
   const number = (title, name, format, kind = "number") => ({

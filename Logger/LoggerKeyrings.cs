@@ -1,0 +1,59 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Logger;
+
+/// <summary>The keys and tokens of each recording.</summary>
+/// <remarks>
+/// With a list, no keyring becomes that of the process. Code that forgets to ask here then fails, because the list
+/// names no folder, and cannot open one cluster with the keys of another.
+/// </remarks>
+internal sealed partial class LoggerKeyrings : IDisposable
+{
+    private readonly List<string> _ids;
+
+    /// <summary>Reads all keyrings.</summary>
+    /// <exception cref="KeyringException">One cannot be read.</exception>
+    public LoggerKeyrings(LoggerOptions options, ILoggerFactory loggers)
+    {
+        _ids = [.. options.Host.Clusters.Select(cluster => cluster.Id)];
+        Keyring[] keyrings = [.. options.Keyrings.Select(choice => Keyring.Open(choice.Folder, choice.KeyName))];
+        foreach (string folder in MergedFolders(options))
+            LogMerged(loggers.CreateLogger("keys"), folder);
+        All =
+        [
+            .. keyrings.DefaultIfEmpty().Select(keys =>
+                new ServerAccess(keys, TrustedTokens.Open(keys, options.RequiresTokens, options.Insecure, loggers))),
+        ];
+    }
+
+    /// <summary>One for all recordings, or one for each.</summary>
+    public IReadOnlyList<ServerAccess> All { get; }
+
+    /// <summary>The keyrings that several recordings share, although their clusters have different keys.</summary>
+    public static IEnumerable<string> MergedFolders(LoggerOptions options)
+    {
+        bool isOneForAll = options.Keyrings.Count < options.Host.Clusters.Count;
+        return options.Keyrings.CountBy(choice => Path.TrimEndingDirectorySeparator(Path.GetFullPath(choice.Folder)))
+            .Where(uses => isOneForAll || uses.Value > 1).Select(uses => uses.Key).Where(HasOtherServerKey);
+    }
+
+    /// <summary>The keys and tokens for a name in <c>-id</c>.</summary>
+    public ServerAccess Of(string id) => All[All.Count == 1 ? 0 : _ids.IndexOf(id)];
+
+    public void Dispose()
+    {
+        foreach (ServerAccess access in All)
+            access.Tokens?.Dispose();
+    }
+
+    // server.old.key is there during every rotation.
+    private static bool HasOtherServerKey(string folder) => Directory.EnumerateFiles(folder, "server*.key")
+        .Any(file => Path.GetFileName(file) is not ("server.key" or "server.old.key"));
+
+    [LoggerMessage(4244, LogLevel.Warning,
+        "{Folder} has the server keys of several clusters, and every reader that it trusts can read all of them from "
+            + "this Logger. Give each cluster its own keyring, as in -keyring shop,payroll")]
+    private static partial void LogMerged(ILogger logger, string folder);
+}
