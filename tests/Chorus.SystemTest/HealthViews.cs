@@ -36,7 +36,7 @@ internal sealed class HealthViews(Run run, Programs programs, Cluster cluster)
                 await run.PauseAsync(2_000);
             }
         }));
-        Output doctor = await programs.TryAsync("Client", "doctor", "-o", "json", "-servers", cluster.Servers);
+        Output doctor = await programs.TryAsync("Client", ["doctor", "-o", "json", .. cluster.ClientFlags]);
         Run.Expect(doctor.ExitCode == 4, $"doctor finds nothing, but writes fail: {doctor.Text}{doctor.Errors}");
         foreach (string view in exempt)
             await run.UntilAsync($"{view} of {node.Name} passes", () => _isGreen[view](node));
@@ -53,11 +53,11 @@ internal sealed class HealthViews(Run run, Programs programs, Cluster cluster)
     private async Task<string> ExplainAsync()
     {
         await run.PauseAsync(1_000);
-        return (await programs.TryAsync("Client", "status", "-servers", cluster.Servers)).Text;
+        return (await programs.TryAsync("Client", ["status", .. cluster.ClientFlags])).Text;
     }
 
     private static async Task<bool> PassesAsync(Programs programs, Cluster cluster, params string[] command) =>
-        (await programs.TryAsync("Client", [.. command, "-servers", cluster.Servers])).ExitCode == 0;
+        (await programs.TryAsync("Client", [.. command, .. cluster.ClientFlags])).ExitCode == 0;
 
     // The first event tells the past, which may be some seconds old.
     private static async Task<string?> HeadlineAsync(Node node)

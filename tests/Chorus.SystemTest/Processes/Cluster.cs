@@ -1,4 +1,5 @@
 using Chorus.Common.Client;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.SystemTest;
@@ -15,6 +16,8 @@ internal sealed class Cluster : IDisposable
         Run run, Programs programs, string name, string program, int replicas = 3, params string[] flags)
     {
         (_run, _programs, Name) = (run, programs, name);
+        KeyFolder = programs.KeyFolderOf(name);
+        flags = [.. flags, .. KeyFlags];
         int count = run.Soak is { ChangesMembers: true } ? 2 * replicas : replicas;
         Node[] all = [.. Enumerable.Range(0, count).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
         (Nodes, _spares, Servers) = (all[..replicas], new(all[replicas..]), string.Join(',', all.Select(n => n.Port)));
@@ -32,10 +35,19 @@ internal sealed class Cluster : IDisposable
     /// <summary>The Kafka ports of the members.</summary>
     public string KafkaPorts => string.Join(',', Nodes.Select(node => node.Kafka));
 
-    public ChorusClientOptions Options => new() { Servers = [Servers], Keys = _programs.Keys };
+    /// <summary>Its keyring; null without encryption.</summary>
+    public string? KeyFolder { get; }
+
+    /// <summary>The flags with which a program reaches it.</summary>
+    public string[] ClientFlags => ["-servers", Servers, .. KeyFlags];
+
+    public ChorusClientOptions Options =>
+        new() { Servers = [Servers], Keys = KeyFolder is null ? null : Keyring.Open(KeyFolder, Keyring.ClientName) };
 
     /// <summary>The same with a writer's CURVE key that is limited to the keys of the model.</summary>
     public ChorusClientOptions LimitedOptions => Options with { Keys = _programs.KeysOf("limited") };
+
+    private string[] KeyFlags => KeyFolder is null ? [] : ["-keyring", KeyFolder];
 
     public async Task StartAsync()
     {
@@ -47,7 +59,7 @@ internal sealed class Cluster : IDisposable
     }
 
     public Task<Output> ClientAsync(params string[] arguments) =>
-        _programs.RepeatAsync("Client", [.. arguments, "-servers", Servers]);
+        _programs.RepeatAsync("Client", [.. arguments, .. ClientFlags]);
 
     /// <summary>Null if the node is down or does not answer.</summary>
     public async Task<Status?> StatusAsync(Node node) =>
@@ -156,7 +168,7 @@ internal sealed class Cluster : IDisposable
     public async Task RestoreAsync(params string[] source)
     {
         await Task.WhenAll(Nodes.Select(node => node.WipeAsync()));
-        await _programs.RunAsync("Client", ["restore", .. source, .. Nodes[0].Identity]);
+        await _programs.RunAsync("Client", ["restore", .. source, .. Nodes[0].Identity, .. KeyFlags]);
         await StartAsync();
     }
 

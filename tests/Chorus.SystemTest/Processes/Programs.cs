@@ -32,6 +32,10 @@ internal sealed class Programs(Run run) : IDisposable
 
     public Keyring? KeysOf(string name) => Directory.Exists(KeyFolder) ? Keyring.Open(KeyFolder, name) : null;
 
+    /// <summary>The keyring of a cluster: its own if scripts/system-test has made one. Null without keys.</summary>
+    public string? KeyFolderOf(string cluster) =>
+        new[] { Path.Combine(run.Folder, $"{cluster}-keys"), KeyFolder }.FirstOrDefault(Directory.Exists);
+
     public string PathOf(string program) => Path.Combine(run.Root, "bin", program);
 
     public string NewAddress() => NewAddresses(1);
