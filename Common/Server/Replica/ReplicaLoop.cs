@@ -50,7 +50,7 @@ internal sealed class ReplicaLoop
     private readonly AddressUpdater _addresses;
     private readonly DueCommands _due;
     private readonly MemoryQuota? _quota;
-    private readonly FullDiskPolicy? _disks;
+    private readonly FullDiskPolicy _disks;
     private readonly WriteRequests _writes;
     private readonly ClientRequestHandler _requests;
     private readonly CatchUp? _catchUp;
@@ -178,7 +178,7 @@ internal sealed class ReplicaLoop
         return worked;
     }
 
-    private (MemoryQuota?, FullDiskPolicy?) LimitWrites()
+    private (MemoryQuota?, FullDiskPolicy) LimitWrites()
     {
         (Proposals proposals, VoterResources voters) = (_context.Proposals, _context.Survey.Resources!);
         MemoryQuota? quota = _context.Machine.Find<IStateSize>() is { } size
@@ -186,12 +186,9 @@ internal sealed class ReplicaLoop
             : null;
         // The quota comes last, because it counts what it admits.
         proposals.Checks = [.. _extension.AdmissionChecks(room: proposals), .. quota is null ? [] : new[] { quota }];
-        if (_options.HasFullDiskPolicy)
-        {
-            proposals.Disks = new FullDiskPolicy(
-                _options, _node, _log, voters, Snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
-                _counters, _logger);
-        }
+        proposals.Disks = new FullDiskPolicy(
+            _options, _node, _log, voters, Snapshots?.Pressure, _leadershipTransfers, proposals, _responder, _time,
+            _counters, _logger);
         return (quota, proposals.Disks);
     }
 
@@ -230,7 +227,7 @@ internal sealed class ReplicaLoop
         // Timers publish messages, which a jump would age like those of clients.
         if (_node.Role != Role.Leader || !_time.HoldsWrites)
             _extension.Propose();
-        _disks?.Work(_responder.NowMicros);
+        _disks.Work(_responder.NowMicros);
         _requests.Operate();
         _operators.Work();
         return worked;
@@ -386,7 +383,7 @@ internal sealed class ReplicaLoop
             {
                 // Taken for a lost message: the leader sends it again, by when there may be room.
                 _counters.PeerFramesWithoutRoom++;
-                _disks?.NoteDropped();
+                _disks.NoteDropped();
                 continue;
             }
             ApplyEffects(default);

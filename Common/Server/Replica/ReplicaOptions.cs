@@ -153,9 +153,6 @@ public sealed record ReplicaOptions
     /// <summary>What Kafka's open transactions may hold while this node leads; null: half of the free quota.</summary>
     internal long? TransactionMemoryBytes { get; init; }
 
-    /// <summary>Whether <see cref="FullDiskPolicy"/> is in force; old seeds of the simulator run without it.</summary>
-    internal bool HasFullDiskPolicy { get; init; } = true;
-
     /// <summary>After this long with only heartbeats, the loop sleeps from one to the next; null: never.</summary>
     internal long? IdleAfterMicros { get; init; }
 

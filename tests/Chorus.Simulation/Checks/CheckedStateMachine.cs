@@ -16,8 +16,8 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     private ulong _last = inner.RestoredIndex.Value;
     private long _lastTimeMicros;
 
-    /// <summary>Checks the size of the state; null: the state is not measured.</summary>
-    public QuotaWatch? Quota { get; init; }
+    /// <summary>Checks the size of the state.</summary>
+    public required QuotaWatch Quota { get; init; }
 
     /// <summary>Null except in sharded runs, so that the others have no gate.</summary>
     public ShardMachine? Shards { get; init; }
@@ -27,7 +27,7 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
 
     public T? FindPart<T>()
         where T : class => Shards as T ?? Topics as T ?? (Topics is null ? null : inner.Find<KafkaGroupMachine>() as T)
-            ?? (Quota is null ? null : inner as T);
+            ?? inner as T;
 
     public ulong Digest => inner.Digest;
 
@@ -45,7 +45,7 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
         Code code = inner.Apply(index, timeMicros, command, _answer);
         response.Write(_answer.WrittenSpan);
         log.End(node, index.Value, code, _answer.WrittenSpan, Digest);
-        Quota?.Applied(node, index, inner);
+        Quota.Applied(node, index, inner);
         return code;
     }
 

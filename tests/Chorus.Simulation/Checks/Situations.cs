@@ -27,6 +27,7 @@ internal enum Situation : byte
     WriteRefusedAtQuota,
     FullLeaderHandedOver,
     LogCutForRoom,
+    SubscriberSkippedCutRecords,
     RestoredCopyRejoined,
     RestartSnapshotRestored,
     SegmentsSkipped,

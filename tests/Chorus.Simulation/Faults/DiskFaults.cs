@@ -30,7 +30,12 @@ internal sealed class DiskFaults(SimulationContext context, SeededRandom random,
             case FaultKind.FailingSync:
                 victim.Storage.FailsNextSync = true;
                 return;
+            // See MessageFaults.DamageAllCopies.
+            case FaultKind.FullDisk
+                when context.Plan.Topics is { KeepsWholeLog: true } && victim.DamagedMessages.Count > 0:
+                return;
             case FaultKind.FullDisk:
+                context.HasFilledDisk = true;
                 long used = victim.Storage.CapacityBytes - victim.Storage.FreeBytes;
                 victim.Storage.ShrinkTo(used + random.Between(0, context.Plan.Log.SegmentSizeBytes * 2));
                 break;

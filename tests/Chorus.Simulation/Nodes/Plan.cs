@@ -79,8 +79,7 @@ internal sealed class Plan
         if (run.Has("segments filled in steps", 0.7))
             Log = Log with { FillStepBytes = 4 << 10 };
         HasNonVoters = run.Kind == RunKind.Cluster && run.Has("non-voters", 0.3);
-        ManagesResources = run.Has("policy for full disks", 0.85);
-        if (ManagesResources && State.KnowsEdits)
+        if (State.KnowsEdits)
             MemoryQuotaBytes = run.Pick("memory quota", [0L, 0, 1_000, 2_000]);
         if (Topics is not null)
         {
@@ -156,12 +155,10 @@ internal sealed class Plan
     public static Plan Of(RunId run)
     {
         SeededRandom random = run.Random("sizes and timeouts");
-        if (run.Kind == RunKind.Slow)
+        if (run.Kind is RunKind.Slow or RunKind.Health)
             return new Plan(random);
         if (run.Kind == RunKind.Scripted)
             return OfScripts(random);
-        if (run.Kind == RunKind.Health)
-            return new Plan(random) { ManagesResources = true };
         if (run.Kind == RunKind.Timers)
             return OfTimers(random);
         Plan plan = run.Kind is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
@@ -170,7 +167,7 @@ internal sealed class Plan
         if (plan.State.KnowsEdits)
             plan.RestartBytes = run.Pick("restart snapshots", [0L, 0, 1, 1, 3_000]);
         if (run.Kind == RunKind.Transactions && run.Has("memory quota", 0.3))
-            (plan.ManagesResources, plan.MemoryQuotaBytes) = (true, 16_000);
+            plan.MemoryQuotaBytes = 16_000;
         return plan;
     }
 
@@ -196,7 +193,6 @@ internal sealed class Plan
             Voters = voters,
             StartsFixed = voters > 1,
             Following = new FollowingPlan(loggers: 0),
-            ManagesResources = true,
             MemoryQuotaBytes = random.Pick([0L, 0, 7_000]),
             RestartBytes = random.Pick([0L, 3_000]),
         };
@@ -244,9 +240,6 @@ internal sealed class Plan
 
     /// <summary>How wrong a wall clock may be at the start.</summary>
     public long SkewMicrosMax { get; } = 3_600_000_000;
-
-    /// <summary>Whether replicas measure their state and act on full disks.</summary>
-    public bool ManagesResources { get; private set; }
 
     /// <summary>The memory quota of every replica; 0: none.</summary>
     public long MemoryQuotaBytes { get; private set; }
@@ -345,8 +338,7 @@ internal sealed class SnapshotPlan
 {
     /// <param name="random">Chance.</param>
     /// <param name="isFollowed">
-    /// Whether somebody follows the log from its beginning: then it is not cut, for what is gone nobody could bring
-    /// him.
+    /// Whether an observer follows the log from its beginning. The log is then cut only when a disk runs short.
     /// </param>
     /// <param name="everyBytesMin">Fewest bytes of log between two snapshots.</param>
     /// <param name="cutsEarly">Whether snapshots are frequent, and no more log is kept than is needed.</param>

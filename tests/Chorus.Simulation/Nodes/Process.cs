@@ -329,7 +329,7 @@ internal sealed class Process : IMachineProcess
         {
             Shards = plan.IsSharded ? state.Find<ShardMachine>() : null,
             Topics = _topics is null ? null : state.Find<TopicMachine>(),
-            Quota = plan.ManagesResources ? new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys) : null,
+            Quota = new QuotaWatch(plan.MemoryQuotaBytes, plan.Workload.Keys),
         };
         _context.Invariants.Restored += StateRestoring.Run(StateMachine, store, log) ? 1 : 0;
         _context.Invariants.Situations.NoteIf(
@@ -386,15 +386,8 @@ internal sealed class Process : IMachineProcess
         KnownSources = _node.KnownPeers,
         Reads = plan.Reads,
         Sessions = plan.Sessions,
-        // Observers must get the whole log, so it is not cut for them.
-        Snapshots = plan.Snapshots.Options with
-        {
-            RestartBytes = plan.RestartBytes,
-            YieldsToFullDisk = plan.ManagesResources && plan.Following.Loggers + plan.Following.Subscribers == 0
-                && plan.Topics is not { KeepsWholeLog: true },
-        },
+        Snapshots = plan.Snapshots.Options with { RestartBytes = plan.RestartBytes },
         MemoryQuotaBytes = plan.MemoryQuotaBytes,
-        HasFullDiskPolicy = plan.ManagesResources,
         SnapshotFetchBytesPerSecond = plan.Snapshots.FetchBytesPerSecond,
         Seed = _random.NextBits(),
     };

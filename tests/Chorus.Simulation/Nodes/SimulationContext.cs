@@ -70,6 +70,9 @@ internal sealed class SimulationContext
 
     public Plan Plan { get; }
 
+    /// <summary>Whether a fault has filled the disk of a log, so that this log may have been cut for space.</summary>
+    public bool HasFilledDisk { get; set; }
+
     /// <summary>The model of the topics; null except in runs of a single cluster with topics.</summary>
     public TopicLedger? Topics { get; }
 

@@ -1,4 +1,5 @@
 using Chorus.Common.Feed;
+using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.World;
@@ -65,7 +66,7 @@ internal sealed class SubscriberProcess : IMachineProcess
         {
             action();
         }
-        catch (Exception error) when (error is not Checks.Violation)
+        catch (Exception error) when (error is not Violation)
         {
             if (!_hasEnded)
                 _machine.Died(error);
@@ -84,6 +85,15 @@ internal sealed class SubscriberProcess : IMachineProcess
     private void Work()
     {
         _follower!.DoWork();
+        // The replicas keep the whole log for this subscriber, unless they lack the space. Any other gap must close.
+        Situations seen = _context.Invariants.Situations;
+        if (_follower.Gap is { } gap && gap.KeptFrom > _follower.Position.Index.Next
+            && seen[Situation.LogCutForRoom] > 0)
+        {
+            seen.Note(Situation.SubscriberSkippedCutRecords);
+            _machine.Store.Skip(gap);
+            _follower.SkipTo(gap.KeptFrom);
+        }
         _context.Trace.Step(_machine.Name, 0, 0, _follower.Position.Index.Value, (byte)_follower.State);
         _loop.WakeAt(_machine.Clock.TrueTimeOf(_follower.NextWorkMicros));
     }

@@ -95,10 +95,12 @@ internal sealed class MessageFaults
     private bool IsWholeVoter(SimulatedNode node) => _context.Invariants.Members.IsTargetVoter(new(node.Name))
         && node.DamagedMessages.All(file => _context.Files!.IsWritten(node.Messages!, file.Key, file.Value));
 
-    // Only the logs have these messages then.
+    // Only the logs have these messages then. A node whose disk is full cuts its log, and may not have noticed the
+    // damage by that time. The two faults together would thus destroy every copy, which no cluster survives. So this
+    // one does not follow a full disk, and no disk is filled on a node that still has to rebuild its files.
     private void DamageAllCopies()
     {
-        if (!_context.Plan.Topics!.KeepsWholeLog || !IsCalm(except: null, votersMin: 1))
+        if (!_context.Plan.Topics!.KeepsWholeLog || _context.HasFilledDisk || !IsCalm(except: null, votersMin: 1))
             return;
         string[] names = SomeFilesOf(_cluster.Leader!);
         foreach (SimulatedNode node in _cluster.Nodes)

@@ -23,7 +23,7 @@ internal sealed class TopicPlan(SeededRandom random)
     /// <summary>Whether the log is cut early, so that the files are the only copy of most messages.</summary>
     public bool CutsLogEarly { get; } = random.Chance(0.7);
 
-    /// <summary>Whether the log is never cut, so that every node can rebuild all its files.</summary>
+    /// <summary>Whether only a lack of space cuts the log. Until then, each node can rebuild its files.</summary>
     public bool KeepsWholeLog => !CutsLogEarly && _openFilesMax == 2;
 
     /// <summary>The port of one process.</summary>

@@ -269,7 +269,7 @@ internal sealed class ClientRequestHandler(
             replica.Applier.Reads.AddStale(target, query);
             return;
         }
-        if (replica.Proposals.Disks is { } disks && disks.RefusesRead(target))
+        if (replica.Proposals.Disks.RefusesRead(target))
             return;
         ReadKind kind = mode switch
         {

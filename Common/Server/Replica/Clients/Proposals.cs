@@ -12,8 +12,8 @@ internal sealed class Proposals(
     /// <summary>What a command of a client must pass, in order. This class is the check for room in the log.</summary>
     public IAdmissionCheck[] Checks { get; set; } = [];
 
-    /// <summary>Decides what clients are told while disks are full.</summary>
-    public FullDiskPolicy? Disks { get; set; }
+    /// <summary>Decides what clients are told while disks are full. The loop sets it before its first round.</summary>
+    public FullDiskPolicy Disks { get; set; } = null!;
 
     /// <summary>Whether a command passes all checks; if so, the caller must append it.</summary>
     public bool TryAdmit(in ReplyTarget target, int recordBytes, ReadOnlySpan<byte> command, byte version)
@@ -41,12 +41,9 @@ internal sealed class Proposals(
             return false;
         }
         if (log.HasRoom(recordBytes))
-            return Disks is null || !Disks.RefusesForFollowers(target);
-        if (Disks is not null && recordBytes > log.RoomBytes)
+            return !Disks.RefusesForFollowers(target);
+        if (recordBytes > log.RoomBytes)
             Disks.Refuse(target);
-        else if (Disks is null && log.IsDiskFull)
-            responder.Fail(target, Code.DiskFull, "the leader's disk is full",
-                "Make room on it; it resumes automatically");
         else
             responder.Fail(target, Code.Overloaded, "too many writes are waiting for the disk", Responder.TryLater);
         return false;
