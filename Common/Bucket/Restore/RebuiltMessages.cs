@@ -21,7 +21,8 @@ internal sealed class RebuiltMessages(StoredMessages stored, TopicState restored
     private readonly Dictionary<ExtentKey, bool> _isWanted = [];
     private readonly List<Extent> _waiting = [];
 
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         if (!_isWanted.TryGetValue(key, out bool isWanted))
             _isWanted[key] = isWanted = IsWanted(key);

@@ -117,7 +117,8 @@ internal sealed class ReplayedMessages(
     // Writes only what the final state keeps, which may be a small part of a Logger's log.
     private sealed class Sink(TopicState final, ExtentWriter writer) : IMessageSink
     {
-        public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+        public void Append(
+            ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
         {
             if (final.Find(key) is null)
                 return;

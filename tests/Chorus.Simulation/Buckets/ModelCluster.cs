@@ -138,7 +138,8 @@ internal sealed class ModelCluster
 /// <summary>Keeps the message files of a state, and removes trimmed ones at once.</summary>
 internal sealed class FileSink(IStorage storage) : IMessageSink
 {
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         using IStorageFile file =
             storage.Exists(key.FileName) ? storage.Open(key.FileName, writable: true) : storage.Create(key.FileName);

@@ -62,9 +62,10 @@ internal sealed class TimerLedger : IMessageSink
     /// <summary>The number of FIRE commands for a topic.</summary>
     public int FiresOf(string topic) => _fires.GetValueOrDefault(topic);
 
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
-        _context.Files!.Append(key, position, header, messages);
+        _context.Files!.Append(key, position, header, messages, copies);
         foreach (TopicMessage message in TopicMessages.Parser.ParseFrom(messages).Messages)
         {
             if (HeaderOf(message, TimerRules.NameHeader) is not null)

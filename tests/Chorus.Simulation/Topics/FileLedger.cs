@@ -16,7 +16,8 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
     private readonly SortedDictionary<string, Content> _files = new(StringComparer.Ordinal);
     private readonly List<Content> _grown = [];
 
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         if (!_files.TryGetValue(key.FileName, out Content? file))
             _files[key.FileName] = file = new Content();

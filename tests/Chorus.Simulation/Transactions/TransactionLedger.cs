@@ -87,7 +87,8 @@ internal sealed class TransactionLedger : IMessageSink
         transaction.Batches.Add(_batches[^1]);
     }
 
-    void IMessageSink.Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages) =>
+    void IMessageSink.Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies) =>
         _appended.Add((BatchOf(messages.ToArray()), key, new BatchFrame(header).First));
 
     void IMessageSink.Remove(Extent extent, LogIndex index)

@@ -89,7 +89,8 @@ internal static class TopicFormats
     {
         public Dictionary<ExtentKey, int> Held { get; } = [];
 
-        public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+        public void Append(
+            ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
         {
             if (position == 0 && Path.GetFileName(Log.Location) == PlaceFormats.Directory)
                 PlaceFormats.Add(Writer, Log, key, header, messages);

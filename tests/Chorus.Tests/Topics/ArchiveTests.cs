@@ -784,7 +784,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(PageState.NoTopic, TopicPage.Parser.ParseFrom(Ask("reader", "mail", "mails").Payload).State);
     }
 
-    void IMessageSink.Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    void IMessageSink.Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         using IStorageFile file = position == 0 ? _replica.Create(key.FileName) : _replica.Open(key.FileName, true);
         file.Write(position, [.. header, .. messages]);

@@ -184,7 +184,8 @@ public sealed class RetentionTests : IMessageSink
         Assert.False(pending.Outdates(Trim("t")));
     }
 
-    void IMessageSink.Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    void IMessageSink.Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         using IStorageFile file = position == 0 ? _files.Create(key.FileName) : _files.Open(key.FileName, true);
         file.Write(position, [.. header, .. messages]);

@@ -36,8 +36,7 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     /// <summary>The number of files that it belongs into.</summary>
     public int UnwrittenExtents => _unwrittenExtents.Count;
 
-    /// <summary>Adds the next batch of an extent. It may keep what <see cref="IMessageSink.Offer"/> has offered.
-    /// </summary>
+    /// <summary>Adds the next batch of an extent. It may keep the offered memory instead of copying it.</summary>
     /// <remarks>
     /// A batch whose source is known may stay in the log, and gets a block of its own. It may come with a loan of its
     /// messages, which is returned when the block leaves. By then the thread of the files is done with the block, and

@@ -90,7 +90,8 @@ internal sealed class ExtentReplay(
     }
 
     /// <inheritdoc/>
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         if (!_wanted.Contains(key))
             return;

@@ -45,8 +45,6 @@ internal sealed class MessageStore : IMessageSink
     private long _retryAtMicros;
     private long _lookAtMicros;
     private long _freeBytes;
-    private ReadOnlyMemory<byte> _offered;
-    private BatchSource _source;
 
     /// <summary>Finds out which files are there. The state is that of the snapshot.</summary>
     public MessageStore(
@@ -205,12 +203,11 @@ internal sealed class MessageStore : IMessageSink
     public string PathOf(ExtentKey key) => Path.Combine(_port.Storage.Location, key.FileName);
 
     /// <inheritdoc/>
-    public void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages)
+    public void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
-        ReadOnlyMemory<byte> offered = _offered;
-        BatchSource source = _large.IsLarge(messages.Length) ? _source : default;
-        (_offered, _source) = (default, default);
+        BatchSource source = _large.IsLarge(messages.Length) ? copies.InLog : default;
         Appended?.Invoke(key, end - position);
         if (end <= held)
             return;
@@ -220,15 +217,9 @@ internal sealed class MessageStore : IMessageSink
             MayLack = true;
         if (!Cache.HasUnwritten)
             _unwrittenSinceMicros = _clock.MonotonicMicros;
-        Cache.Add(key, position, header, messages, offered, source, _large.TryBorrow(source, messages));
+        Cache.Add(key, position, header, messages, copies.InMemory, source, _large.TryBorrow(source, messages));
         _trimmed.NoteAppend(end - position);
     }
-
-    /// <inheritdoc/>
-    public void Offer(ReadOnlyMemory<byte> messages) => _offered = messages;
-
-    /// <inheritdoc/>
-    public void NoteSource(BatchSource source) => _source = source;
 
     /// <inheritdoc/>
     public void Remove(Extent extent, LogIndex index)

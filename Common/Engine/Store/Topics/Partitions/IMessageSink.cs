@@ -10,21 +10,18 @@ internal interface IMessageSink
     /// <param name="position">Where in its file the batch begins.</param>
     /// <param name="header">The header of the batch: see <see cref="BatchFrame"/>.</param>
     /// <param name="messages">What follows the header.</param>
-    void Append(ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages);
-
-    /// <summary>The messages of the next <see cref="Append"/> never change, so the sink need not copy them.</summary>
-    void Offer(ReadOnlyMemory<byte> messages)
-    {
-    }
-
-    /// <summary>Says where the log has the messages of the next <see cref="Append"/>.</summary>
-    void NoteSource(BatchSource source)
-    {
-    }
+    /// <param name="copies">Where else these messages are.</param>
+    void Append(
+        ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies);
 
     /// <summary>The command at an index has removed an extent.</summary>
     void Remove(Extent extent, LogIndex index);
 }
+
+/// <summary>Existing copies of a batch's messages, which a sink may refer to instead of making its own.</summary>
+/// <param name="InLog">Their place in the log, if it is known and may be used.</param>
+/// <param name="InMemory">The messages in memory that never changes; empty if there is no such copy.</param>
+internal readonly record struct BatchCopies(BatchSource InLog, ReadOnlyMemory<byte> InMemory);
 
 /// <summary>Where a record has the messages of a batch, byte for byte. It is no part of the replicated state.</summary>
 /// <param name="Index">The record.</param>

@@ -355,7 +355,8 @@ internal sealed class TopicState
     /// <summary>Appends a valid batch, plain or compressed.</summary>
     public void Append(
         Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros,
-        BatchSource source = default, bool beginsExtent = false, uint? messagesChecksum = null)
+        BatchSource source = default, bool beginsExtent = false, uint? messagesChecksum = null,
+        ReadOnlyMemory<byte> immutableMessages = default)
     {
         if (beginsExtent || partition.Extents is not [.., { } extent] || partition.Topic.Closes(extent, timeMicros))
         {
@@ -366,8 +367,8 @@ internal sealed class TopicState
         uint checksum = BatchFrame.WriteHeader(
             header, extent.Key, partition.End, batch.Count, timeMicros, messages, messagesChecksum);
         // Compaction needs the space of a partition back at once, and soon rewrites its batches anyway.
-        Sink?.NoteSource(partition.Topic.IsCompacted ? default : source);
-        Sink?.Append(extent.Key, extent.Bytes, header, messages);
+        BatchSource inLog = partition.Topic.IsCompacted ? default : source;
+        Sink?.Append(extent.Key, extent.Bytes, header, messages, new BatchCopies(inLog, immutableMessages));
         if (KeepsOldestExtents)
             extent.NoteTimes(batch, timeMicros);
         if (partition.Topic.Queues.Count > 0)

@@ -289,8 +289,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     // The messages are neither copied nor read, since for a large transaction either could cause an election.
     private void Append(Partition partition, StagedEntry entry)
     {
-        state.Sink?.Offer(entry.Messages);
         state.Append(
-            partition, entry.Messages.Span, entry.Summary, timeMicros, entry.Source, messagesChecksum: entry.Checksum);
+            partition, entry.Messages.Span, entry.Summary, timeMicros, entry.Source, messagesChecksum: entry.Checksum,
+            immutableMessages: entry.Messages);
     }
 }
