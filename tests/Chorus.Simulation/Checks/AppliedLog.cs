@@ -52,6 +52,7 @@ internal sealed class AppliedLog(History history)
         }
         _answer.ResetWrittenCount();
         Code code = _store.Apply(new LogIndex(index), timeMicros, command, _answer);
+        AuditTopicDigest(index);
         byte[] answer = _answer.WrittenSpan.ToArray();
         _applied.Add(index, new Applied(command.ToArray(), code, answer, _store.Digest, _store.DigestOfValues()));
         _digests.Add((index, _store.Digest));
@@ -89,5 +90,16 @@ internal sealed class AppliedLog(History history)
         if (_sessions.TryAdd(index, digest) || _sessions[index] == digest)
             return;
         throw new Violation("sessions are replicated", $"{node} has other sessions at {index} than the others had");
+    }
+
+    // The digest is kept up to date by a call at each change. All replicas would forget the same call, so comparing
+    // them with each other does not reveal it.
+    private void AuditTopicDigest(ulong index)
+    {
+        ulong sum = 0;
+        foreach (byte[] record in _store.Topics.Encode())
+            sum += KvDigest.OfEntry(default, record);
+        if (sum != _store.Topics.Digest.Value)
+            throw new Violation("the digest covers every change of the topics", $"it misses one of command {index}");
     }
 }

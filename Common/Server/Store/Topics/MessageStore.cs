@@ -206,6 +206,7 @@ internal sealed class MessageStore : IMessageSink
     public void Append(
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
+        _state.CheckLocked();
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
         BatchSource source = _large.IsLarge(messages.Length) ? copies.InLog : default;
         Appended?.Invoke(key, end - position);
@@ -242,6 +243,7 @@ internal sealed class MessageStore : IMessageSink
     /// <param name="applied">The last index that was applied.</param>
     public void Work(LogIndex durable, LogIndex applied)
     {
+        _state.CheckLocked();
         // A result that waited for the next question could be hours old by then.
         if (_freeSpace.IsUnderWay)
             MeasureFreeSpace();

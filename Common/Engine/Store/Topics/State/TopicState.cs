@@ -352,6 +352,9 @@ internal sealed class TopicState
         Digest.Remove(consumer);
     }
 
+    /// <summary>Stops the process unless this thread holds <see cref="Lock"/>.</summary>
+    public void CheckLocked() => Check.That(Lock.IsHeldByCurrentThread, "the lock of the topics is held");
+
     /// <summary>Appends a valid batch, plain or compressed.</summary>
     public void Append(
         Partition partition, ReadOnlySpan<byte> messages, in BatchSummary batch, long timeMicros,

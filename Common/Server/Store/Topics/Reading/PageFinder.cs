@@ -25,6 +25,7 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
     /// <summary>Begins the response with the first position that has news, and adds the others that have.</summary>
     public FoundPage Find(string name, TopicFetch fetch, PageBuilder page)
     {
+        state.CheckLocked();
         page.Begin(fetch);
         Topic? topic = state.Find(name);
         if (topic is null || (fetch.TopicId != 0 && fetch.TopicId != topic.Id)
