@@ -206,6 +206,30 @@ internal sealed class BucketRun : IClock
         }
     }
 
+    /// <summary>
+    /// Runs a Logger that fills a hole in the bucket's log. Meanwhile a later object is lost, which the Logger has
+    /// listed but not reached yet. After its next audit, it must not pass over that object.
+    /// </summary>
+    public void RunWithOutdatedListing()
+    {
+        RunCalmly(seconds: 8);
+        UploadingLogger logger = _loggers[0];
+        logger.Kill();
+        Watch.LoseLogObject(fromEnd: 4);
+        logger.Start();
+        logger.UploadLog();
+        Watch.LoseLogObject(fromEnd: 2);
+        for (int round = 0; round < 10; round++)
+        {
+            MonotonicMicros += Second / 10;
+            logger.Keep();
+            logger.UploadLog();
+            Watch.CheckClaim(logger);
+        }
+        RestartAndSettle();
+        Watch.CheckEnd();
+    }
+
     /// <summary>Runs it with a reader of the history, which must get through once the faults have ended.</summary>
     public BucketReader RunWithReader()
     {

@@ -20,6 +20,8 @@ internal static class BucketScenario
                 run.RunWithReader();
             else if (id.Has("abandoned files", 0.05))
                 run.RunWithAbandonedFiles(id.Has("empty partitions", 0.3), id.Has("empty bucket", 0.5));
+            else if (run.Options.KeepMicros is null && id.Has("outdated listing", 0.15))
+                run.RunWithOutdatedListing();
             else
                 run.Run();
         }

@@ -86,6 +86,9 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
         Lose($"{ModelCluster.Id}/{random.Pick(bases).Parts.First().Key}");
     }
 
+    /// <summary>Loses one object of the log, counted from the newest, which is 1.</summary>
+    public void LoseLogObject(int fromEnd) => Lose(run.Bucket.List($"{ModelCluster.Id}/log/").ElementAt(^fromEnd).Key);
+
     /// <summary>Loses a few objects, or all, of one kind or of every kind.</summary>
     public void LoseObjects(SeededRandom random)
     {

@@ -54,6 +54,12 @@ internal sealed class GroupProtocolRun
         Task setUp = admin.SetUpAsync();
         Store.Watch(setUp);
         Store.Await("a topic is created", () => setUp.IsCompletedSuccessfully);
+        if (Store.World.Run.Has("scripted heartbeats", 0.1))
+        {
+            _world.IsRunning = false;
+            new HeartbeatScripts(_world, _ledger, AwaitRest).Run();
+            return;
+        }
         Task changes = admin.RunAsync();
         Store.Watch(changes);
         int seats = _random.Pick([2, 3, 4]);

@@ -36,7 +36,7 @@ internal abstract class ModelMember
     public Dictionary<Place, ulong> Held { get; } = [];
 
     /// <summary>What it subscribes to.</summary>
-    public string[] Topics { get; private set; }
+    public string[] Topics { get; set; }
 
     /// <summary>Whether a door may not have noticed that it has closed a connection.</summary>
     public bool HasHiddenCloses { get; protected set; }

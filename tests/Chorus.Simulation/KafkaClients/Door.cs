@@ -64,6 +64,8 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
     // Now and then a commit is held up on its way to the leader for longer than the door waits.
     ValueTask<ClientResult> IKafkaGroupStore.WriteAsync(byte[] command, CancellationToken cancellation)
     {
+        if (_world.Writes.TryStrike(command, () => _client.WriteAsync(null, command, default).AsTask()) is { } struck)
+            return PassOnAsync(new(struck));
         bool isCommit = new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit;
         double chance = _world is { IsRecreating: true, BeginsWithVersion6: true } ? 0.7 : 0.03;
         if (!(isCommit || _world.HasLateGroupSteps) || !_world.IsRunning || !_random.Chance(chance))

@@ -29,6 +29,7 @@ internal sealed class GroupMember
     private readonly OffsetLedger _ledger;
     private readonly string _name;
     private readonly bool _isCooperative;
+    private readonly bool _overtakesCommits;
     private readonly SeededRandom _random;
     private readonly Holdings _holdings;
     private readonly Fetcher _fetcher;
@@ -52,6 +53,7 @@ internal sealed class GroupMember
         _ledger = ledger;
         _name = name;
         _isCooperative = isCooperative;
+        _overtakesCommits = world.Store.World.Run.Has("overtaken commits", 0.15);
         _random = world.Store.World.Random.Fork();
         _holdings = new Holdings(world.Seen);
         _fetcher = new Fetcher(world, ledger.Reads, _random);
@@ -203,7 +205,24 @@ internal sealed class GroupMember
         await _fetcher.PollAsync();
         if (_world.HasRaces && _world.IsRunning && _random.Chance(0.1))
             CommitAndLeave(before);
+        if (_overtakesCommits && _world.IsRunning && _world.Writes.HasStruck && _random.Chance(0.3))
+            await SendLateCommitAsync();
         Commit(_fetcher.Positions);
+    }
+
+    // The door gives up on this commit while the next one, with higher offsets, already waits on the same connection.
+    // If the door stored that one, the late commit would set the offsets back.
+    private async Task SendLateCommitAsync()
+    {
+        KafkaCaller caller = _caller;
+        Position[] earlier = [.. _fetcher.Positions];
+        await _world.DelayAsync(50_000);
+        await _fetcher.PollAsync();
+        if (caller != _caller)
+            return;
+        _world.Writes.DelayRequest(
+            command => new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit, micros: 15_000);
+        Commit(earlier);
     }
 
     // A commit that has waited for the coordinator goes out on a new connection, which breaks at once.

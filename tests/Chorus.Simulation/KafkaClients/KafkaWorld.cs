@@ -34,11 +34,14 @@ internal sealed class KafkaWorld
         HasEpochs = run.Has("leader epochs", 0.5);
         HasRaces = run.Has("races", 0.5);
         Messages = new MessageLedger(this);
+        Writes = new ScriptedWrites(this);
     }
 
     public SimulatedStore Store { get; }
 
     public MessageLedger Messages { get; }
+
+    public ScriptedWrites Writes { get; }
 
     /// <summary>Whether the newest command version is switched on first, as <c>-init-newest</c> does.</summary>
     public bool BeginsWithVersion6 { get; }

@@ -24,6 +24,9 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
     private bool _isStopped;
     private Life? _life;
 
+    /// <summary>Whether an operator now and then trims the messages that this program is about to fetch.</summary>
+    public bool MeetsTrims { get; init; }
+
     private TopicCaller Caller => caller;
 
     private bool IsHosted => isHosted;
@@ -173,12 +176,37 @@ internal sealed class MemberProgram(TopicCaller caller, bool isHosted, HashSet<(
                 reader.Waiting.Enqueue(received);
                 reader.Received.Add(received);
             }
+            if (_program is { MeetsTrims: true, IsHosted: false } && IsFaulty(0.3))
+            {
+                Later(100_000, () => TrimAndFetch(reader, page.Next));
+                return;
+            }
             if (_program.IsHosted)
                 reader.Drained = () => Fetch(reader, page.Next);
             else
                 Later(IsFaulty(0.3) ? 500_000 : 30_000, () => Fetch(reader, page.Next));
             if (!reader.IsBusy)
                 Deliver(reader);
+        }
+
+        // The reader meets a gap while the messages before it are still unhandled. They must not be committed with it.
+        private void TrimAndFetch(Reader reader, ulong offset)
+        {
+            var trim = new TopicStep
+            {
+                Kind = TopicStep.Types.Kind.Trim,
+                Topic = TopicOperator.Jobs,
+                TopicId = reader.TopicId,
+                Partition = reader.Partition.Number,
+                Offset = offset + 1,
+                Member = TopicOperator.Signature,
+            };
+            _caller.Write(TopicCommand.Write(trim), _ => Later(20_000, () => Fetch(reader, offset)));
+            Later(200_000, () =>
+            {
+                if (!reader.IsBusy)
+                    Deliver(reader);
+            });
         }
 
         private void Deliver(Reader reader)

@@ -63,7 +63,10 @@ internal sealed class TopicWorkload
         // In half of the runs, because they slow a run down.
         bool[] areHosted = run.Has("member programs", 0.5) ? [true, false, cluster.Context.Random.Chance(0.5)] : [];
         _programs = [.. areHosted.Select(
-            (isHosted, i) => new MemberProgram(new(cluster, $"app{i}"), isHosted, _handledWithoutEffects))];
+            (isHosted, i) => new MemberProgram(new(cluster, $"app{i}"), isHosted, _handledWithoutEffects)
+            {
+                MeetsTrims = run.Has("trims ahead of a reader", 0.4),
+            })];
         Array.ForEach(_programs, program => program.Start());
         if (run.Has("fetching consumer", 0.25))
             new FetchingConsumer(cluster, new(cluster, "fetcher")).Think();
