@@ -88,10 +88,10 @@ internal static class ClientProgram
             root,
             new("data", "get", "set", "delete", "cas", "incr", "ls", "txn", "lock", "watch", "export", "import",
                 "repl"),
-            new("topics", "publish", "subscribe", "work", "topic", "consumer", "transactions"),
+            new("topics", "publish", "subscribe", "work", "topic", "consumer", "timer", "transactions"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
-                "restore", "force-recovery"),
+                "restore", "force-recovery", "command-version"),
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));
         // The commands of raft-demo's client.

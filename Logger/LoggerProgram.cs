@@ -30,6 +30,7 @@ internal static class LoggerProgram
         root.Subcommands.Add(new DiffCommand(context).Create());
         root.Subcommands.Add(new RetireCommand(context).Create());
         LoggerCommand.AddTo(root, run);
+        CommandHelp.SetFlagGroups(root, ServerHelp.OfLogger);
         return root;
     }
 }

@@ -82,7 +82,8 @@ internal sealed record RecoveryOptions
         }
         Require(
             Sources.Count > 0 || LogFolder is not null, "-recov is missing: -recov HOST:PORT",
-            "Name the -hrecov address of a replica");
+            "Name the -hrecov address of a replica or Logger, whose default port is that of its -raft + 2000. "
+            + "For a first replica on this machine, run 'Recovery -recov :14000'");
         Require(From >= 1, "-from: the first index is 1");
         Require(To is null || To >= From, $"-to {To} is before -from {From}", "Swap them");
         Require(!(Verbose && Quiet), "-v and -quiet cannot be used together");

@@ -14,6 +14,7 @@ public static class CommandHelp
 
     private static readonly ConditionalWeakTable<Command, CommandExample[]> ExamplesOf = [];
     private static readonly ConditionalWeakTable<Command, CommandGroup[]> GroupsOf = [];
+    private static readonly ConditionalWeakTable<Command, CommandGroup[]> FlagGroupsOf = [];
     private static readonly ConditionalWeakTable<Command, Option[]> UnlistedOf = [];
     private static readonly ConditionalWeakTable<Command, Dictionary<string, string>> SuggestionsOf = [];
 
@@ -28,6 +29,10 @@ public static class CommandHelp
     /// <summary>Lists the subcommands of a command under headings. Those in no group follow at the end.</summary>
     internal static void SetGroups(Command command, params CommandGroup[] groups) =>
         GroupsOf.AddOrUpdate(command, groups);
+
+    /// <summary>Lists the flags of a command under headings, in this order. Those in no group follow.</summary>
+    internal static void SetFlagGroups(Command command, CommandGroup[] groups) =>
+        FlagGroupsOf.AddOrUpdate(command, groups);
 
     /// <summary>Says what to suggest for words that are commands of other programs, but not of this one.</summary>
     internal static void SetSuggestions(Command command, Dictionary<string, string> commandsByWord) =>
@@ -70,7 +75,7 @@ public static class CommandHelp
         WriteRows(output, "arguments:", command.Arguments
             .Where(argument => !string.IsNullOrEmpty(argument.Description))
             .Select(argument => (argument.Name.ToUpperInvariant(), argument.Description!)));
-        WriteRows(output, "flags:", Options(parsed).Select(option => (Synopsis(option), Describe(option))));
+        WriteFlags(output, command, [.. Options(parsed)]);
         if (Options(parsed).Any(option => option is IFlag))
         {
             output.WriteLine();
@@ -99,6 +104,25 @@ public static class CommandHelp
         foreach (CommandGroup group in groups)
             WriteRows(output, $"{group.Title}:", rows[group.Title], nameWidthMin);
         WriteRows(output, groups.Length > 0 ? "other commands:" : "commands:", rows[null], nameWidthMin);
+    }
+
+    private static void WriteFlags(TextWriter output, Command command, Option[] flags)
+    {
+        static (string, string) RowOf(Option flag) => (Synopsis(flag), Describe(flag));
+
+        if (!FlagGroupsOf.TryGetValue(command, out CommandGroup[]? groups))
+        {
+            WriteRows(output, "flags:", flags.Select(RowOf));
+            return;
+        }
+        IEnumerable<Option> ungrouped = flags;
+        foreach (CommandGroup group in groups)
+        {
+            Option[] members = [.. group.Names.SelectMany(name => flags.Where(flag => flag.Name == name))];
+            WriteRows(output, $"{group.Title}:", members.Select(RowOf), NameWidthMax);
+            ungrouped = ungrouped.Except(members);
+        }
+        WriteRows(output, "other flags:", ungrouped.Select(RowOf), NameWidthMax);
     }
 
     private static string Usage(ParseResult parsed)
@@ -212,7 +236,7 @@ public static class CommandHelp
     }
 }
 
-/// <summary>A heading in the help, and the names of the commands below it.</summary>
+/// <summary>A heading in the help, and the names of the commands or flags below it.</summary>
 internal sealed record CommandGroup(string Title, params string[] Names);
 
 /// <summary>An example in the help of a command.</summary>

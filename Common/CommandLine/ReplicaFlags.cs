@@ -105,6 +105,7 @@ public sealed class ReplicaFlags
         var root = new RootCommand(description);
         foreach (Option option in options)
             root.Add(option);
+        CommandHelp.SetFlagGroups(root, ServerHelp.OfReplica);
         return root.WithExamples(
             new($"{name} -id node0 -hjoin :13000", "start a new cluster that others can join at port 13000"),
             new($"{name} -id node1 -port :11001 -raft :12001 -join :13000", "join it from the same machine"),
@@ -113,8 +114,8 @@ public sealed class ReplicaFlags
                 $"{name} -id a -peer a=:12000 -peer b=:12001 -peer c=:12002",
                 "one of three voters that start together; add -join, and the same command works for every start"),
             new(
-                $"{name} -id node0 -port 10.0.0.5:11000 -raft 10.0.0.5:12000 -hjoin 10.0.0.5:13000 -insecure",
-                "accept connections from other machines, on a trusted network"));
+                $"{name} -id node0 -port 10.0.0.5:11000 -raft 10.0.0.5:12000 -hjoin 10.0.0.5:13000 -keyring keys",
+                "accept encrypted connections from other machines; 'Client access -help' shows how to make keys"));
     }
 
     // What is in memory only is taken no snapshots of: it would be there three times.

@@ -68,9 +68,18 @@ internal static partial class FlagReference
             .. from Match row in RowPattern().Matches(Section(title))
                select new Row(row.Groups[1].Value, Regex.Replace(row.Groups[2].Value, @"\s+", " ")),
         ];
+        FlagGroup[] groups =
+        [
+            .. from section in sections
+               let title = section.Split(":\n")[0]
+               where title.StartsWith("flags", StringComparison.Ordinal)
+               select new FlagGroup(title, Rows($"{title}:\n")),
+        ];
+        Assert.True(Section("other flags:") == "", $"Give these a heading in ServerHelp: {Section("other flags:")}");
+        Assert.True(Section("other commands:") == "", $"Give these a heading: {Section("other commands:")}");
         return new Help(
             string.Join(' ', [program, .. path]), command, program + Section($"usage: {root.Name}"),
-            Rows("arguments:\n"), Rows("flags:\n"), Section("examples:\n"));
+            Rows("arguments:\n"), groups, Section("examples:\n"));
     }
 
     private static void Append(StringBuilder page, Help help, Row[] shared)
@@ -81,7 +90,15 @@ internal static partial class FlagReference
         if (help.Command.Aliases.Count > 0)
             page.Append(" Also called `").AppendJoin("`, `", help.Command.Aliases).Append("`.");
         page.Append(manual is null ? "\n\n" : $" See the [manual]({manual}).\n\n");
-        AppendTable(page, "argument or flag", [.. help.Arguments, .. help.Flags.Except(shared)]);
+        if (help.Groups.Length == 1)
+        {
+            AppendTable(page, "argument or flag", [.. help.Arguments, .. help.Flags.Except(shared)]);
+        }
+        else
+        {
+            foreach (FlagGroup group in help.Groups)
+                AppendTable(page, group.Title, [.. group.Rows.Except(shared)]);
+        }
         page.Append("[Shared flags](#shared-flags): `");
         page.AppendJoin("`, `", help.Flags.Intersect(shared).Select(row => row.Name.Split(' ')[0])).Append("`.\n\n");
         if (help.Examples.Length > 0)
@@ -105,6 +122,11 @@ internal static partial class FlagReference
 
     private sealed record Row(string Name, string Text);
 
+    private sealed record FlagGroup(string Title, Row[] Rows);
+
     private sealed record Help(
-        string Name, Command Command, string Usage, Row[] Arguments, Row[] Flags, string Examples);
+        string Name, Command Command, string Usage, Row[] Arguments, FlagGroup[] Groups, string Examples)
+    {
+        public IEnumerable<Row> Flags => Groups.SelectMany(group => group.Rows);
+    }
 }
