@@ -34,6 +34,8 @@ internal static class TopicMutants
         CommitsPassFailedMessages = false,
         // A member commits a gap before the messages in front of it.
         GapsCommittedEarly = false,
+        // An append does not tell the digest that its extent has changed.
+        AppendsOutsideDigest = false,
         // A member goes on delivering when its lease has ended.
         PartitionsKeptAfterLease = false,
         // A replica that is behind the reader says that the offset is out of range.
