@@ -73,6 +73,7 @@ internal sealed class DealerLink : IDisposable
         try
         {
             Socket = new DealerSocket(_context);
+            Socket.Options.IsForPeers = _options.Door == ZapDomain.Peers;
             Socket.Options.Immediate = true;
             Socket.Options.SendHighWatermark = _options.SendQueueFrames;
             Socket.Options.ReceiveHighWatermark = _receiveQueueFrames;

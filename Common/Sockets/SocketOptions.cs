@@ -9,6 +9,9 @@ namespace Chorus.Common.Messaging;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SocketOptions
 {
+    private const long SharedThreadMask = 0b01;
+    private const long PeerThreadMask = 0b10;
+
     private readonly ZmqSocket _socket;
 
     internal SocketOptions(ZmqSocket socket) => _socket = socket;
@@ -141,6 +144,19 @@ public sealed class SocketOptions
     /// <summary>What a socket that listens is for; who has a key that opens it may connect.</summary>
     internal ZapDomain Door { get; set; }
 
+    /// <summary>
+    /// Whether the socket carries the messages between replicas. See <see cref="ZmqContext.OfReplica"/>.
+    /// </summary>
+    internal bool IsForPeers
+    {
+        set
+        {
+            // Each socket has exactly one thread, so that the events of a listener stay in order.
+            if (_socket.Context.HasPeerThread)
+                Set(SocketOption.Affinity, value ? PeerThreadMask : SharedThreadMask);
+        }
+    }
+
     internal bool IPv6 { set => Set(SocketOption.IPv6, value ? 1 : 0); }
 
     /// <inheritdoc cref="ISocketDriver.LastEndpoint"/>
@@ -162,6 +178,7 @@ public sealed class SocketOptions
 /// <summary>The options that Chorus sets, with libzmq's numbers.</summary>
 internal enum SocketOption
 {
+    Affinity = 4,
     Identity = 5,
     Subscribe = 6,
     Unsubscribe = 7,

@@ -46,12 +46,12 @@ public sealed class ZmqContext : IDisposable
     /// <summary>Starts a context with keys of its own.</summary>
     /// <param name="keys">Null: without, whatever was chosen for the process.</param>
     internal ZmqContext(Keyring? keys)
-        : this(keys is null ? ZeroMq.Library : ZeroMq.LibraryWithKeys, keys)
+        : this(LibraryFor(keys), keys)
     {
     }
 
-    internal ZmqContext(ZmqLibrary library, Keyring? keys)
-        : this(library) => (_keys, _knowsKeys) = (keys, true);
+    internal ZmqContext(ZmqLibrary library, Keyring? keys, int ioThreads = 1)
+        : this(library, ioThreads) => (_keys, _knowsKeys) = (keys, true);
 
     /// <summary>Starts a context over one of the libraries.</summary>
     internal ZmqContext(ZmqLibrary library, int ioThreads = 1)
@@ -103,6 +103,22 @@ public sealed class ZmqContext : IDisposable
 
     /// <summary>Looks up the names to which sockets connect.</summary>
     internal NameResolver Names { get; init; } = NameResolver.System;
+
+    /// <summary>Whether one I/O thread of libzmq serves only the connections between replicas.</summary>
+    internal bool HasPeerThread { get; private init; }
+
+    /// <summary>Starts the context of a replica.</summary>
+    /// <remarks>
+    /// libzmq computes the handshakes of CURVE on the thread that also moves the messages. When thousands of clients
+    /// connect at once, that takes longer than an election timeout. If heartbeats waited behind those handshakes, the
+    /// followers would elect another leader, and all the clients would then connect to that one. So the connections
+    /// between replicas have a thread of their own.
+    /// </remarks>
+    internal static ZmqContext OfReplica(Keyring? keys)
+    {
+        ZmqLibrary library = LibraryFor(keys);
+        return new ZmqContext(library, keys, ioThreads: 2) { HasPeerThread = library == ZmqLibrary.Native };
+    }
 
     /// <summary>
     /// Ends the context. Calls that still wait on its sockets return with an error. Sockets that were not
@@ -170,4 +186,6 @@ public sealed class ZmqContext : IDisposable
         else if (sentence is not null)
             MessagingLog.KeyTrouble(Logger, sentence);
     }
+
+    private static ZmqLibrary LibraryFor(Keyring? keys) => keys is null ? ZeroMq.Library : ZeroMq.LibraryWithKeys;
 }

@@ -32,6 +32,7 @@ public abstract class ZmqSocket : IDisposable
             ReconnectIntervalMaxMs = 250,
             ConnectTimeoutMs = ConnectTimeoutMs,
             HandshakeTimeoutMs = HandshakeTimeoutMs,
+            IsForPeers = false,
         };
     }
 

@@ -101,6 +101,7 @@ internal sealed class ListenerWatch : IDisposable
             socket.Options.Liveness = TcpLiveness.Default;
             socket.Options.RefuseOldVersions = true;
             socket.Options.Door = options.Door;
+            socket.Options.IsForPeers = options.Door == ZapDomain.Peers;
             configure?.Invoke(socket.Options);
             Endpoint local = socket.Bind(endpoint, flag);
             // Behind the bind: a monitored bind that fails leaves another error number behind.

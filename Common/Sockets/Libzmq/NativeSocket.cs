@@ -46,7 +46,7 @@ internal sealed unsafe class NativeSocket : ISocketDriver
     public void Set(SocketOption option, long value)
     {
         int small = (int)value;
-        if (option == SocketOption.MaxMessageSize)
+        if (option is SocketOption.MaxMessageSize or SocketOption.Affinity)
             Apply(option, &value, sizeof(long));
         else
             Apply(option, &small, sizeof(int));
