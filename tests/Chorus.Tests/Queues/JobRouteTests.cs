@@ -301,33 +301,15 @@ public sealed class JobRouteTests(DoorServers servers)
     }
 
     [Fact]
-    public async Task Suspects_run_one_at_a_time_even_if_takes_race_and_hold_up_no_new_job()
+    public async Task A_running_suspect_does_not_hold_up_those_of_other_workers()
     {
         await MakeSuspectsAsync();
 
-        for (int round = 0; round < 3; round++)
+        for (int worker = 0; worker < 3; worker++)
         {
-            JsonNode[][] takes = await Task.WhenAll(Enumerable.Range(0, 8).Select(_ => TakeAsync("limit=3&lease=1h")));
-            JsonNode suspect = Assert.Single(takes.SelectMany(jobs => jobs));
+            JsonNode suspect = Assert.Single(await TakeAsync("limit=3&lease=1h"));
             Assert.Equal("true 3", $"{suspect["suspect"]} {suspect["attempt"]}");
-            await PublishAsync("new");
-            JsonNode fresh = Assert.Single(await TakeAsync("limit=3&lease=1h"));
-            Assert.Null(fresh["suspect"]);
-            await SettleAsync("ack", [suspect, fresh]);
         }
-    }
-
-    [Fact]
-    public async Task A_waiting_take_gets_a_suspect_when_the_one_before_is_done()
-    {
-        await MakeSuspectsAsync();
-        JsonNode[] first = await TakeAsync("lease=1h");
-        Task<JsonNode[]> next = TakeAsync("wait=60");
-        Assert.Empty(await TakeAsync("wait=0.2"));
-
-        await SettleAsync("ack", first);
-
-        Assert.Single(await next);
     }
 
     [Fact]
@@ -336,13 +318,16 @@ public sealed class JobRouteTests(DoorServers servers)
         await MakeSuspectsAsync();
 
         Assert.Empty((await TakeHoldingAsync("true"))["messages"]!.AsArray());
+        await PublishAsync("new");
+        Assert.Null(Assert.Single((await TakeHoldingAsync("true"))["messages"]!.AsArray())!["suspect"]);
         Assert.Single((await TakeHoldingAsync("false"))["messages"]!.AsArray());
         Assert.Single((await TakeHoldingAsync("false"))["messages"]!.AsArray());
         await TakeHoldingAsync("perhaps", 400);
 
         async Task<JsonNode> TakeHoldingAsync(string holds, int status = 200)
         {
-            using var request = new HttpRequestMessage(HttpMethod.Post, $"topic/{_topic}/consumer/c/take?limit=3");
+            string url = $"topic/{_topic}/consumer/c/take?limit=3&lease=1h";
+            using var request = new HttpRequestMessage(HttpMethod.Post, url);
             request.Headers.Add("X-Chorus-Holds-Suspect", holds);
             return await servers.Http.SendAsync(request).JsonAsync(status);
         }

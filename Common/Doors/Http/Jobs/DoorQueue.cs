@@ -21,12 +21,6 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     /// <summary>See <see cref="TopicPage.Hindrance"/>.</summary>
     public string Hindrance { get; set; } = "";
 
-    /// <summary>
-    /// Whether the worker of a take holds a suspect; null if it has not said. Any suspect that runs may then be its
-    /// own, so it gets one only while none of the queue runs.
-    /// </summary>
-    public bool? HoldsSuspect { get; init; }
-
     public TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = Topic, Consumer = Consumer };
 
     /// <summary>The dead-letter topic, if the caller may write to it in one record with this topic.</summary>

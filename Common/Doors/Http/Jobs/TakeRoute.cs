@@ -32,7 +32,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 
     public async Task AnswerAsync(HttpContext context)
     {
-        var queue = new DoorQueue(context, requests, pages) { HoldsSuspect = HoldsSuspect(context.Request) };
+        var queue = new DoorQueue(context, requests, pages);
         TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
@@ -50,7 +50,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         TopicStep take = queue.StepOf(Kind.Take);
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = settings.LeaseMs;
-        take.TakesSuspect = queue.HoldsSuspect is not true;
+        take.TakesSuspect = !HoldsSuspect(context.Request);
         Task ServeAsync() => RespondAsync(context, queue, take, settings, wait);
 
         if (wait == TimeSpan.Zero)
@@ -59,11 +59,11 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             await guard.Streams.RunAsync(context, StreamKind.Worker, ServeAsync).ConfigureAwait(false);
     }
 
-    private static bool? HoldsSuspect(HttpRequest request)
+    private static bool HoldsSuspect(HttpRequest request)
     {
         string? text = request.Headers[SuspectHeader];
         if (text is null)
-            return null;
+            return false;
         return bool.TryParse(text, out bool holds)
             ? holds
             : throw new ProblemException(Problem.BadRequest(
@@ -117,11 +117,6 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             StoredMessage? message;
             try
             {
-                if (await IsSecondSuspectAsync(queue, receipt.Job).ConfigureAwait(false))
-                {
-                    back.Add(receipt.For(JobAction.Refund));
-                    continue;
-                }
                 message = await queue.ReadAsync(taken, receipt.Job).ConfigureAwait(false);
             }
             catch (ChorusClientException error)
@@ -143,18 +138,6 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         }
         await GiveBackAsync(queue, back).ConfigureAwait(false);
         return jobs.Count > 0 || unreadable is null ? jobs : throw unreadable;
-    }
-
-    // Two takes of one worker, perhaps at different servers, can both see that no suspect runs, and each lease one.
-    // The take that came first in the log keeps its job.
-    private async ValueTask<bool> IsSecondSuspectAsync(DoorQueue queue, TakenJob job)
-    {
-        if (!job.Suspect || queue.HoldsSuspect is not null)
-            return false;
-        // After this linearizable read, the replica has applied all earlier takes.
-        await requests.FindAsync(queue.Topic, false, default).ConfigureAwait(false);
-        TopicPage answer = await AskAsync(queue.StepOf(Kind.Take), TimeSpan.Zero, default).ConfigureAwait(false);
-        return answer.RunningSuspect != 0 && answer.RunningSuspect < job.Receipt.Index;
     }
 
     // A full dead-letter topic must not hold up the other jobs.
@@ -211,13 +194,6 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             // Before that, this replica may still show a consumer that the caller has deleted.
             if (isCurrent && answer.HasHasJobs)
                 queue.SeenIn = answer.TopicId;
-            bool mayHoldSuspect = queue.HoldsSuspect ?? answer.RunningSuspect != 0;
-            if (take.TakesSuspect == mayHoldSuspect)
-            {
-                // The answer has counted the wrong jobs.
-                take.TakesSuspect = !mayHoldSuspect;
-                continue;
-            }
             bool isBehind = answer.State != PageState.Ok || answer.Lagging;
             bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs;
             if (isBehind || !(mayHaveJobs || isCurrent))

@@ -35,7 +35,7 @@ internal sealed class JobWaits(
         else if (fetch.WaitMs > 0 && _count < _waitingMax)
             Wait(target, queue, fetch);
         else if (queue.CountAvailable(fetch.TakesSuspect) > 0 is var hasJobs && (hasJobs || fetch.WaitMs == 0))
-            Reply(target, queue.Topic.Epoch, hasJobs, queue);
+            Reply(target, queue.Topic.Epoch, hasJobs, hasJobs ? null : queue);
         else
             responder.Fail(target, Code.Overloaded, $"{_waitingMax} workers are waiting here", "Use another replica");
     }
@@ -109,7 +109,7 @@ internal sealed class JobWaits(
                 offered += Math.Min(share, worker.Count);
                 line.OfferedUntil = queue.TakenCount + offered;
                 line.OfferEndMicros = now + OfferMicros;
-                Answer(line, node, hasJobs: true, queue);
+                Answer(line, node, hasJobs: true);
             }
             node = next;
         }
@@ -126,24 +126,18 @@ internal sealed class JobWaits(
         }
     }
 
-    private void Answer(Line line, LinkedListNode<Worker> node, bool hasJobs, JobQueue? queue)
+    private void Answer(Line line, LinkedListNode<Worker> node, bool hasJobs, JobQueue? idle = null)
     {
         line.Workers.Remove(node);
         _count--;
-        Reply(node.Value.Target, node.Value.Epoch, hasJobs, queue);
+        Reply(node.Value.Target, node.Value.Epoch, hasJobs, idle);
     }
 
     private void ReplyMissing(in ReplyTarget target, string topic) =>
         Reply(target, new TopicPage { State = state.Find(topic) is null ? PageState.NoTopic : PageState.Ok });
 
-    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs, JobQueue? queue) =>
-        Reply(target, new TopicPage
-        {
-            TopicId = epoch,
-            HasJobs = hasJobs,
-            Hindrance = hasJobs ? "" : HindranceOf(queue),
-            RunningSuspect = queue?.RunningSuspect ?? 0,
-        });
+    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs, JobQueue? idle) =>
+        Reply(target, new TopicPage { TopicId = epoch, HasJobs = hasJobs, Hindrance = HindranceOf(idle) });
 
     // The time of the request is not measured: waiting is what the worker asked for.
     private void Reply(in ReplyTarget target, TopicPage page)

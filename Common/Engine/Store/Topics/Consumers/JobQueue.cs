@@ -26,9 +26,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private readonly SortedSet<Job> _leased = new(Job.ByDeadline);
     private readonly SortedSet<Job> _delayed = new(Job.ByDeadline);
 
-    // These are also in _leased.
-    private readonly HashSet<Job> _leasedSuspects = [];
-
     // The leased jobs that were handed out before.
     private int _leasedRetries;
 
@@ -45,9 +42,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     /// <summary>Whether a worker holds a job.</summary>
     public bool HasLeases => _leased.Count > 0;
-
-    /// <summary>See <see cref="TopicPage.RunningSuspect"/>.</summary>
-    public ulong RunningSuspect => _leasedSuspects.Count == 0 ? 0 : _leasedSuspects.Min(job => job.Info.Receipt);
 
     /// <summary>The jobs that this node has seen handed out. Not replicated.</summary>
     public long TakenCount { get; private set; }
@@ -418,8 +412,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private void Enter(Job job)
     {
         SetOf(job).Add(job);
-        if (job is { Info.State: JobState.Leased, IsSuspect: true })
-            _leasedSuspects.Add(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries++;
     }
@@ -427,7 +419,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private void Exit(Job job)
     {
         SetOf(job).Remove(job);
-        _leasedSuspects.Remove(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries--;
     }
