@@ -35,6 +35,7 @@ public sealed class StreamLimitTests : IDisposable
     [Theory]
     [InlineData(3L << 30, 48_128, 32_768, "more memory")]
     [InlineData(24L << 30, 48_128, 42_112, "ulimit")]
+    [InlineData(24L << 30, 3_040, 9_000, "ulimit")]
     public void The_limit_follows_memory_or_descriptors(long memoryBytes, int descriptors, int streams, string cure)
     {
         var usage = new StreamUsage(memoryBytes, descriptors);
