@@ -160,8 +160,8 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind StreamsRefused = Add(new(
         "streams_refused", Severity.Warning, FindingSource.Server, "A server has too many streams.",
-        "Within 30 seconds, a replica or Logger was at its limit of HTTP streams, and has refused one or closed "
-            + "another in its place.")
+        "Within 30 seconds, a replica or Logger was at its limit of HTTP streams, and has refused one. Further "
+            + "streams of a ticket that already has some do not count.")
     {
         HoldsWait = false,
     });

@@ -146,7 +146,7 @@ internal sealed record ProcessFacts
     /// <summary>How near its HTTP streams are to their limit, from 0 to 1.</summary>
     public double StreamShare { get; init; }
 
-    /// <summary>Whether it has recently refused or closed a stream at that limit.</summary>
+    /// <summary>Whether it has recently shut a caller out at that limit.</summary>
     public bool HasRefusedStreams { get; init; }
 
     /// <summary>How to make room for more streams.</summary>

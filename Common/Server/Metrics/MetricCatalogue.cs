@@ -67,7 +67,7 @@ public static class MetricCatalogue
         new("chorus_http_streams", MetricKind.Gauge, "", "Open watches, streams of messages and waiting requests."),
         new("chorus_http_streams_limit", MetricKind.Gauge, "", "Limit of chorus_http_streams."),
         new("chorus_http_ticket_streams", MetricKind.Gauge, "", "Streams with a ticket; up to 3/4 of the limit."),
-        new("chorus_http_stream_refusals_total", MetricKind.Counter, "", "Streams refused or closed at those limits."),
+        new("chorus_http_stream_refusals_total", MetricKind.Counter, "", "Streams refused or closed at a limit."),
         new("chorus_kafka_transactional_ids", MetricKind.Gauge, "", "Transactional ids that the cluster remembers."),
         new("chorus_kafka_transactions_open", MetricKind.Gauge, "", "Kafka transactions that have not ended."),
         new("chorus_kafka_transactions_staged_bytes", MetricKind.Gauge, "", "Memory that open transactions hold."),

@@ -40,7 +40,7 @@ internal sealed class StreamUsage(long memoryBytes, long descriptors)
     /// <summary>The streams that were refused at a limit, or closed for another one.</summary>
     public long Refusals { get; private set; }
 
-    /// <summary>Whether that has happened within the last 30 seconds.</summary>
+    /// <summary>Whether a caller was shut out within the last 30 seconds.</summary>
     public bool HasRefused => Environment.TickCount64 < Volatile.Read(ref _refusesUntilMs);
 
     /// <summary>The used share of the limit that is nearer.</summary>
@@ -51,9 +51,14 @@ internal sealed class StreamUsage(long memoryBytes, long descriptors)
         ? "Spread the subscribers over more Loggers, or restart the server with more memory"
         : "Spread the subscribers over more Loggers, or restart the server with a higher ulimit -n or LimitNOFILE=";
 
-    public void NoteRefusal()
+    /// <summary>Counts a stream that was refused or closed.</summary>
+    /// <param name="shutsOut">
+    /// False if its ticket has other streams. Any visitor can cause that, so it must not fail the cluster's checks.
+    /// </param>
+    public void NoteRefusal(bool shutsOut)
     {
         Refusals++;
-        Volatile.Write(ref _refusesUntilMs, Environment.TickCount64 + RefusalMs);
+        if (shutsOut)
+            Volatile.Write(ref _refusesUntilMs, Environment.TickCount64 + RefusalMs);
     }
 }

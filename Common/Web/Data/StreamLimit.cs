@@ -24,10 +24,13 @@ internal enum StreamKind
 /// </summary>
 internal sealed class StreamLimit(StreamUsage usage)
 {
+    private const long LogEveryMs = 60_000;
+
     private readonly Lock _lock = new();
     private readonly TicketShares _tickets = new();
     private readonly int _workerReserve = usage.StreamsMax / 20;
     private int _withoutTickets;
+    private long _logsAgainAtMs;
     private ShortCollections? _collections;
 
     /// <summary>Shared by all HTTP addresses of this process.</summary>
@@ -63,9 +66,12 @@ internal sealed class StreamLimit(StreamUsage usage)
         {
             if (ReachedLimit(kind) is { } reached)
             {
-                NoteRefusal(context, reached);
+                LogRefusal(context, reached);
+                long ownStreams = _tickets.HeldByTicketOf(context);
                 // The other ticket must keep at least as many, or the two would displace each other in turn.
-                if (_tickets.DisplaceAbove(_tickets.HeldByTicketOf(context) + 1) == 0)
+                bool isRefused = _tickets.DisplaceAbove(ownStreams + 1) == 0;
+                usage.NoteRefusal(shutsOut: isRefused && ownStreams == 0);
+                if (isRefused)
                     return reached;
             }
             Count(context, kind, isOpen: true);
@@ -82,11 +88,12 @@ internal sealed class StreamLimit(StreamUsage usage)
         return null;
     }
 
-    private void NoteRefusal(HttpContext context, string reached)
+    private void LogRefusal(HttpContext context, string reached)
     {
-        if (!usage.HasRefused && context.RequestServices?.GetService<ILoggerFactory>() is { } loggers)
-            loggers.CreateLogger("web").StreamsRefused(reached, usage.Cure);
-        usage.NoteRefusal();
+        if (Environment.TickCount64 < _logsAgainAtMs)
+            return;
+        _logsAgainAtMs = Environment.TickCount64 + LogEveryMs;
+        context.RequestServices?.GetService<ILoggerFactory>()?.CreateLogger("web").StreamsRefused(reached, usage.Cure);
     }
 
     private void Count(HttpContext context, StreamKind kind, bool isOpen)

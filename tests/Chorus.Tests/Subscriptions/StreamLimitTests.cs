@@ -55,6 +55,7 @@ public sealed class StreamLimitTests : IDisposable
                 for (int user = 0; user < room; user++)
                     Open(kind, user);
                 await ExpectRefusalAsync(kind, user: room);
+                Assert.True(_usage.HasRefused);
             }
             await EndAllAsync();
         }
@@ -73,7 +74,7 @@ public sealed class StreamLimitTests : IDisposable
         await ExpectRefusalAsync(StreamKind.Ticket, user: 8);
 
         Assert.Equal(hoard[..15], _closed);
-        Assert.Equal((30, 17L, true), (_usage.Streams, _usage.Refusals, _usage.HasRefused));
+        Assert.Equal((30, 17L, false), (_usage.Streams, _usage.Refusals, _usage.HasRefused));
         await EndAllAsync();
     }
 
