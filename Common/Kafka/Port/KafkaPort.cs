@@ -50,6 +50,9 @@ internal sealed class KafkaPort : IDisposable
     /// <summary>Requests and decompressed batches count against it.</summary>
     public MemoryBudget Budget { get; init; } = MemoryBudget.Process;
 
+    /// <summary>What HTTP requests hold of <see cref="Budget"/>.</summary>
+    public BodyBudget HttpBodies { private get; init; } = BodyBudget.Process;
+
     public ResponseRoom Responses { get; init; } = ResponseRoom.Process;
 
     /// <summary>Gets the limits that are reached.</summary>
@@ -114,11 +117,20 @@ internal sealed class KafkaPort : IDisposable
     public async ValueTask WaitForRoomAsync(long bytes)
     {
         bool isNoted = false;
-        for (long startMs = Environment.TickCount64; Budget.UsedBytes + bytes > Budget.BytesMax;)
+        bool HasRoom() => Budget.UsedBytes + bytes <= Budget.BytesMax;
+
+        for (long startMs = Environment.TickCount64; !HasRoom();)
         {
             var waited = TimeSpan.FromMilliseconds(Environment.TickCount64 - startMs);
             if (waited > KafkaConnection.Patience)
                 throw new TimeoutException($"the {Budget.BytesMax} bytes that this server has for buffers are in use");
+            if (waited > LongWait)
+            {
+                // A request needs more room than stalled subscribers with tickets leave free.
+                HttpBodies.DisplaceTickets(bytes);
+                if (HasRoom())
+                    return;
+            }
             if (waited > LongWait && !isNoted)
             {
                 isNoted = true;

@@ -48,6 +48,15 @@ internal sealed class BodyBudget(MemoryBudget budget)
         context.Features.Set(new Held(now));
     }
 
+    /// <summary>Closes requests with tickets until some bytes of the budget are free, if that can free them.</summary>
+    public void DisplaceTickets(long neededBytes)
+    {
+        if (FreeBytes >= neededBytes)
+            return;
+        lock (_lock)
+            MakeRoom(neededBytes, keptBytes: 0);
+    }
+
     // A request without a ticket goes before all tickets.
     private bool TryChange(long changeBytes)
     {
@@ -56,15 +65,11 @@ internal sealed class BodyBudget(MemoryBudget budget)
             budget.Release(-changeBytes);
             return true;
         }
-        if (FreeBytes < changeBytes)
-        {
-            lock (_lock)
-                MakeRoom(changeBytes, keptBytes: 0);
-        }
+        DisplaceTickets(changeBytes);
         return budget.TryTake(changeBytes);
     }
 
-    // Tickets leave a quarter of the budget free, because writes at the other ports cannot displace them.
+    // Tickets leave a quarter of the budget free, because memcached and cs733 writes do not displace them.
     private bool TryHoldForTicket(HttpContext context, long bytes)
     {
         long spareBytes = budget.BytesMax / 4;

@@ -1,4 +1,5 @@
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 
 namespace Chorus.Web;
 
@@ -40,7 +41,9 @@ internal sealed class TicketShares
             holder = new TicketHolder(ticket);
             _byTicket.Add(ticket, holder);
         }
-        _byRequest.Add(request, holder.Portions.AddLast(new Portion(request, holder, amount)));
+        // Another thread will close the request, and the context's own cache of features is not thread-safe.
+        IHttpRequestLifetimeFeature lifetime = request.Features.GetRequiredFeature<IHttpRequestLifetimeFeature>();
+        _byRequest.Add(request, holder.Portions.AddLast(new Portion(request, lifetime, holder, amount)));
         Change(holder, amount);
     }
 
@@ -54,7 +57,7 @@ internal sealed class TicketShares
         Portion oldest = _byTicket[_byAmount.Max.Ticket].Portions.First!.Value;
         Remove(oldest.Request);
         // An orderly end would wait for a client that does not read.
-        oldest.Request.Abort();
+        oldest.Lifetime.Abort();
         return oldest.Amount;
     }
 
@@ -77,7 +80,8 @@ internal sealed class TicketShares
             _byTicket.Remove(holder.Ticket);
     }
 
-    private readonly record struct Portion(HttpContext Request, TicketHolder Holder, long Amount);
+    private readonly record struct Portion(
+        HttpContext Request, IHttpRequestLifetimeFeature Lifetime, TicketHolder Holder, long Amount);
 
     private sealed class TicketHolder(UInt128 ticket)
     {

@@ -1,6 +1,7 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Metrics;
 using Chorus.Common.Storage;
+using Chorus.Kafka.Port;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -135,6 +136,20 @@ public sealed class StreamLimitTests : IDisposable
         foreach (HttpContext request in hoard.Concat([other, write]))
             _budget.Hold(request, 0);
         Assert.Equal(0, _memory.UsedBytes);
+    }
+
+    [Fact]
+    public async Task The_buffers_of_tickets_give_way_to_a_request_at_the_Kafka_port()
+    {
+        using var port =
+            new KafkaPort(null!, null, NullLoggerFactory.Instance) { Budget = _memory, HttpBodies = _budget };
+        for (int i = 0; i < 6; i++)
+            _budget.Hold(RequestOf(7), MiB);
+
+        // What a request of 1 MiB waits for.
+        await port.WaitForRoomAsync(3 * MiB);
+
+        Assert.Single(_closed);
     }
 
     private DefaultHttpContext RequestOf(int? user)
