@@ -33,7 +33,7 @@ internal static class KafkaDoor
         var appends = new AppendStore(rounds, port.Budget, TimeProvider.System);
         var produce = new KafkaProduce(
             appends, new StageStore(rounds, appends, port.Budget),
-            new ProducerIds(store.Routed, () => replica.View.Newest?.Status));
+            new ProducerIds(store.Routed, () => replica.View.Newest?.Status), new StreamsThrottle(TimeProvider.System));
         port.AddPipelined(
             KafkaApi.Produce, ProduceRequest.Read,
             (request, call) => rounds.Gather(() => produce.BeginAsync(request, call)));

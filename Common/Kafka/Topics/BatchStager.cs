@@ -38,7 +38,7 @@ internal sealed class BatchStager(StageStore store)
     /// <param name="lane">The partition.</param>
     /// <param name="batch">It has a producer.</param>
     /// <param name="place">That of its request.</param>
-    /// <param name="fault">Why its messages could not be read, if so.</param>
+    /// <param name="fault">Why the port refuses it, as when its messages could not be read.</param>
     public async Task<Appended> StageAsync(
         string id, Lane lane, ProducedBatch batch, RequestPlace place, KafkaOutcome fault = default)
     {

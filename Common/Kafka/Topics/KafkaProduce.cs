@@ -7,7 +7,7 @@ using Chorus.Kafka.Wire;
 namespace Chorus.Kafka.Topics;
 
 /// <summary>Answers Produce and InitProducerId. Whatever <c>acks</c> says, a response follows the commit.</summary>
-internal sealed class KafkaProduce(AppendStore store, StageStore stages, ProducerIds ids)
+internal sealed class KafkaProduce(AppendStore store, StageStore stages, ProducerIds ids, StreamsThrottle throttle)
 {
     // How long a follower may take to apply a batch that the leader has acknowledged.
     private const uint ApplyWaitMs = 1_000;
@@ -65,6 +65,10 @@ internal sealed class KafkaProduce(AppendStore store, StageStore stages, Produce
 
     /// <summary>What sends the transactional batches of a connection.</summary>
     public BatchStager StagerOf(KafkaCall call) => call.Connection.State(() => new BatchStager(stages));
+
+    /// <summary>Null unless the caller is Kafka Streams. Other programs see a refusal, and decide what to do.</summary>
+    public StreamsThrottle? ThrottleOf(KafkaCall call) =>
+        TransactionOutcomes.IsStreams(call.ClientId) ? throttle : null;
 
     /// <summary>Whether the caller may use a transactional id. librdkafka would retry after any other error.</summary>
     public static KafkaOutcome CheckTransactionalId(KafkaCall call, string id)
@@ -145,8 +149,12 @@ internal sealed class KafkaProduce(AppendStore store, StageStore stages, Produce
         if (transactionalId is not null && header.Producer != 0)
         {
             var part = new ProducedBatch(header, messages, records.Length) { Compressed = compressed, Excess = excess };
+            StreamsThrottle? streams = ThrottleOf(call);
+            if (streams is not null && outcome.Error == KafkaError.None)
+                outcome = streams.CheckBatch(transactionalId);
             Appended staged = await StagerOf(call).StageAsync(transactionalId, lane, part, call.Place, outcome)
                 .ConfigureAwait(false);
+            streams?.NoteResult(transactionalId, header.Epoch, staged.Outcome.Error, records.Length);
             KafkaError error = TransactionOutcomes.ForClient(call.ClientId, staged.Outcome.Error);
             return staged with { Outcome = staged.Outcome with { Error = error } };
         }

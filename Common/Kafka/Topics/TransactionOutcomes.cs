@@ -73,12 +73,13 @@ internal static class TransactionOutcomes
     /// <remarks>
     /// Kafka Streams shuts down at POLICY_VIOLATION. At the error of a timeout it starts a new producer instead, and
     /// does the work again. Other clients must not get that one: it ends a producer of librdkafka, which could have
-    /// aborted and gone on. Streams puts the name of its thread into the client id of every producer.
+    /// aborted and gone on.
     /// </remarks>
     public static KafkaError ForClient(string clientId, KafkaError error) =>
-        error == KafkaError.PolicyViolation && clientId.Contains("-StreamThread-", StringComparison.Ordinal)
-            ? KafkaError.InvalidProducerEpoch
-            : error;
+        error == KafkaError.PolicyViolation && IsStreams(clientId) ? KafkaError.InvalidProducerEpoch : error;
+
+    /// <summary>Kafka Streams puts the name of its thread into the client id of every producer.</summary>
+    public static bool IsStreams(string clientId) => clientId.Contains("-StreamThread-", StringComparison.Ordinal);
 
     /// <summary>An error whose cause names the id.</summary>
     public static KafkaOutcome About(string id, KafkaError error, string text) =>

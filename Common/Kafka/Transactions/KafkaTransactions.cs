@@ -44,6 +44,8 @@ internal sealed class KafkaTransactions(
             support = KafkaCoordinators.RefuseTransactions(request, call, support.Message!);
         return KafkaCoordinators.Answer(request, cluster.Leader, id =>
         {
+            if (MayOnlyDescribe(call, id))
+                return default;
             KafkaOutcome access = KafkaProduce.CheckTransactionalId(call, id);
             return access.Error == KafkaError.None ? support : access;
         });
@@ -58,6 +60,9 @@ internal sealed class KafkaTransactions(
             return new(access);
         (KafkaOutcome outcome, TransactionalProducer producer) =
             await ConnectionOf(call).InitAsync(asking, request.TransactionTimeoutMs).ConfigureAwait(false);
+        // Only now, because the new epoch has aborted the refused transaction, and so has freed its memory.
+        if (outcome.Error == KafkaError.None && produce.ThrottleOf(call) is { } throttle)
+            await Task.Delay(throttle.InitDelayOf(asking.Id), call.Closed).ConfigureAwait(false);
         return Report(call, outcome, request.KnowsProducerFenced) switch
         {
             KafkaError.None => new(KafkaError.None, producer.ProducerId, producer.Epoch),
@@ -66,6 +71,12 @@ internal sealed class KafkaTransactions(
             var error => new(error),
         };
     }
+
+    // Java's admin client asks for the coordinator before it describes an id. Such a caller does not probe for support,
+    // because the probe is a write, and may switch the command version.
+    private static bool MayOnlyDescribe(KafkaCall call, string id) =>
+        call.Has(Rights.Read, id, AclResource.TransactionalId)
+        && !call.Has(Rights.Write, id, AclResource.TransactionalId);
 
     // These responses have no room for a cause, so it goes to the log.
     private static KafkaError Report(KafkaCall call, KafkaOutcome outcome, bool knowsProducerFenced)
@@ -181,6 +192,7 @@ internal sealed class KafkaTransactions(
             KafkaOutcome outcome = await ConnectionOf(call)
                 .AddOffsetsAsync(producer, group, caller, [.. request.Topics.SelectMany(PartitionsOf)], call.Place)
                 .ConfigureAwait(false);
+            produce.ThrottleOf(call)?.NoteResult(producer.Id, producer.Epoch, outcome.Error, bytes: 0);
             error = TransactionOutcomes.ForClient(call.ClientId, Report(call, outcome, knowsProducerFenced: false));
         }
         if (error == KafkaError.ConcurrentTransactions)
@@ -202,6 +214,8 @@ internal sealed class KafkaTransactions(
             return new(access);
         KafkaOutcome outcome =
             await ConnectionOf(call).EndAsync(producer, request.Committed, call.Place).ConfigureAwait(false);
+        if (request.Committed && outcome.Error == KafkaError.None)
+            produce.ThrottleOf(call)?.NoteCommit(producer.Id);
         return new(Report(call, outcome, request.KnowsProducerFenced));
     }
 

@@ -47,6 +47,8 @@ internal sealed class TransactionAdmin(ICommandClient client, IKafkaStore broker
     {
         if (!call.Allows(Rights.Read, id, AclResource.TransactionalId))
             return Described.Refusal(KafkaError.TransactionalIdAuthorizationFailed, id);
+        if (id.Length == 0)
+            return Described.Refusal(KafkaError.InvalidRequest, id);
         byte[] query = TransactionRules.Query(id, new TransactionQuery { Describes = true });
         ClientResult result = await client.ReadAsync(query, call.Closed).ConfigureAwait(false);
         if (!result.IsOk)

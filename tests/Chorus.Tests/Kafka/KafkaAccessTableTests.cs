@@ -13,6 +13,7 @@ public sealed class KafkaAccessTableTests(GuardedServer server)
     private const string Consumers = Writers + " consumer";
     private const string Readers = Consumers + " reader";
     private const int TopicResource = 2;
+    private const int TransactionKey = 1;
 
     // These refuse no token. The lists among them leave out what it may not see.
     private static readonly KafkaApi[] Open =
@@ -33,6 +34,7 @@ public sealed class KafkaAccessTableTests(GuardedServer server)
         new(DescribeProducers, 0, Readers, (body, name) => Partition(body, name).Tags()),
         new(DescribeTransactions, 0, Readers, (body, name) => body.Length(1).String(name)),
         new(FindCoordinator, 0, Readers, (body, name) => body.String(name)),
+        new(FindCoordinator, 1, Readers, (body, name) => body.String(name).Int8(TransactionKey)),
         new(OffsetFetch, 2, Readers, (body, name) => Partition(body.String(name), name)),
         new(DescribeGroups, 0, Readers, (body, name) => body.Length(1).String(name)),
         new(ConsumerGroupDescribe, 0, Readers, (body, name) => body.Length(1).String(name).Boolean(false)),
@@ -102,7 +104,7 @@ public sealed class KafkaAccessTableTests(GuardedServer server)
         if (row.Api == Metadata)
             response = response[^(name.Length + 9)..];
         if (row.Api == FindCoordinator)
-            response = response[..sizeof(short)];
+            response = response.Slice(row.Version == 0 ? 0 : sizeof(int), sizeof(short));
         return !Denials.Any(error => response.Span.IndexOf([(byte)0, (byte)error]) >= 0);
     }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text.RegularExpressions;
 using Chorus.Kafka.Wire;
 using Chorus.Tests.Shards;
@@ -100,6 +101,46 @@ public sealed class KafkaTransactionTests(KafkaServer server)
             () => Regex.IsMatch(small.Http.GetStringAsync("status").Result, "import.{1,6} holds the most"),
             "the finding names the holder");
         import.CommitTransaction(Waiting.Patience);
+    }
+
+    [Fact]
+    public async Task Streams_must_pause_after_repeated_refusals_and_can_then_commit()
+    {
+        int port = FreePorts.Take(1)[0];
+        using var small = new RunningServer("-kafka", $":{port}", "-kafka-transaction-memory", "1M");
+        await small.AwaitAsync("readyz");
+        var clients = new KafkaClients($"127.0.0.1:{port}");
+        (string, string) ofStreams = ("client.id", "app-StreamThread-1-producer");
+        string value = new('x', 300_000);
+        var sinceRefusal = new Stopwatch();
+        for (int attempt = 0; attempt < 3; attempt++)
+        {
+            using Producer refused = Start(clients, ofStreams);
+            Stage(refused, value);
+            sinceRefusal.Restart();
+            refused.Produce(new TopicPartition(_name, 0), new() { Value = value });
+            Assert.ThrowsAny<KafkaException>(() => refused.CommitTransaction(Waiting.Patience));
+        }
+
+        using Producer next = Start(clients, ofStreams);
+
+        Assert.True(sinceRefusal.Elapsed >= TimeSpan.FromSeconds(2));
+        Stage(next, "fits");
+        next.CommitTransaction(Waiting.Patience);
+        Assert.Equal("fits", clients.Read(_name, 1)[0].Message.Value);
+    }
+
+    [Fact]
+    public void The_description_of_an_empty_id_is_an_invalid_request()
+    {
+        using var wire = new KafkaWire($"127.0.0.1:{server.Port}");
+
+        var response = new KafkaReader(
+            wire.AskWithTags(KafkaApi.DescribeTransactions, 0, body => body.Length(1).String("")), isFlexible: false);
+
+        // The tagged fields of the header, the throttle time, and the length of the list.
+        _ = (response.Int8(), response.Int32(), response.Int8());
+        Assert.Equal(KafkaError.InvalidRequest, (KafkaError)response.Int16());
     }
 
     [Fact]
