@@ -2,6 +2,7 @@ using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Common.Shards;
 
 namespace Chorus.Client.Topics;
@@ -14,16 +15,22 @@ internal static class LagCheck
     /// <summary>For a step that may set a timer with a date or a schedule.</summary>
     public static Task WarnAsync(TopicOperations topics, TopicStep step) =>
         step.Timer is { HasAtMicros: true } or { HasCron: true }
-            ? WarnAsync(topics, step.Topic, "this timer fires up to that much late")
+            ? WarnAsync(topics, step.Topic, "this timer fires up to that much late", AreDatesLate)
             : Task.CompletedTask;
 
     /// <summary>For a position that may be a time.</summary>
     public static Task WarnAsync(TopicOperations topics, string topic, TopicPosition? position) =>
         position is { NotBeforeMicros: > 0 }
-            ? WarnAsync(topics, topic, "new messages count as that much older")
+            ? WarnAsync(topics, topic, "new messages count as that much older", _ => true)
             : Task.CompletedTask;
 
-    private static async Task WarnAsync(TopicOperations topics, string topic, string effect)
+    // From 0.9.0 on, dates follow the clocks unless the lag is longer than any pause.
+    private static bool AreDatesLate(Status status) =>
+        status.ClockAheadMs > LogClock.PauseMicrosMax / 1_000
+        || (Version.TryParse(status.Version, out Version? release) && release < new Version(0, 9));
+
+    private static async Task WarnAsync(
+        TopicOperations topics, string topic, string effect, Func<Status, bool> hasEffect)
     {
         RoutedClient routed = topics.Cluster.Routed!;
         try
@@ -32,7 +39,7 @@ internal static class LagCheck
             await topics.Cluster.Topics.FindAsync(topic, false, topics.Stop).ConfigureAwait(false);
             ShardGroup? group = routed.Router.Routes[ShardSlots.Of(Encoding.ASCII.GetBytes(topic))]?.Group;
             Status status = await new ShardCalls(routed.Groups, topics.Stop).StatusAsync(group).ConfigureAwait(false);
-            if (status.ClockAheadMs <= LagMsMax)
+            if (status.ClockAheadMs <= LagMsMax || !hasEffect(status))
                 return;
             string lag = ConsumerFindings.TextOf(TimeSpan.FromMilliseconds(status.ClockAheadMs));
             topics.Warn(

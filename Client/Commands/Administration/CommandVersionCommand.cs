@@ -38,7 +38,8 @@ internal static class CommandVersionCommand
         "Replicas then cannot go back to 0.7.0. Its Client backup, Client restore and Recovery refuse the data, and "
         + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
         + "readers and other clients of 0.5.0 and later go on. Version 8 includes versions 5 to 7, so the same holds "
-        + "for the programs of earlier releases, and change readers of 0.4.0 stop.";
+        + "for the programs of earlier releases, and change readers of 0.4.0 stop. The limits of Kafka's transactions "
+        + "then follow the free part of the memory quota.";
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
@@ -65,7 +66,7 @@ internal static class CommandVersionCommand
                 TextWriter warnings = context.Terminal.Error;
                 if (target is not null && !parsed.GetValue(confirmed))
                 {
-                    await TryNameLoggersAsync(cluster, warnings, stop).ConfigureAwait(false);
+                    await TryWarnAsync(cluster, warnings, stop).ConfigureAwait(false);
                     throw ChorusException.Usage(
                         $"command version {target} cannot be switched off again. {consequences}",
                         $"Upgrade those programs, and then run: Client command-version {target} -yes");
@@ -113,7 +114,7 @@ internal static class CommandVersionCommand
         };
     }
 
-    private static async Task TryNameLoggersAsync(ClusterAccess cluster, TextWriter warnings, CancellationToken stop)
+    private static async Task TryWarnAsync(ClusterAccess cluster, TextWriter warnings, CancellationToken stop)
     {
         try
         {
@@ -139,6 +140,18 @@ internal static class CommandVersionCommand
         }
     }
 
+    private static void WarnOfSmallerTransactions(Status replica, TextWriter warnings)
+    {
+        // A sharded store has no transactions, and the summary may be from before the switch.
+        if (replica.IsSharded || replica.EnabledCommandVersion != CommandVersions.Transactions
+            || TopicStatus.Of(replica)?.LoweredTransactionLimits is not { Length: > 0 } limits)
+            return;
+        warnings.WriteLine(KeyText.Printable(
+            $"warning: with command version 8, Kafka's transactions must be smaller in this cluster: {limits}. If "
+                + "yours need more, restart the replicas with a higher -maxmemory, and raise "
+                + "-kafka-transaction-memory if you have set it"));
+    }
+
     private static async Task<List<GroupVersion>> RunAsync(
         ClusterAccess cluster, byte? target, TextWriter warnings, CancellationToken stop)
     {
@@ -159,6 +172,7 @@ internal static class CommandVersionCommand
             }
             if (status.EnabledCommandVersion < status.CommandVersion)
                 await NameLoggersAsync(cluster, status, warnings).ConfigureAwait(false);
+            WarnOfSmallerTransactions(status, warnings);
             if (target is { } version && status.EnabledCommandVersion < version)
             {
                 if (status.CommandVersion < version)

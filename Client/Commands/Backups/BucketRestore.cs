@@ -29,6 +29,7 @@ internal sealed class BucketRestore : IDisposable
     private readonly BucketFolder _folder;
     private readonly FolderListing _listing;
     private NodeDirectory? _directory;
+    private RestorePlan? _downloaded;
 
     /// <summary>Finds the cluster, and lists its folder.</summary>
     /// <param name="address">The bucket.</param>
@@ -94,6 +95,7 @@ internal sealed class BucketRestore : IDisposable
             try
             {
                 Write(download, plan.Base, directory);
+                _downloaded = plan;
                 return directory.Storage.Location;
             }
             catch (ChorusException error)
@@ -104,6 +106,24 @@ internal sealed class BucketRestore : IDisposable
                 plan = Replan(planner, to, plan);
                 Empty(directory);
             }
+        }
+    }
+
+    /// <summary>Reads the records around a cut that lie before or after the downloaded ones.</summary>
+    /// <exception cref="ChorusException">Some of them cannot be read.</exception>
+    public void AddOtherRecordsTo(TimeCut cut)
+    {
+        RestorePlan plan = _downloaded!;
+        IEnumerable<LogObject> others = _listing.LogBetween(cut.FromMicros, cut.UntilMicros)
+            .Where(one => one.First <= plan.Base.Index || one.Last > plan.Last);
+        var calls = new ParallelCalls(CallsMax);
+        foreach ((LogObject records, byte[]? bytes) in calls.Run(others, one => one.Bytes, one => one.Read(_folder)))
+        {
+            if (bytes is null)
+                throw BucketErrors.Damaged(Location, records.Key, "is missing or damaged");
+            var reader = new RecordReader(bytes, new LogIndex(records.First), verify: false);
+            while (reader.Read())
+                cut.Add(reader.Header, reader.Payload);
         }
     }
 

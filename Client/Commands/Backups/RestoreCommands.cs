@@ -101,21 +101,23 @@ internal sealed class RestoreCommands(CommandContext context)
         using var bucket = new BucketRestore(
             address, parsed.GetValue(_cluster), parsed.GetValue(_group), context.Terminal, stop);
         string folder = bucket.Download(point, data, parsed.GetValue(_allowMissing));
-        LogIndex? to = point is null ? null : point.Index ?? IndexAt(point, folder, null, bucket.Location);
+        LogIndex? to = point is null ? null : point.Index ?? IndexAt(point, folder, null, bucket);
         context.Terminal.Error.WriteLine("rebuilding the state");
         return Run(parsed, folder, data, to, isForced: false, stop, bucket);
     }
 
     // Unlike an index, a time may lie after the end, because the cluster was idle.
-    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end, string? shownAs = null)
+    private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end, BucketRestore? bucket = null)
     {
         LogFolder folder = LogFolder.Open(source);
         LogIndex last = time.LastBeforeTime(folder);
+        if (CutWarning.Of(source, time, LogIndex.Min(last, end ?? last), bucket) is { } warning)
+            context.Terminal.Error.WriteLine($"warning: {warning}");
         if (last < (end ?? folder.Commit))
             return last;
         context.Terminal.Error.WriteLine(
-            $"warning: {shownAs ?? folder.Location} ends before {time.Text}, so all of it is restored. It may lack "
-                + "later writes");
+            $"warning: {bucket?.Location ?? folder.Location} ends before {time.Text}, so all of it is restored. It "
+                + "may lack later writes");
         return end;
     }
 

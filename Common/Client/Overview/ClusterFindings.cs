@@ -196,7 +196,7 @@ internal static class ClusterFindings
             $"the time in the log is {ShardClocks.Lead(ms)} the clocks of its members",
             "Check their clocks first. If they are right, one was wrong earlier or the machines paused for days, "
                 + $"and the log corrects itself in {ShardClocks.CatchUpTime(ms)}. Until then, expiry times are shifted"
-                + (ms < -TrustedLagMsMin ? $", and timers with dates are late. {TrustAdvice(status)}" : ""));
+                + (ms < -TrustedLagMsMin ? $", and timers can be late. {TrustAdvice(status)}" : ""));
     }
 
     // Only a leader of 0.8.0 or later counts the keys. An earlier one also lets messages expire.

@@ -126,6 +126,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>See <see cref="LagSkip"/>; 0 if none is known.</summary>
     internal long LagSkippedAtMicros => _hardState.LagSkippedAtMicros;
 
+    /// <summary>The jumps over pauses that this node has made or heard of.</summary>
+    internal PauseJumps Jumps => _hardState.Jumps;
+
     /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
     internal SegmentCheck Skipped { get; }
 
@@ -261,6 +264,16 @@ public sealed class RecordLog : ILogSizes, IDisposable
         SaveHardStateAgain();
     }
 
+    /// <summary>Stores the jumps that are new; durable before anything queued later.</summary>
+    internal void NoteJumps(IReadOnlyList<TimeJump> jumps)
+    {
+        PauseJumps all = Jumps.With(jumps);
+        if (all == Jumps)
+            return;
+        _hardState.Jumps = all;
+        SaveHardStateAgain();
+    }
+
     /// <summary>Drops entries from an index on, in memory at once, on disk in order.</summary>
     public void Truncate(LogIndex from)
     {
@@ -340,8 +353,11 @@ public sealed class RecordLog : ILogSizes, IDisposable
                     + "replace the node and start it with an empty one.");
             isFirst = false;
             RecordHeader header = RecordCodec.Header(record);
-            if (header.Kind == RecordKind.NoOp)
-                NoteLagSkip(LagSkip.ReadPayload(record[RecordHeader.SizeBytes..]));
+            if (TimeNote.Read(header.Kind, record[RecordHeader.SizeBytes..]) is { } note)
+            {
+                NoteLagSkip(note.LagSkippedAtMicros);
+                NoteJumps(note.Jumps.All);
+            }
             Added(chunk, start, header);
             records = records[record.Length..];
         }

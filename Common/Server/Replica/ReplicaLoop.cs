@@ -40,7 +40,7 @@ internal sealed class ReplicaLoop
     private readonly PeerIntake _intake;
     private readonly StartKeeper _starts;
     private readonly RunKeeper _run;
-    private readonly JumpRecords _jumps;
+    private readonly TimeNotes _timeNotes;
     private readonly PeerLiveness _liveness;
     private readonly LeaderConnection _leaderConnection;
     private readonly MembershipChangeHandler _membership;
@@ -76,7 +76,7 @@ internal sealed class ReplicaLoop
         Processes = new ProcessGate(_log.DurableStarts?.Heard ?? []);
         _starts = new StartKeeper(_log, _link, Processes);
         _run = new RunKeeper(context);
-        _jumps = new JumpRecords(context);
+        _timeNotes = new TimeNotes(context);
         _rejoin = _options.IsRestored ? new Rejoin(_options, _node, _log, _link, _starts, _logger) : null;
         _intake = new PeerIntake(_options, Processes, _link, context.Forwarding, _counters, _logger)
         {
@@ -213,7 +213,7 @@ internal sealed class ReplicaLoop
     {
         bool worked = _joins.Receive();
         CarryInTime();
-        _jumps.Work();
+        _timeNotes.Work();
         _context.Filter.Work();
         _quota?.Work(AppliedIndex);
         _responder.NowMicros = _clock.MonotonicMicros;

@@ -154,7 +154,7 @@ internal sealed class StoreExtension : IReplicaExtension
         _topicAdmission?.BeginDue(applied);
         _kafkaSessions?.BeginDue();
         Topics?.BeginDue();
-        _topicMachine?.PauseGrace = new(_replica.Time.LastJump.FromMicros, _replica.Time.LastJump.ToMicros);
+        _topicMachine?.PauseGrace = new(_replica.Log.Jumps, _replica.Time.LastJump);
         _lagExpiries?.BeginDue();
         _topicMachine?.LagSkippedAtMicros = _replica.Log.LagSkippedAtMicros;
     }

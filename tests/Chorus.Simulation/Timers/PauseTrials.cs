@@ -33,7 +33,7 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
     {
         Publish();
         workload.Pass(HearingMicros);
-        _random.Pick<Action>([Sleep, Sleep, SetLeaderClockAhead, TrustAfterHoliday, RestartOnTightDisk])();
+        _random.Pick<Action>([Sleep, Sleep, CorrectLate, SetLeaderClockAhead, TrustAfterHoliday, RestartOnTightDisk])();
     }
 
     private void Sleep()
@@ -50,6 +50,25 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
         RequireTime(beforeMicros + Night, "the first write after a pause is later by that pause, and by no older lag");
         workload.Pass(HearingMicros);
         RequireTime(beforeMicros + Night, "a pause is skipped once");
+    }
+
+    // The machines have resumed with their old time, so the last message is new although the jump is a whole night.
+    private void CorrectLate()
+    {
+        var settings = new TopicSettings { AgeMs = Night / 2 / 1_000 };
+        workload.Write(new TopicStep { Kind = TopicStep.Types.Kind.Set, Topic = Topic, Settings = settings });
+        long beforeMicros = Publish();
+        MachineSleeps.Sleep(cluster, Night, _random);
+        RequireTime(beforeMicros + Night, "the time follows a late correction of the clocks");
+        foreach (SimulatedNode node in Voters)
+        {
+            node.LosePower();
+            node.Start();
+        }
+        Publish();
+        workload.Pass(1_000_000);
+        if (Stored.Partitions[0].First > 0)
+            throw new Violation("a late correction ages no message", $"those before {Stored.Partitions[0].First} went");
     }
 
     private void SetLeaderClockAhead()

@@ -1,5 +1,6 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Chorus.Common.Store;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -30,6 +31,7 @@ internal sealed class TimerLedger : IMessageSink
     // Less than a timer takes beside its message.
     private const int TimerBytes = 250;
 
+    private readonly Cluster _cluster;
     private readonly SimulationContext _context;
     private readonly TimerOptions _options;
     private readonly VersionLedger _versions;
@@ -38,8 +40,10 @@ internal sealed class TimerLedger : IMessageSink
     private readonly HashSet<string> _refusing = [];
     private readonly Dictionary<string, int> _fires = [];
 
-    public TimerLedger(SimulationContext context)
+    public TimerLedger(Cluster cluster)
     {
+        SimulationContext context = cluster.Context;
+        _cluster = cluster;
         _context = context;
         _options = TimerWorkload.OptionsOf(context.Run);
         _seen = context.Invariants.Situations;
@@ -176,7 +180,7 @@ internal sealed class TimerLedger : IMessageSink
             // All expressions of the workload run every second.
             long nextMicros = step.Fired.Single(fired => fired.Name == name).NextMicros;
             Require(
-                nextMicros > timer.DueMicros && nextMicros <= TimeMicros + Second && nextMicros % Second == 0,
+                nextMicros > timer.DueMicros && HasDateCome(nextMicros - Second) && nextMicros % Second == 0,
                 "a cron timer goes on with its next run", step);
             _seen.NoteIf(nextMicros > timer.DueMicros + Second, Situation.CronRunsMerged);
             Timers[(step.Topic, name)] = timer with { DueMicros = nextMicros };
@@ -196,9 +200,21 @@ internal sealed class TimerLedger : IMessageSink
         Timers[(topic, moved.Name)] = timer with { DueMicros = moved.NextMicros };
     }
 
+    // A date may fire before the log has reached it, but then only by the clocks of a majority. Since the leader has
+    // looked, clocks may have been set back, and a voter may have come or gone.
+    private bool HasDateCome(long dateMicros)
+    {
+        if (dateMicros <= TimeMicros)
+            return true;
+        int reached = _cluster.Nodes.Count(node => node.Clock.LatestUnixMicros >= dateMicros);
+        return dateMicros - TimeMicros <= LogClock.PauseMicrosMax
+            && 2 * reached >= _context.Invariants.Members.Voters.Count;
+    }
+
     private void CheckMessage(ModelTimer timer, ExtentKey key, TopicMessage message)
     {
-        Require(timer.DueMicros <= TimeMicros, "no timer fires early", timer);
+        bool isDue = timer.Step.Timer.HasDelayMicros ? timer.DueMicros <= TimeMicros : HasDateCome(timer.DueMicros);
+        Require(isDue, "no timer fires early", timer);
         Require(
             message.Value == timer.Message.Value && message.Key == timer.Message.Key
                 && HeaderOf(message, TimerRules.DueHeader) == TimerRules.TextOf(timer.ShownMicros),

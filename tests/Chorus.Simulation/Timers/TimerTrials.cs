@@ -79,6 +79,10 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
         AwaitFired(Held);
         if (cluster.Context.Events.Now - sentMicros < DelayMicros)
             throw new Violation("no timer fires early", "a delay has shrunk while the log's time caught up");
+
+        // A date does not wait for the log.
+        Set(new TimerStep { Name = Other, AtMicros = Ledger.TimeMicros + (LagMicros / 2) });
+        AwaitFired(Other);
     }
 
     // The operator lets the log's time jump, which happens within a second.
@@ -96,7 +100,7 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
             throw new Violation("no timer fires early", "the log's time has jumped over a delay");
     }
 
-    // What was set while all clocks were wrong must not wait for their time.
+    // What was set while all clocks were wrong must not wait for their time. A cron timer must be set again for that.
     private void CorrectClocks()
     {
         LetLogLag();
@@ -105,7 +109,18 @@ internal sealed class TimerTrials(Cluster cluster, TimerWorkload workload)
         foreach (SimulatedNode node in cluster.Nodes)
             node.Clock.JumpWall(-LagMicros);
         AwaitFired(Other);
-        AwaitFired(Held);
+        workload.Await(() => cluster.Leader?.Process!.Replica.Context.Time is { } time
+            && time.Voters.Agreed()?.NotPassedMicros - time.NowMicros < LagMicros / 15
+                ? null
+                : "the leader does not see the corrected clocks");
+        Ledger.Fired.Clear();
+        workload.Await(() =>
+        {
+            // The new time is taken only if the log has not passed it, and the log has run fast meanwhile.
+            Set(new TimerStep { Name = Held, Cron = TimerUser.EverySecond });
+            workload.Pass(300_000);
+            return Ledger.Fired.Contains(Held) ? null : "a cron timer waits for the time of the wrong clocks";
+        });
         workload.Write(TimerUser.Cancel(Topic, Held));
     }
 

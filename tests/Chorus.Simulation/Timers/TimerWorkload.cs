@@ -36,7 +36,7 @@ internal sealed class TimerWorkload
         _pass = pass;
         _faults = new MessageFaults(cluster, @operator);
         _admin = new TopicCaller(cluster, "admin") { Expects = IsExpected };
-        Ledger = new TimerLedger(cluster.Context);
+        Ledger = new TimerLedger(cluster);
         foreach (SimulatedNode node in cluster.Nodes)
             node.HasTimeZones = _admin.Random.Chance(0.7);
         foreach (string name in (string[])["u0", "u1"])

@@ -80,6 +80,30 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public void A_restore_to_a_time_finds_a_lag_in_objects_that_its_state_does_not_need()
+    {
+        SampleLog.Write(Folder("log"), 12, note: new TimeNote(0, PauseJumps.None, ClocksAheadMicros: 600_000_000));
+        LogFolder log = LogFolder.Open(Folder("log"));
+        using var root = new S3Bucket(_address, Key, default);
+        new ClusterEntry(log.Extent.ClusterId).Register(root, stateBase: "");
+        var folder = BucketFolder.Of(root, log.Extent.ClusterId);
+        folder.PutMessage(BaseObject.Empty.Key, new ExtentList());
+        using var reader = new LogReader(log.Storage);
+        var walk = new LogWalk(reader, log.Extent, log.Extent.First, log.Extent.Limit.Index.Next);
+        LogObject last = default;
+        while (walk.Read())
+        {
+            last = LogObject.Of(walk.Record, walk.Header.Index.Value)!.Value;
+            folder.Put(last.Key, walk.Record.ToArray());
+        }
+        string[] flags = ["-to", "2023-11-14T22:13:25Z", "-dry-run"];
+
+        Assert.Contains("10 minutes behind the clocks", Restore(ExitCodes.Ok, flags).Error);
+        folder.Put(last.Key, new byte[last.Bytes]);
+        Assert.Contains("some records cannot be read", Restore(ExitCodes.Ok, flags).Error);
+    }
+
+    [Fact]
     public async Task A_cluster_is_restored_with_its_history_after_every_disk_is_lost()
     {
         string digest;

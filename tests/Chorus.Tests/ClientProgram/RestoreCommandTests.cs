@@ -83,6 +83,34 @@ public sealed class RestoreCommandTests : IDisposable
         Assert.Equal(index, code == ExitCodes.Ok ? (int)JsonNode.Parse(_program.Out)!["index"]! : null);
     }
 
+    [Theory]
+    [InlineData(150, 600, 0, "10 minutes behind the clocks")]
+    [InlineData(50, 600, 0, "10 minutes behind the clocks")]
+    [InlineData(150, -5, 0, "5 seconds ahead of the clocks")]
+    [InlineData(90, 0, 1800, "jumped over a pause of 30 minutes")]
+    [InlineData(110, 0, 1800, null)]
+    [InlineData(30, 600, 0, null)]
+    [InlineData(170, 600, 0, null)]
+    public void A_restore_to_a_time_warns_if_the_records_around_it_may_bear_wrong_times(
+        int second, int aheadSeconds, int jumpSeconds, string? warning)
+    {
+        const long Second = 1_000_000;
+        const long NoteMicros = SampleLog.StartMicros + (100 * Second);
+        string folder = Path.Combine(_program.Folder, "log");
+        using (NodeDirectory directory = NodeDirectory.Open(folder, "log0", isObserver: true))
+            directory.SetCluster(new Guid("00112233-4455-6677-8899-aabbccddeeff"));
+        PauseJumps jumps = PauseJumps.None.With([new TimeJump(NoteMicros - (jumpSeconds * Second), NoteMicros)]);
+        SampleLog.Write(folder, 100, note: new TimeNote(0, jumps, aheadSeconds * Second));
+        SampleLog.Write(folder, 200, commit: 200);
+        string time = $"{DateTime.UnixEpoch.AddSeconds((SampleLog.StartMicros / Second) + second):s}Z";
+
+        int code = _program.Run("restore", "log", "-to", time, "-data", "new", "-id", "n0", "-dry-run");
+
+        Assert.Equal(ExitCodes.Ok, code);
+        Assert.Contains($"at index {second - 1}:", _program.Out, StringComparison.Ordinal);
+        Assert.Matches(warning is null ? "^$" : $"^warning: .*{warning}.*Logger dump", _program.Error);
+    }
+
     [Fact]
     public void A_dry_run_verifies_and_makes_nothing()
     {

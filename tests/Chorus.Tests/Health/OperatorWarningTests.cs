@@ -15,24 +15,48 @@ public sealed class OperatorWarningTests : IDisposable
 
     public void Dispose() => _shell.Dispose();
 
-    [Fact]
-    public void Commands_that_name_a_date_say_that_the_log_lags()
+    [Theory]
+    [InlineData(10, false)]
+    [InlineData(100, true)]
+    public void Commands_that_name_a_date_say_that_the_log_lags(int hours, bool areDatesLate)
     {
         using var replica = new RunningReplica(
             "a", _shell.In("a"),
-            change: options => options with { AddToStatus = status => status.ClockAheadMs = 36_000_000 });
+            change: options => options with { AddToStatus = status => status.ClockAheadMs = hours * 3_600_000 });
         _shell.Use(replica.ClientAddress);
         string[] withDate =
-        [
-            "publish t v -at 2030-01-01T00:00:00Z", "subscribe t -from 5m -stop-at-end", "consumer reset t c -to 5m",
-            "topic trim t -before 5m",
-        ];
+            ["subscribe t -from 5m -stop-at-end", "consumer reset t c -to 5m", "topic trim t -before 5m"];
 
+        _shell.Run("publish t v -at 2030-01-01T00:00:00Z");
+        Assert.Equal(areDatesLate, _shell.Program.Error.Contains($"is {hours} hours behind"));
         foreach (string line in withDate.Concat(["publish t v -after 1h", "subscribe t -from start -stop-at-end"]))
         {
             _shell.Run(line);
-            Assert.Equal(withDate.Contains(line), _shell.Program.Error.Contains("is 10 hours behind"));
+            Assert.Equal(withDate.Contains(line), _shell.Program.Error.Contains($"is {hours} hours behind"));
         }
+    }
+
+    [Fact]
+    public void The_switch_to_version_8_says_when_it_makes_transactions_smaller()
+    {
+        const string Warning = "transactions must be smaller";
+        using var replica = new RunningReplica(
+            "a", _shell.In("a"), change: options => options with { MemoryQuotaBytes = 100_000 });
+        _shell.Use(replica.ClientAddress);
+        _shell.Run("publish t v");
+        _shell.Run("command-version 7 -yes");
+        Assert.Equal(2, _shell.Program.Run("command-version", "8"));
+        Assert.DoesNotContain(Warning, _shell.Program.Error);
+
+        _shell.Run($"set large {new string('x', 60_000)}");
+
+        Waiting.Poll(
+            () => _shell.Program.Run("command-version", "8") == 2 && _shell.Program.Error.Contains(Warning),
+            "the lower limits are named");
+        _shell.Run("command-version 8 -yes");
+        Assert.Contains(Warning, _shell.Program.Error);
+        _shell.Run("command-version");
+        Assert.DoesNotContain(Warning, _shell.Program.Error);
     }
 
     [Fact]

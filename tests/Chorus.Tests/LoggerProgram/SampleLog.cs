@@ -16,9 +16,10 @@ internal static class SampleLog
 
     /// <summary>
     /// A configuration, a no-op, then commands: sets of <c>key/1</c>, <c>key/2</c>, ..., every tenth a delete. A second
-    /// of the leader's clock passes with each. Term 2 from record 51 on.
+    /// of the leader's clock passes with each. Term 2 from record 51 on. A note takes the place of the last record.
     /// </summary>
-    public static void Write(string folder, int records, ulong commit = 0, string value = "value")
+    public static void Write(
+        string folder, int records, ulong commit = 0, string value = "value", TimeNote? note = null)
     {
         using var driver = new LogDriver(new PosixStorage(folder), Options);
         driver.Log.SaveHardState(new HardState(new Term(2), new NodeId("n1"), new LogIndex(commit)));
@@ -29,6 +30,7 @@ internal static class SampleLog
                 1 => (RecordKind.Configuration, ConfigurationCodec.Encode(new Configuration(
                     [new Chorus.Raft.Member(new NodeId("n1"), 7, MemberKind.Voter, "h:1", "h:2")]))),
                 2 => (RecordKind.NoOp, []),
+                _ when index == records && note is not null => (RecordKind.NoOp, note.ToPayload()),
                 _ => (RecordKind.Command, Command(index, value)),
             };
             driver.Log.Append(

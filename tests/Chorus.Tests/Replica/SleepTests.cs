@@ -1,6 +1,7 @@
 using Chorus.Common.Client;
 using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -16,6 +17,7 @@ namespace Chorus.Tests.Replica;
 public sealed class SleepTests
 {
     private const long Second = 1_000_000;
+    private const long Minute = 60 * Second;
     private const long Day = TimeSpan.MicrosecondsPerDay;
 
     [Theory]
@@ -98,6 +100,95 @@ public sealed class SleepTests
 
         Assert.NotEqual(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
         world.RunUntil(() => MessageWorld.SummaryOf(cluster.Leader).Bytes == 0);
+    }
+
+    [Theory]
+    [InlineData(1, false)]
+    [InlineData(3, false)]
+    [InlineData(3, true)]
+    public void The_grace_of_a_late_correction_outlasts_restarts_and_the_next_pause(int voters, bool missesRecord)
+    {
+        using MessageWorld world = Start(voters);
+        ResourceWorld cluster = world.Cluster;
+        CreateTopic(world, ageMicros: Day);
+        world.Do(MessageWorld.Publish("orders", 10));
+        Node? absent = missesRecord ? cluster.Followers[0] : null;
+        absent?.Stop();
+
+        Pause(world, 2 * Day);
+        Pause(world, Day / 2);
+        if (absent is not null)
+        {
+            while (cluster.Leader.Log.FirstIndex.Value < absent.Log.LastIndex.Value + 10)
+                cluster.Ask(ResourceWorld.Set("k", 1_000));
+            absent.Start();
+            cluster.Run(1_000);
+        }
+        foreach (Node node in cluster.Nodes)
+            world.Restart(node);
+        Assert.All(cluster.Nodes, node => Assert.Equal(2, node.Log.Jumps.All.Count));
+        cluster.Run(6_000);
+
+        Assert.NotEqual(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
+        Pause(world, Day / 2);
+        Assert.Equal(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
+    }
+
+    [Theory]
+    [InlineData(1, 10 * Minute, true)]
+    [InlineData(3, 10 * Minute, true)]
+    [InlineData(3, 4 * Day, false)]
+    public void Dates_follow_the_clocks_unless_the_lag_is_longer_than_any_pause(int voters, long lagMicros, bool fires)
+    {
+        using MessageWorld world = StartWithTimers(voters);
+        Pause(world, lagMicros);
+
+        SetTimer(world, new TimerStep { Name = "date", AtMicros = world.Cluster.Clock.UnixMicros + (2 * Second) });
+
+        world.Cluster.Run(1_900);
+        Assert.Equal(0ul, CountPublished(world));
+        world.Cluster.Run(1_500);
+        Assert.Equal(fires ? 1ul : 0, CountPublished(world));
+    }
+
+    [Fact]
+    public void A_cron_timer_that_is_set_during_a_lag_gets_no_past_run_and_repeats_none()
+    {
+        using MessageWorld world = StartWithTimers(1);
+        var timer = new TimerStep { Name = "cron", Cron = "* * * * *" };
+        Pause(world, (10 * Minute) + (50 * Second) - (world.Cluster.Clock.UnixMicros % Minute));
+
+        SetTimer(world, timer);
+        world.Cluster.Run(5_000);
+        Assert.Equal(0ul, CountPublished(world));
+        world.RunUntil(() => CountPublished(world) == 1, millisecondsMax: 4_000);
+
+        // This is how a slow message makes the clocks of other voters look.
+        world.Cluster.Clock.WallAheadMicros -= Second / 2;
+        SetTimer(world, timer);
+        world.Cluster.Run(3_000);
+        Assert.Equal(1ul, CountPublished(world));
+    }
+
+    [Theory]
+    [InlineData(10 * Minute)]
+    [InlineData(-10 * Minute)]
+    public void A_difference_from_the_clocks_is_noted_when_it_arises_and_then_only_beside_writes(long stepMicros)
+    {
+        using MessageWorld world = Start(1);
+        ResourceWorld cluster = world.Cluster;
+        Assert.Empty(NotedDifferences(cluster.Leader.Log));
+
+        Pause(world, stepMicros);
+        cluster.Clock.MonotonicMicros += 4 * Minute;
+        cluster.Run(2_000);
+        Assert.InRange(Assert.Single(NotedDifferences(cluster.Leader.Log)) - stepMicros, -Second, Second);
+
+        for (int i = 0; i < 3; i++)
+            cluster.Ask(ResourceWorld.Set("k", 1));
+        List<long> noted = NotedDifferences(cluster.Leader.Log);
+        Assert.Equal(2, noted.Count);
+        Assert.InRange(noted[1] - (stepMicros * 9 / 10), -2 * Second, 2 * Second);
     }
 
     [Fact]
@@ -207,9 +298,36 @@ public sealed class SleepTests
         Settings = new TopicSettings { AgeMs = (ulong)ageMicros / 1_000 },
     });
 
-    private static void LetLag(MessageWorld world)
+    private static MessageWorld StartWithTimers(int voters)
     {
-        world.Cluster.Clock.WallAheadMicros += 9 * Day;
+        MessageWorld world = Start(voters);
+        world.Cluster.Ask(new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) });
+        return world;
+    }
+
+    private static void SetTimer(MessageWorld world, TimerStep timer) => world.Do(
+        new TopicStep(MessageWorld.Publish("orders", 1)) { Kind = TopicStep.Types.Kind.Schedule, Timer = timer });
+
+    private static ulong CountPublished(MessageWorld world) =>
+        world.Cluster.Leader.Replica.Context.Machine.Find<TopicMachine>()!.State.Find("orders")!.Partitions[0].End;
+
+    private static List<long> NotedDifferences(RecordLog log)
+    {
+        List<long> differences = [];
+        for (var index = log.FirstIndex; index <= log.LastIndex; index = index.Next)
+        {
+            var reader = new RecordReader(log.Read(index, index.Next, out _), index, verify: false);
+            if (reader.Read() && TimeNote.Read(reader.Header.Kind, reader.Payload) is { } note)
+                differences.Add(note.ClocksAheadMicros);
+        }
+        return differences;
+    }
+
+    private static void LetLag(MessageWorld world) => Pause(world, 9 * Day);
+
+    private static void Pause(MessageWorld world, long micros)
+    {
+        world.Cluster.Clock.WallAheadMicros += micros;
         world.Cluster.Run(2_500);
     }
 }

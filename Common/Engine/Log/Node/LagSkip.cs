@@ -1,6 +1,4 @@
 using System.Buffers.Binary;
-using Chorus.Common.Protocol;
-using Google.Protobuf;
 
 namespace Chorus.Common.Log;
 
@@ -10,7 +8,7 @@ namespace Chorus.Common.Log;
 /// </summary>
 /// <remarks>
 /// It is not part of the replicated state: it only makes leaders and Loggers remove data later. A leader announces it
-/// in a record without an operation, and each node keeps it in <see cref="HardStateFile"/>, as crc32c u32 and time i64.
+/// in a <see cref="TimeNote"/>, and each node keeps it in <see cref="HardStateFile"/>, as crc32c u32 and time i64.
 /// </remarks>
 internal static class LagSkip
 {
@@ -23,18 +21,6 @@ internal static class LagSkip
     /// <param name="timeMicros">The time of the log.</param>
     public static bool Suspends(long skippedAtMicros, long ageMicros, long timeMicros) =>
         skippedAtMicros > 0 && timeMicros - skippedAtMicros <= ageMicros;
-
-    /// <summary>The payload of the record that announces it.</summary>
-    public static byte[] PayloadOf(long skippedAtMicros) =>
-        new CommandOutcomes { LagSkippedAtMicros = skippedAtMicros }.ToByteArray();
-
-    /// <summary>Reads the payload of a record without an operation; 0 if it announces no jump.</summary>
-    public static long ReadPayload(ReadOnlySpan<byte> payload)
-    {
-        var fields = new WireReader(payload);
-        bool isJump = fields.Read() && fields is { Field: CommandOutcomes.LagSkippedAtMicrosFieldNumber, WireType: 0 };
-        return isJump ? (long)fields.Number : 0;
-    }
 
     /// <summary>Writes <see cref="StoredBytes"/> bytes, or nothing if there was no jump.</summary>
     public static void Encode(long skippedAtMicros, Span<byte> into)

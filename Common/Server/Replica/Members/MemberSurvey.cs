@@ -42,7 +42,7 @@ internal sealed class MemberSurvey(
     /// <summary>Exchanges memory quotas and the states of disks in the same requests.</summary>
     public VoterResources? Resources { get; init; }
 
-    /// <summary>Has the <see cref="LagSkip"/> that the same requests pass on, because snapshots lack it.</summary>
+    /// <summary>Has the jumps of the time, which the same requests pass on because snapshots lack them.</summary>
     public RecordLog? Log { get; init; }
 
     /// <summary>Judges the memory quotas of learners; null if the state is not measured.</summary>
@@ -91,7 +91,7 @@ internal sealed class MemberSurvey(
             _said.Clear();
         }
         bool isUrgent = Resources is { IsUrgent: true } || Removals is { IsActive: true }
-            || Learners is { IsUrgent: true } || MayMissLagSkip();
+            || Learners is { IsUrgent: true } || MayMissJump();
         if (clock.MonotonicMicros < _nextMicros - (isUrgent ? AskMicros - UrgentAskMicros : 0))
             return;
         _askedMicros = clock.MonotonicMicros;
@@ -102,6 +102,7 @@ internal sealed class MemberSurvey(
             StatusRequest question = Resources?.Request() ?? new StatusRequest();
             question.NotHeard = node.Peers.Any(peer => peer.Id == member.Id && !peer.RecentlyActive && !peer.IsAwaited);
             question.LagSkippedAtMicros = Log?.LagSkippedAtMicros ?? 0;
+            question.PauseJumps = Log?.Jumps.ToByteString() ?? ByteString.Empty;
             Action<Status>? answered = Removals?.Ask(member.Id, question);
             forwarding.Ask(
                 member.Id, PeerMessageType.ForwardedRequest, new Request { Status = question }.ToByteArray(),
@@ -161,7 +162,7 @@ internal sealed class MemberSurvey(
             : null;
 
     // A member that needs a snapshot must hear of it before it can be elected.
-    private bool MayMissLagSkip() => Log is { LagSkippedAtMicros: > 0 }
+    private bool MayMissJump() => Log is { LagSkippedAtMicros: > 0 } or { Jumps.All.Count: > 0 }
         && node.Peers.Any(peer => peer.RecentlyActive && peer.Match.Next < Log.FirstIndex);
 
     private IEnumerable<Member> Others() =>

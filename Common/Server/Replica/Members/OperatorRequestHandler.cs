@@ -1,3 +1,4 @@
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
@@ -73,6 +74,7 @@ internal sealed class OperatorRequestHandler(
             {
                 survey.Resources?.Take(request.Status);
                 survey.Log?.NoteLagSkip(request.Status.LagSkippedAtMicros);
+                survey.Log?.NoteJumps(PauseJumps.Parse(request.Status.PauseJumps.Span).All);
                 survey.AskedByLeader?.Invoke(request.Status);
             }
             Status status = survey.Describe(request.Status);

@@ -104,11 +104,11 @@ internal sealed class LogClock
     public bool HoldsWrites =>
         _ownStepAt is not null || _clock.UnixMicros - _roundWallMicros >= ClockSteps.StepMicrosMin;
 
-    /// <summary>Set by a jump, and cleared by <see cref="JumpRecords"/>.</summary>
+    /// <summary>Set by a jump, and cleared by <see cref="TimeNotes"/>.</summary>
     public bool HasUnrecordedJump { get; set; }
 
     /// <summary>The last large jump that this process has made or followed; zero if there was none.</summary>
-    public (long FromMicros, long ToMicros) LastJump { get; private set; }
+    public TimeJump LastJump { get; private set; }
 
     /// <summary>Whether this process has jumped over a lag (<see cref="LagSkip"/>).</summary>
     public bool HasSkippedLag { get; private set; }
@@ -117,6 +117,12 @@ internal sealed class LogClock
     /// How far the time is behind the clocks of a majority; 0 for up to a minute, and null if fewer clocks are known.
     /// </summary>
     public long? LagMicros { get; private set; }
+
+    /// <summary>
+    /// How far the clocks of a majority were ahead of the time at the last look; negative if they were behind it, and 0
+    /// if fewer clocks are known.
+    /// </summary>
+    public long ClocksAheadMicros { get; private set; }
 
     /// <summary>How much the time may yet gain on the monotonic clock, by running faster.</summary>
     public long BehindMicros
@@ -206,10 +212,15 @@ internal sealed class LogClock
         _lookAt = now + LookMicros;
         Aim(now);
         LagMicros = null;
+        ClocksAheadMicros = 0;
         if (_anchor is null && _aim is null)
             return;
         if (_anchor is not null && _aim is { } aim)
+        {
             CatchUp(now + aim.From, now, leads);
+            long time = NowMicros;
+            ClocksAheadMicros = Math.Clamp(time, now + aim.From, now + aim.To) - time;
+        }
         WallAheadMicros = _clock.UnixMicros - NowMicros;
         Say(now);
     }
@@ -252,6 +263,7 @@ internal sealed class LogClock
         }
         else if (leads)
         {
+            _log.NoteJumps([new TimeJump(NowMicros, NowMicros + stepMicros)]);
             JumpTo(NowMicros + stepMicros);
             _logger.PauseSkipped(_self, stepMicros / 60_000_000);
             _lookAt = now;
@@ -266,7 +278,7 @@ internal sealed class LogClock
         {
             long expected = before.Time + after.Monotonic - before.Monotonic;
             if (after.Time - expected >= ClockSteps.StepMicrosMin - DifferenceMaxMicros)
-                LastJump = (expected, after.Time);
+                LastJump = new TimeJump(expected, after.Time);
         }
         _roundAnchor = _anchor;
     }

@@ -424,6 +424,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
         TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);
+        summary.LoweredTransactionLimits = Transactions.DescribeLoweredLimits();
         return Timers.AddTo(summary);
     }
 

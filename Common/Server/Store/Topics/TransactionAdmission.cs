@@ -33,6 +33,8 @@ internal sealed class TransactionAdmission : IAdmissionCheck
         state.Transactions.Activity.LostTopic = LogLostTopic;
     }
 
+    private long QuotaBytes => _replica.Survey.Resources?.SmallestQuota().Bytes ?? 0;
+
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
     {
@@ -59,15 +61,19 @@ internal sealed class TransactionAdmission : IAdmissionCheck
             _committing.Add(index, CommittedBytesOf(read));
     }
 
+    /// <summary>Says which limits a switch from command version 7 to 8 would lower now; empty if none.</summary>
+    public string DescribeLoweredLimits() =>
+        _state.EnabledVersion == CommandVersions.Transactions ? LimitsOfVersion8().DescribeLowered(QuotaBytes) : "";
+
     private static string SizeOf(long bytes) => FindingText.Size((ulong)bytes);
 
-    private TransactionMemory PresentLimits()
+    private TransactionMemory PresentLimits() =>
+        _state.HasVersion8 ? LimitsOfVersion8() : TransactionMemory.OfVersion7(QuotaBytes);
+
+    private TransactionMemory LimitsOfVersion8()
     {
-        long quotaBytes = _replica.Survey.Resources?.SmallestQuota().Bytes ?? 0;
-        if (!_state.HasVersion8)
-            return TransactionMemory.OfVersion7(quotaBytes);
         long otherBytes = _size is null ? 0 : _size.UsedBytes - _state.Transactions.StagedBytes;
-        return TransactionMemory.Of(quotaBytes, otherBytes, _replica.Options.TransactionMemoryBytes);
+        return TransactionMemory.Of(QuotaBytes, otherBytes, _replica.Options.TransactionMemoryBytes);
     }
 
     private bool AdmitsGrowth(in ReplyTarget target, string id, long growthBytes)

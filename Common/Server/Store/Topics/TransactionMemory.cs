@@ -1,3 +1,5 @@
+using Chorus.Common.Health;
+
 namespace Chorus.Common.Store;
 
 /// <summary>How much memory Kafka's open transactions may hold at one moment.</summary>
@@ -36,6 +38,23 @@ internal readonly record struct TransactionMemory(long AllBytes, long OneBytes, 
 
     /// <summary>The total up to which large transactions may grow.</summary>
     public long UnreservedBytes => AllBytes - ReservedBytes;
+
+    /// <summary>Says which of these limits are lower than those of command version 7; empty if none is.</summary>
+    /// <param name="quotaBytes">The memory quota; 0: there is none.</param>
+    public string DescribeLowered(long quotaBytes)
+    {
+        long allBefore = OfVersion7(quotaBytes).AllBytes;
+        long oneBefore = Math.Min(allBefore, Version7OneBytes);
+        List<string> lowered = [];
+        if (OneBytes < oneBefore)
+            lowered.Add($"one can hold {Change(oneBefore, OneBytes)}");
+        if (quotaBytes > 0 && UnreservedBytes < allBefore)
+            lowered.Add($"large ones together can hold {Change(allBefore, UnreservedBytes)}");
+        return string.Join(", and ", lowered);
+
+        static string Change(long before, long after) =>
+            $"{FindingText.Size((ulong)after)} instead of {FindingText.Size((ulong)before)}";
+    }
 
     /// <summary>Whether a transaction of some size may take from the reserve.</summary>
     public bool IsSmall(long bytes) => bytes <= ReservedBytes / SmallOnesInReserve;

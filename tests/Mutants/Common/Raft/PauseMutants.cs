@@ -14,6 +14,8 @@ internal static class PauseMutants
         JumpClosesOlderLag = false,
         // Only the process that has jumped over a lag spares the earlier messages.
         NewLeaderForgetsLagSkip = false,
+        // Only a process that has seen a jump over a pause spares the messages from just before it.
+        RestartForgetsJumps = false,
         // A start on a tight disk copies the batches that it has stored by links.
         ReplayCopiesLinkedBatches = false;
 }

@@ -1,15 +1,17 @@
+using Chorus.Common.Log;
+
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// Keeps the last jump of the log's time from ageing the messages of the hour before it. Unknown to <c>Apply</c>.
+/// Keeps a jump of the log's time from ageing the messages of the hour before it. Unknown to <c>Apply</c>.
 /// </summary>
 /// <remarks>
 /// A paused machine may resume with its old time, and be corrected minutes later. Nothing on it can tell whether a
 /// message was written just before the pause or just after it, so those messages count as written at the jump.
 /// </remarks>
-/// <param name="FromMicros">The time of the log before the jump.</param>
-/// <param name="ToMicros">The time after it; 0 if no jump is known.</param>
-internal readonly record struct PauseGrace(long FromMicros, long ToMicros)
+/// <param name="Stored">The jumps that leaders have announced.</param>
+/// <param name="Seen">The last jump that this process has seen, because a leader of 0.8.0 announces none.</param>
+internal readonly record struct PauseGrace(PauseJumps Stored, TimeJump Seen)
 {
     // NTP clients ask for the time at least every 35 minutes by default.
     private const long CorrectionMicrosMax = TimeSpan.MicrosecondsPerHour;
@@ -20,10 +22,20 @@ internal readonly record struct PauseGrace(long FromMicros, long ToMicros)
     /// <summary>The earlier time by which a topic's age limit must go; null if the log's time is right.</summary>
     public long? TimeFor(Topic topic, long timeMicros)
     {
-        long heldMicros = FromMicros - CorrectionMicrosMax + topic.AgeMicros;
-        bool holds = topic.HasAgeLimit && ToMicros > 0 && timeMicros > heldMicros
-            && timeMicros - ToMicros <= topic.AgeMicros
+        if (!topic.HasAgeLimit)
+            return null;
+        long heldMicros = TimeFor(topic, timeMicros, Seen);
+        for (int i = 0; i < Stored.All.Count; i++)
+            heldMicros = Math.Min(heldMicros, TimeFor(topic, timeMicros, Stored.All[i]));
+        return heldMicros < timeMicros ? heldMicros : null;
+    }
+
+    private static long TimeFor(Topic topic, long timeMicros, TimeJump jump)
+    {
+        long heldMicros = jump.FromMicros - CorrectionMicrosMax + topic.AgeMicros;
+        bool holds = jump.ToMicros > 0 && timeMicros > heldMicros
+            && timeMicros - jump.ToMicros <= topic.AgeMicros
             && !topic.Partitions.Any(partition => Retention.IsDue(partition, heldMicros - OverdueMicrosMax));
-        return holds ? heldMicros : null;
+        return holds ? heldMicros : timeMicros;
     }
 }

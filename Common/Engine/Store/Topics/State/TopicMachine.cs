@@ -36,8 +36,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <summary>The leader's <see cref="LagSkip"/>, for <see cref="AddDue"/> alone.</summary>
     public long LagSkippedAtMicros { get; set; }
 
-    /// <summary>The last jump that the leader has seen, for <see cref="AddDue"/> alone.</summary>
-    public PauseGrace PauseGrace { get; set; }
+    /// <summary>The jumps that the leader knows of, for <see cref="AddDue"/> alone.</summary>
+    public PauseGrace PauseGrace { get; set; } = new(PauseJumps.None, Seen: default);
 
     /// <inheritdoc/>
     public ulong Digest

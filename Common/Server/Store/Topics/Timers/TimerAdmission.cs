@@ -72,7 +72,7 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
 
     private void WarnOfLag(long behindMicros)
     {
-        if (behindMicros <= LogClock.DifferenceMaxMicros || replica.Clock.MonotonicMicros < _warnAtMicros)
+        if (behindMicros <= LogClock.PauseMicrosMax || replica.Clock.MonotonicMicros < _warnAtMicros)
             return;
         _warnAtMicros = replica.Clock.MonotonicMicros + WarningMicros;
         replica.Logger.TimerSetInLag(replica.Options.Id, behindMicros / 60_000_000);
@@ -118,10 +118,9 @@ internal sealed class TimerAdmission(ReplicaContext replica, CronTimes cron) : I
     // wrong, and by them the timer would silently skip all runs until then.
     private long PresentMicros()
     {
-        long logMicros = replica.Time.NowMicros;
-        return replica.Time.Voters.Agreed() is { } agreed
-            && agreed.ReachedMicros - logMicros <= LogClock.DifferenceMaxMicros
-            ? Math.Max(agreed.ReachedMicros, Math.Min(logMicros, agreed.NotPassedMicros))
-            : logMicros;
+        var times = TimerTimes.Of(replica.Time);
+        return times.FollowsClocks && replica.Time.Voters.Agreed() is { } agreed
+            ? Math.Max(times.WallMicros, Math.Min(times.LogMicros, agreed.NotPassedMicros))
+            : times.LogMicros;
     }
 }

@@ -7,14 +7,32 @@ namespace Chorus.Common.Store;
 /// <summary>The times by which a leader judges timers.</summary>
 /// <param name="LogMicros">The time of the log.</param>
 /// <param name="WallMicros">The time that the clocks of a majority of the voters have reached.</param>
-internal readonly record struct TimerTimes(long LogMicros, long WallMicros)
+/// <param name="FollowsClocks">Whether dates go by that time even if the log has not reached it.</param>
+internal readonly record struct TimerTimes(long LogMicros, long WallMicros, bool FollowsClocks)
 {
-    /// <summary>The present ones.</summary>
-    public static TimerTimes Of(LogClock time) =>
-        new(time.NowMicros, time.Voters.Agreed()?.ReachedMicros ?? time.Voters.EarliestMicros);
+    // How long a date waits for a log that lags. The majority's time can seem to go back by the travel time of a
+    // message. Without this margin, a cron timer that is set again just after a run could then get that run once more:
+    // Apply prevents that only for runs that the log's time has reached.
+    private const long LogPatienceMicros = 1_000_000;
 
-    /// <summary>Up to when timers are due. Either time may be wrong, so a date waits for both.</summary>
-    public long ReachedMicros(bool isDelay) => isDelay ? LogMicros : Math.Min(LogMicros, WallMicros);
+    /// <summary>The present ones.</summary>
+    public static TimerTimes Of(LogClock time)
+    {
+        long logMicros = time.NowMicros;
+        if (time.Voters.Agreed() is not { } agreed)
+            return new(logMicros, time.Voters.EarliestMicros, FollowsClocks: false);
+        // Clocks that are further ahead than the longest pause are more likely wrong.
+        return new(logMicros, agreed.ReachedMicros, agreed.ReachedMicros - logMicros <= LogClock.PauseMicrosMax);
+    }
+
+    /// <summary>Up to when timers are due.</summary>
+    public long ReachedMicros(bool isDelay)
+    {
+        if (isDelay)
+            return LogMicros;
+        long bothMicros = Math.Min(LogMicros, WallMicros);
+        return FollowsClocks ? Math.Max(bothMicros, WallMicros - LogPatienceMicros) : bothMicros;
+    }
 
     /// <summary>Up to when timers should have fired, if the later of the two times is right.</summary>
     public long ExpectedMicros(bool isDelay) => isDelay ? LogMicros : Math.Max(LogMicros, WallMicros);

@@ -36,6 +36,8 @@ internal static class TimerMutants
         DelaysShrinkWithLag = false,
         // A delay ends when a log that lags jumps to the clocks.
         DelaysEndAtJump = false,
+        // A date is due by the clock of the leader alone, if that is far ahead.
+        DatesFollowOwnClock = false,
         // A date is due by the time of the log alone.
         DatesIgnoreClocks = false;
 }
