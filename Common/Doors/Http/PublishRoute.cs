@@ -43,21 +43,9 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             await ScheduleAsync(context, TimerRoutes.Apply(timer, StepOf(parts[0]))).ConfigureAwait(false);
             return;
         }
-        TopicResult[] results = await PublishAsync([.. parts.Select(StepOf)]).ConfigureAwait(false);
-        var places = new JsonNode[messages.Length];
-        foreach ((IGrouping<int?, int> part, TopicResult result) in parts.Zip(results))
-        {
-            foreach ((int number, int message) in part.Index())
-            {
-                places[message] = new JsonObject
-                {
-                    ["partition"] = result.Partition,
-                    ["offset"] = result.Offset + (ulong)number,
-                    ["duplicate"] = result.Skipped > 0,
-                };
-            }
-        }
-        await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0])
+        TopicResult[] results = await PublishAsync(parts, [.. parts.Select(StepOf)]).ConfigureAwait(false);
+        JsonNode?[] places = PlacesOf(parts, results);
+        await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0]!)
             .ConfigureAwait(false);
 
         TopicStep StepOf(IGrouping<int?, int> part)
@@ -82,6 +70,35 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
 
     private static TopicMessages BatchOf(IEnumerable<PostedMessage> messages) =>
         new() { Messages = { messages.Select(one => one.Message) } };
+
+    // In the order of the request. The messages of a part that has no result get null.
+    private static JsonNode?[] PlacesOf(IGrouping<int?, int>[] parts, IEnumerable<TopicResult?> results)
+    {
+        var places = new JsonNode?[parts.Sum(part => part.Count())];
+        foreach ((IGrouping<int?, int> part, TopicResult? result) in parts.Zip(results))
+        {
+            if (result is null)
+                continue;
+            foreach ((int number, int message) in part.Index())
+            {
+                places[message] = new JsonObject
+                {
+                    ["partition"] = result.Partition,
+                    ["offset"] = result.Offset + (ulong)number,
+                    ["duplicate"] = result.Skipped > 0,
+                };
+            }
+        }
+        return places;
+    }
+
+    private static bool HasKnownOutcome(Task command)
+    {
+        if (command.Exception?.InnerException is not { } error)
+            return command.IsCompletedSuccessfully;
+        return Problem.Of(error)?.Status
+            is < StatusCodes.Status500InternalServerError or StatusCodes.Status507InsufficientStorage;
+    }
 
     // Empty without an Idempotency-Key.
     private static string ProducerOf(HttpContext context, PostedMessage[] messages)
@@ -133,7 +150,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
     }
 
     // A transaction cannot name a producer, so with one each partition gets its own command.
-    private async Task<TopicResult[]> PublishAsync(TopicStep[] steps)
+    private async Task<TopicResult[]> PublishAsync(IGrouping<int?, int>[] parts, TopicStep[] steps)
     {
         if (steps.Length == 1 || steps[0].Producer.Length == 0)
         {
@@ -145,18 +162,27 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             }
             return await TopicRoutes.ApplyAsync(requests, steps).ConfigureAwait(false);
         }
+        Task<TopicResult[]>[] commands = [.. steps.Select(step => TopicRoutes.ApplyAsync(requests, step))];
         try
         {
-            TopicResult[][] results =
-                await Task.WhenAll(steps.Select(step => TopicRoutes.ApplyAsync(requests, step))).ConfigureAwait(false);
+            TopicResult[][] results = await Task.WhenAll(commands).ConfigureAwait(false);
             return [.. results.Select(one => one[0])];
         }
         catch (Exception error) when (Problem.Of(error) is { } problem)
         {
+            var fields = new JsonObject { ["partial"] = true };
+            // A client that has batched the messages of several callers must tell each what became of its own.
+            if (commands.All(HasKnownOutcome))
+            {
+                List<TopicResult?> applied = [];
+                foreach (Task<TopicResult[]> command in commands)
+                    applied.Add(command.IsFaulted ? null : (await command.ConfigureAwait(false))[0]);
+                fields["places"] = new JsonArray(PlacesOf(parts, applied));
+            }
             throw new ProblemException(problem with
             {
                 Detail = $"{problem.Detail}. Some partitions may have their messages; the same request adds the rest",
-                Fields = new() { ["partial"] = true },
+                Fields = fields,
             });
         }
     }
