@@ -1,14 +1,19 @@
+import { Batcher } from "./batcher.js";
 import { printError, refuseUnknown } from "./errors.js";
 import { Servers } from "./servers.js";
-import { subscribe } from "./subscription.js";
+import { follow } from "./stream.js";
+import { messagesOf } from "./subscription.js";
 import { Transaction } from "./transaction.js";
-import { Entry, messageOf, randomName, segmentOf } from "./values.js";
+import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
+import { changesOf } from "./watch.js";
 import { work } from "./worker.js";
+import { publishTogether, writeOnce } from "./writes.js";
 
 /** @import { Handler } from "./job.js" */
 /** @import { SubscribeOptions } from "./subscription.js" */
 /** @import { Schedule } from "./transaction.js" */
 /** @import { MessageOptions } from "./values.js" */
+/** @import { WatchOptions } from "./watch.js" */
 /** @import { WorkOptions } from "./worker.js" */
 
 /**
@@ -22,15 +27,29 @@ import { work } from "./worker.js";
 /**
  * @typedef {object} Repeatable
  * @property {string} [idempotencyKey] For ten minutes, a call with the same key and content changes nothing.
+ * @property {AbortSignal} [signal] Ends the call with the signal's reason. The write may still be applied.
  */
 
-// The keys by which the cluster recognizes a repeated transaction.
-const MARKERS = "_chorus/txn/";
+/**
+ * @typedef {object} TopicOptions
+ * @property {number} [partitions] The default is 1.
+ * @property {string} [age] Older messages are removed. The default is "7d", and "none" means no limit.
+ * @property {number} [limitBytes] Beyond this, the oldest are removed. The default is 1 GiB, and 0 means no limit.
+ * @property {boolean} [untilConsumed] Keeps what a consumer has not finished. A full topic then refuses messages.
+ * @property {boolean} [compact] Keeps the newest message of each key.
+ * @property {AbortSignal} [signal]
+ */
+
+const PAGE_KEYS = 1_000;
 
 /** A client of one cluster. It repeats a failed request at another server, and each write is applied once. */
 export class Chorus {
   #servers;
   #onError;
+  // A compacted topic refuses messages without a key, which must not affect those that have one.
+  #keyed = new Batcher((path, messages) => publishTogether(this.#servers, path, messages));
+  #keyless = new Batcher((path, messages) => publishTogether(this.#servers, path, messages));
+  #warnings = new Set();
 
   /**
    * @param {string | string[]} servers The URLs of the HTTP ports, as an array or separated by commas.
@@ -45,26 +64,50 @@ export class Chorus {
   /**
    * Returns null if the key does not exist.
    * @param {string} key
+   * @param {{signal?: AbortSignal}} [options]
    */
-  async get(key) {
-    const { json } = await this.#servers.send({ path: `/keys?details&key=${encodeURIComponent(key)}` });
+  async get(key, options) {
+    const { signal, ...rest } = options ?? {};
+    this.#warnOfUnknown("get", rest);
+    const { json } = await this.#servers.send({ path: `/keys?details&key=${encodeURIComponent(key)}`, signal });
     return json[0] ? new Entry({ key, ...json[0] }) : null;
   }
 
-  /** The keys with a prefix, in order. The markers of transactions need a prefix that begins with "_chorus". */
-  async *list(prefix = "") {
+  /**
+   * The keys with a prefix, in order. The markers of transactions need a prefix that begins with "_chorus".
+   * @param {string} prefix
+   * @param {{after?: string, limit?: number, signal?: AbortSignal}} [options] The list begins after the key `after`.
+   */
+  async *list(prefix = "", options = {}) {
+    const { after, limit, signal, ...rest } = options ?? {};
+    this.#warnOfUnknown("list", rest);
+    let left = Math.floor(limit ?? Infinity);
+    if (!(left >= 0)) throw new RangeError("limit must be a number, and at least 0");
     /** @type {string | null} */
-    let after = "";
-    while (after !== null) {
+    let start = encodeURIComponent(after ?? "");
+    // Further pages are full, because thousands of hidden markers may come before the next key.
+    for (let count = Math.min(left, PAGE_KEYS); start !== null && left > 0; count = PAGE_KEYS) {
       const page = await this.#servers.send({
-        path: `/key?details&prefix=${encodeURIComponent(prefix)}&after=${after}`,
+        path: `/key?details&prefix=${encodeURIComponent(prefix)}&limit=${count}&after=${start}`,
+        signal,
       });
       for (const fields of page.json) {
         const entry = new Entry(fields);
-        if (prefix.startsWith("_chorus") || !entry.key.startsWith(MARKERS)) yield entry;
+        if (isHiddenMarker(entry.key, prefix)) continue;
+        yield entry;
+        if (--left === 0) return;
       }
-      after = page.headers.get("X-Chorus-More");
+      start = page.headers.get("X-Chorus-More");
     }
+  }
+
+  /**
+   * The changes of the keys with a prefix. It connects when the loop over it begins, and resumes after any outage.
+   * @param {string} prefix
+   * @param {WatchOptions} options
+   */
+  watch(prefix = "", options = {}) {
+    return follow(this.#servers, () => changesOf(prefix, options), this.#onError);
   }
 
   /**
@@ -72,28 +115,45 @@ export class Chorus {
    * @param {unknown} value A string, or anything that JSON can hold.
    * @param {{ttl?: string} & Repeatable} options `ttl` lets the key expire, such as after "10m".
    */
-  set(key, value, { idempotencyKey, ...options } = {}) {
-    return this.transaction((steps) => steps.set(key, value, options), { idempotencyKey });
+  async set(key, value, { idempotencyKey, signal, ...options } = {}) {
+    await this.transaction((steps) => steps.set(key, value, options), { idempotencyKey, signal });
   }
 
   /**
    * @param {string} key
    * @param {Repeatable} [options]
    */
-  delete(key, options) {
-    return this.transaction((steps) => steps.delete(key), options);
+  async delete(key, options) {
+    await this.transaction((steps) => steps.delete(key), options);
   }
 
   /**
-   * Publishes a message, and creates its topic if that is missing.
+   * Creates a topic. If it exists, this changes the settings that are given.
+   * @param {string} topic
+   * @param {TopicOptions} options
+   */
+  async createTopic(topic, { partitions, age, limitBytes, untilConsumed, compact, signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    const ageMs = age === undefined ? undefined : ageMsOf(age);
+    const settings = { partitions, age_ms: ageMs, limit_bytes: limitBytes, until_consumed: untilConsumed, compact };
+    await this.#servers.send({ path: `/topic/${segmentOf(topic)}`, method: "PUT", body: textOf(settings), signal });
+  }
+
+  /**
+   * Publishes a message, and creates its topic if that is missing. Concurrent calls share a request.
    * @param {string} topic
    * @param {unknown} value A string, a Uint8Array, anything that JSON can hold, or null for none.
    * @param {MessageOptions & Repeatable} options
    * @returns {Promise<{partition: number, offset: number}>}
    */
-  async publish(topic, value, { idempotencyKey, ...options } = {}) {
+  async publish(topic, value, { idempotencyKey, signal, ...options } = {}) {
     const path = `/topic/${segmentOf(topic)}/messages?batch`;
-    const [{ partition, offset }] = await this.#write(path, [messageOf(value, options)], idempotencyKey);
+    const json = JSON.stringify(messageOf(value, options));
+    const batcher = typeof options.key === "string" ? this.#keyed : this.#keyless;
+    const isAlone = idempotencyKey !== undefined || signal;
+    const { partition, offset } = isAlone
+      ? (await writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey))[0]
+      : await batcher.add(path, { json, steps: 1 });
     return { partition, offset };
   }
 
@@ -103,8 +163,8 @@ export class Chorus {
    * @param {unknown} value
    * @param {Schedule & MessageOptions & Repeatable} options
    */
-  schedule(topic, value, { idempotencyKey, ...options }) {
-    return this.transaction((steps) => steps.schedule(topic, value, options), { idempotencyKey });
+  async schedule(topic, value, { idempotencyKey, signal, ...options }) {
+    await this.transaction((steps) => steps.schedule(topic, value, options), { idempotencyKey, signal });
   }
 
   /**
@@ -113,20 +173,25 @@ export class Chorus {
    * @param {string} name
    * @param {Repeatable} [options]
    */
-  cancelTimer(topic, name, options) {
-    return this.transaction((steps) => steps.cancelTimer(topic, name), options);
+  async cancelTimer(topic, name, options) {
+    await this.transaction((steps) => steps.cancelTimer(topic, name), options);
   }
 
   /**
    * Applies all steps that a function adds, or none. If a condition fails, the error has the code "condition_failed".
    * @param {(transaction: Transaction) => unknown} build
    * @param {Repeatable} options
+   * @returns {Promise<{duplicate: boolean}>} Whether the cluster had already applied it with this `idempotencyKey`.
    */
-  async transaction(build, { idempotencyKey, ...rest } = {}) {
+  async transaction(build, { idempotencyKey, signal, ...rest } = {}) {
     refuseUnknown(rest);
     const steps = await Transaction.collect(build);
     const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
-    if (!isEmpty) await this.#write("/txn", steps, idempotencyKey);
+    if (isEmpty) return { duplicate: false };
+    const request = { path: "/txn", body: JSON.stringify(steps), signal };
+    const { duplicate } = await writeOnce(this.#servers, request, idempotencyKey);
+    // With a key that this call has made up, the first copy was its own.
+    return { duplicate: idempotencyKey !== undefined && duplicate };
   }
 
   /**
@@ -146,17 +211,19 @@ export class Chorus {
    * @param {SubscribeOptions} options
    */
   subscribe(topic, options = {}) {
-    return subscribe(this.#servers, topic, options, this.#onError);
+    return follow(this.#servers, () => messagesOf(topic, options), this.#onError);
   }
 
   /**
-   * @param {string} path
-   * @param {object} body
+   * These calls cannot refuse an unknown option as the others do, because released programs may pass one.
+   * @param {string} call
+   * @param {object} rest
    */
-  async #write(path, body, idempotencyKey = randomName()) {
-    // A null would become the same key for all calls.
-    if (typeof idempotencyKey !== "string") throw new TypeError("idempotencyKey must be a string");
-    const headers = { "Idempotency-Key": encodeURIComponent(idempotencyKey) };
-    return (await this.#servers.send({ path, body: JSON.stringify(body), headers })).json;
+  #warnOfUnknown(call, rest) {
+    for (const name of Object.keys(rest)) {
+      const warning = `chorus: ${call} has no option "${name}", and ignores it`;
+      if (!this.#warnings.has(warning)) console.warn(warning);
+      this.#warnings.add(warning);
+    }
   }
 }

@@ -38,10 +38,7 @@ export const printError = (error) => console.warn("chorus:", error instanceof Ch
 // No response, or what a server or proxy says when another attempt may succeed.
 const OUTAGES = [0, 408, 429, 500, 502, 503, 504];
 
-/**
- * @param {unknown} error
- * @returns {error is ChorusError}
- */
+/** @param {unknown} error */
 export const isOutage = (error) => error instanceof ChorusError && OUTAGES.includes(error.status);
 
 /**

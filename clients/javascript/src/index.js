@@ -1,6 +1,8 @@
 export { Chorus } from "./chorus.js";
 export { ChorusError, RejectJob } from "./errors.js";
+export { makeJob, RecordedEffects } from "./testing.js";
 
+/** @typedef {import("./values.js").Change} Change */
 /** @typedef {import("./values.js").Entry} Entry */
 /** @typedef {import("./values.js").Message} Message */
 /** @typedef {import("./job.js").Job} Job */

@@ -2,9 +2,12 @@ import { ChorusError, GeneratorError, hasCode, isOutage, isTemporary, RejectJob 
 import { Transaction } from "./transaction.js";
 import { Message } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
+import { acknowledgementOf } from "./writes.js";
 
+/** @import { Batcher } from "./batcher.js" */
 /** @import { Servers } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
+/** @import { Acknowledgement } from "./writes.js" */
 
 // The codes that say that a job is no longer this worker's.
 const LOST = ["lease_lost", "settled", "no_topic", "no_consumer"];
@@ -33,6 +36,7 @@ const RENEWAL_TIMEOUT_MS_MAX = 10_000;
  * @property {string} topic
  * @property {string} consumer
  * @property {string} path
+ * @property {Batcher<Acknowledgement>} acknowledgements
  * @property {Handler} handler
  * @property {number} leaseMs
  * @property {number} timeoutMs
@@ -43,16 +47,29 @@ const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
 /** A message that a worker has taken. */
 export class Job extends Message {
+  // As a property of each job, the signal is also in a copy such as {...job}.
+  static #ownSignal = { ...Object.getOwnPropertyDescriptor(this.prototype, "signal"), enumerable: true };
+  #call;
+
   /**
    * @param {Fields} fields
-   * @param {AbortSignal} signal
+   * @param {{signal: AbortSignal}} call Node makes its signal at the first use, which costs a tenth of a short job.
    */
-  constructor(fields, signal) {
+  constructor(fields, call) {
     super(fields);
     /** @type {number} Counts from 1. */
     this.attempt = fields.attempt;
-    /** Aborted when the handler has timed out or lost its job. Its effects are then not applied. */
-    this.signal = signal;
+    this.#call = call;
+    Object.defineProperty(this, "signal", Job.#ownSignal);
+  }
+
+  /** Aborted when the handler has timed out or lost its job. Its effects are then not applied. */
+  get signal() {
+    return this.#call.signal;
+  }
+
+  set signal(signal) {
+    this.#call = { signal };
   }
 }
 
@@ -60,8 +77,11 @@ export class Job extends Message {
 export class Attempt {
   #queue;
   #fields;
-  /** @type {AbortController | undefined} Present while the handler runs. */
-  #call;
+  /** @type {((reason: unknown) => void) | undefined} Present while the handler runs. */
+  #abortCall;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #renewal;
+  #hasEnded = false;
   /** @type {unknown} The error by which a renewal has learned that the job is lost. */
   #loss;
 
@@ -76,8 +96,7 @@ export class Attempt {
 
   /** Throws only if the worker must stop. */
   async run() {
-    const ended = new AbortController();
-    this.#renewLease(ended.signal);
+    this.#planRenewal(0);
     try {
       if (this.#queue.isStopping()) await this.#settle("release", { refund: true, delay: 0 });
       else await this.#handle().catch((error) => this.#fail(error));
@@ -86,7 +105,8 @@ export class Attempt {
       if (hasCode(error, "no_consumer")) throw error;
       this.#report("could not be given back", error);
     } finally {
-      ended.abort();
+      this.#hasEnded = true;
+      clearTimeout(this.#renewal);
     }
   }
 
@@ -112,16 +132,20 @@ export class Attempt {
     if (this.#loss) throw this.#loss;
     const { handler, timeoutMs } = this.#queue;
     const call = new AbortController();
-    const timeOut = () => call.abort(new Error(`the handler has taken longer than its timeoutMs of ${timeoutMs}`));
-    const timer = setTimeout(timeOut, timeoutMs);
-    /** @type {Promise<never>} */
-    const aborted = new Promise((_, reject) => call.signal.addEventListener("abort", () => reject(call.signal.reason)));
-    this.#call = call;
+    const timer = setTimeout(() => {
+      this.#abortCall?.(new Error(`the handler has taken longer than its timeoutMs of ${timeoutMs}`));
+    }, timeoutMs);
     try {
-      const job = new Job(this.#fields, call.signal);
-      return await Promise.race([aborted, Transaction.collect((effects) => handler(job, effects))]);
+      return await new Promise((resolve, reject) => {
+        this.#abortCall = (reason) => {
+          reject(reason);
+          call.abort(reason);
+        };
+        const job = new Job(this.#fields, call);
+        Transaction.collect((effects) => handler(job, effects)).then(resolve, reject);
+      });
     } finally {
-      this.#call = undefined;
+      this.#abortCall = undefined;
       clearTimeout(timer);
     }
   }
@@ -132,9 +156,10 @@ export class Attempt {
    * @param {Fields} effects
    */
   async #acknowledge(effects) {
+    const acknowledgement = acknowledgementOf(this.#fields.receipt, effects);
     for (let failures = 1; ; failures++) {
       try {
-        return await this.#settle("ack", effects);
+        return await this.#queue.acknowledgements.add(`${this.#queue.path}/ack`, acknowledgement);
       } catch (error) {
         if (!isTemporary(error) || this.#queue.isStopping()) throw error;
         this.#report("waits for its acknowledgement", error);
@@ -160,25 +185,23 @@ export class Attempt {
     await (cause instanceof RejectJob ? this.#settle("reject", { error }) : this.#settle("release", { error, refund }));
   }
 
-  /** @param {AbortSignal} ended */
-  async #renewLease(ended) {
-    const intervalMs = this.#queue.leaseMs / 3;
-    const timeoutMs = Math.min(Math.max(intervalMs, RENEWAL_TIMEOUT_MS_MIN), RENEWAL_TIMEOUT_MS_MAX);
-    let failures = 0;
-    while (true) {
-      await pause(failures > 0 ? backoffMs(failures) : intervalMs, ended);
-      if (ended.aborted) return;
-      try {
-        await this.#queue.servers.sendOnce(this.#requestOf("extend", {}), timeoutMs);
-        failures = 0;
-      } catch (error) {
-        if (hasCode(error, ...LOST)) {
-          this.#loss = error;
-          this.#call?.abort(error);
-          return;
-        }
-        failures++;
-      }
+  /** @param {number} failures How many renewals in a row have failed. */
+  #planRenewal(failures) {
+    if (this.#hasEnded) return;
+    const delayMs = failures > 0 ? backoffMs(failures) : this.#queue.leaseMs / 3;
+    this.#renewal = setTimeout(() => this.#renewLease(failures), delayMs);
+  }
+
+  /** @param {number} failures */
+  async #renewLease(failures) {
+    const timeoutMs = Math.min(Math.max(this.#queue.leaseMs / 3, RENEWAL_TIMEOUT_MS_MIN), RENEWAL_TIMEOUT_MS_MAX);
+    try {
+      await this.#queue.servers.sendOnce(this.#requestOf("extend", {}), timeoutMs);
+      this.#planRenewal(0);
+    } catch (error) {
+      if (!hasCode(error, ...LOST)) return this.#planRenewal(failures + 1);
+      this.#loss = error;
+      this.#abortCall?.(error);
     }
   }
 

@@ -4,6 +4,9 @@ import { backoffMs, pause, startStopwatch } from "./wait.js";
 // A server says within about ten seconds that it has no leader, so one that takes longer hangs.
 const ATTEMPT_MS = 15_000;
 
+// A new client knows nothing about the server that it has drawn, and soon tries another one.
+const FIRST_ATTEMPT_MS = 2_000;
+
 // The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
 const TIMEOUT_MS_MAX = 300_000;
 
@@ -17,7 +20,9 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @typedef {object} Request
  * @property {string} path
  * @property {string} [body] Makes it a POST.
+ * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
+ * @property {AbortSignal} [signal]
  */
 
 /** Sends requests to one server of a cluster, and moves on to the next when that fails. */
@@ -28,6 +33,7 @@ export class Servers {
   #timeoutMs;
   #fetch;
   #current;
+  #hasHadResponse = false;
 
   /**
    * @param {string | string[]} servers
@@ -35,17 +41,19 @@ export class Servers {
    */
   constructor(servers, { token, timeoutMs, fetch }) {
     const urls = typeof servers === "string" ? servers.split(",") : (servers ?? []);
-    this.#urls = urls.map((url) => url.trim().replace(/\/$/, ""));
+    this.#urls = [...new Set(urls.map((url) => resolveInPage(url.trim()).replace(/\/$/, "")))];
     if (urls.length === 0 || !this.#urls.every((url) => /^https?:\/\/[^@\s]+$/.test(url))) {
       throw new TypeError('name the HTTP ports of the servers, such as "http://localhost:18000"');
     }
     if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) {
       throw new RangeError(`timeoutMs must be between 1 and ${TIMEOUT_MS_MAX}`);
     }
+    // The error of fetch would quote the token.
+    if (token && /[\r\n]/.test(token.trim())) throw new TypeError("the token has a line break; pass only the token");
     this.#headers = token ? { Authorization: `Bearer ${token.trim()}` } : undefined;
     this.#timeoutMs = timeoutMs;
     this.#fetch = fetch;
-    this.#current = Math.floor(Math.random() * urls.length);
+    this.#current = Math.floor(Math.random() * this.#urls.length);
   }
 
   /** The server that is in use. */
@@ -53,12 +61,27 @@ export class Servers {
     return this.#urls[this.#current];
   }
 
+  get count() {
+    return this.#urls.length;
+  }
+
+  /**
+   * The server that is in use, or any other if that is excluded.
+   * @param {Set<string>} excluded
+   */
+  urlExcept(excluded) {
+    const others = this.#urls.filter((url) => !excluded.has(url));
+    return excluded.has(this.url) ? others[Math.floor(Math.random() * others.length)] : this.url;
+  }
+
   /**
    * Repeats a request until a server responds or the time is over. It must be safe to repeat.
    * @param {Request} request
    */
   async send(request) {
-    if (new TextEncoder().encode(request.body).length > BODY_BYTES_MAX) {
+    const { body = "", signal } = request;
+    // A character takes three bytes at most.
+    if (3 * body.length > BODY_BYTES_MAX && new TextEncoder().encode(body).length > BODY_BYTES_MAX) {
       const detail = `a request can have at most ${BODY_BYTES_MAX} bytes`;
       throw new ChorusError({ code: "too_large", status: 413, detail, cure: "Write less at once" });
     }
@@ -68,15 +91,17 @@ export class Servers {
     let maybeApplied = false;
     const untrusted = new Set();
     for (let failures = 1; ; failures++) {
+      const isProbe = failures === 1 && !this.#hasHadResponse && this.count > 1;
+      const limitMs = Math.min(isProbe ? FIRST_ATTEMPT_MS : attemptMs, attemptMs, this.#timeoutMs - elapsedMs());
       try {
-        return await this.sendOnce(request, Math.min(attemptMs, this.#timeoutMs - elapsedMs()));
+        return await this.sendOnce(request, limitMs);
       } catch (error) {
-        if (!(error instanceof ChorusError)) throw error;
+        if (error === signal?.reason || !(error instanceof ChorusError)) throw error;
         if (error.code === "bad_certificate") untrusted.add(error.problem.server);
         else maybeApplied ||= request.body !== undefined && isOutage(error);
         error.maybeApplied = maybeApplied;
         if (!isOutage(error) || untrusted.size === this.#urls.length) throw error;
-        await pause(Math.min(backoffMs(failures), Math.max(0, this.#timeoutMs - elapsedMs())));
+        await pause(Math.min(backoffMs(failures), Math.max(0, this.#timeoutMs - elapsedMs())), signal);
         if (elapsedMs() >= this.#timeoutMs) throw error;
       }
     }
@@ -88,15 +113,21 @@ export class Servers {
    */
   async sendOnce(request, timeoutMs = ATTEMPT_MS) {
     const { url } = this;
+    const { signal } = request;
+    signal?.throwIfAborted();
     const attempt = new AbortController();
+    const abort = () => attempt.abort();
+    signal?.addEventListener("abort", abort);
     const timer = setTimeout(() => attempt.abort(new Error("it has not responded in time")), timeoutMs);
     try {
       const response = await this.open(url, request, attempt.signal);
       return { json: await response.json(), headers: response.headers };
     } catch (error) {
+      signal?.throwIfAborted();
       throw this.noteFailure(url, error);
     } finally {
       clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
     }
   }
 
@@ -106,21 +137,24 @@ export class Servers {
    * @param {Request} request
    * @param {AbortSignal} signal
    */
-  async open(url, { path, body, headers }, signal) {
+  async open(url, { path, body, method = "POST", headers }, signal) {
     // Browsers refuse a fetch that is called as the method of another object.
     const fetch = this.#fetch;
     const response = await fetch(url + path, {
-      method: body === undefined ? "GET" : "POST",
+      method: body === undefined ? "GET" : method,
       headers: { ...this.#headers, ...headers },
       body,
       signal,
       // A redirect would turn a publish into a read, which succeeds.
       redirect: "error",
     });
+    this.#hasHadResponse = true;
     if (response.ok) return response;
     const { status } = response;
     // A proxy sends its own errors as HTML.
     const problem = response.headers.get("Content-Type")?.includes("json") ? await response.json() : {};
+    // In Node, an unread body holds its connection until the garbage collector finds it.
+    if (!response.bodyUsed) response.body?.cancel?.().catch(() => {});
     if (!problem.code && status === 400 && url.startsWith("http:")) problem.cure = "If this port has TLS, use https://";
     throw new ChorusError({ code: "http_error", detail: `${url} responds with status ${status}`, ...problem, status });
   }
@@ -137,6 +171,12 @@ export class Servers {
     return error;
   }
 }
+
+/**
+ * A web page can name its own proxy by a path, such as "/chorus".
+ * @param {string} url
+ */
+const resolveInPage = (url) => (/^[./]/.test(url) && globalThis.location ? new URL(url, location.href).href : url);
 
 /**
  * @param {string} url

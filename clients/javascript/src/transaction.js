@@ -36,6 +36,14 @@ export class Transaction {
     } finally {
       transaction.#hasEnded = true;
     }
+    return Transaction.bodyOf(transaction);
+  }
+
+  /**
+   * The cluster recognizes a repeat by its bytes, so the fields and their order must stay the same in all releases.
+   * @param {Transaction} transaction
+   */
+  static bodyOf(transaction) {
     const writes = [...transaction.#writes];
     return {
       if: transaction.#conditions,

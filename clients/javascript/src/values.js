@@ -5,7 +5,7 @@ import { refuseUnknown } from "./errors.js";
 /**
  * @typedef {object} MessageOptions
  * @property {string} [key] Messages with the same key stay in order, and subscriptions choose by it.
- * @property {Record<string, string>} [headers]
+ * @property {Record<string, string> | Headers | Map<string, string>} [headers]
  */
 
 /** @typedef {Record<string, any>} Fields An object of the API. */
@@ -23,7 +23,8 @@ class Stored {
 
   /**
    * The value, parsed. It throws rather than round an integer beyond 2^53.
-   * @returns {any}
+   * @template [T=any]
+   * @returns {0 extends 1 & T ? any : T} This is T, written so that TypeScript does not infer it from the use.
    */
   json() {
     const text = this.value ?? "null";
@@ -50,6 +51,23 @@ export class Entry extends Stored {
     this.key = textIn(fields, "key") ?? "";
     /** @type {number} Changes with each write; see `Transaction.ifVersion`. */
     this.version = fields.version;
+  }
+}
+
+/** What has happened to a key. */
+export class Change extends Stored {
+  /**
+   * @param {Fields} fields
+   * @param {string} type
+   * @param {string} cursor
+   */
+  constructor(fields, type, cursor) {
+    super(fields);
+    this.key = textIn(fields, "key") ?? "";
+    /** "set", "delete", "expire", "touch", "append" or "prepend". */
+    this.type = type;
+    /** Another watch continues here with `from`. */
+    this.cursor = cursor;
   }
 }
 
@@ -88,7 +106,8 @@ export function textOf(value) {
  */
 export function messageOf(value, { key, headers, ...rest }) {
   refuseUnknown(rest);
-  const message = { key, headers: { ...headers } };
+  const hasPairs = Symbol.iterator in Object(headers) && typeof headers !== "string" && !Array.isArray(headers);
+  const message = { key, headers: hasPairs ? Object.fromEntries(/** @type {any} */ (headers)) : { ...headers } };
   if (value === null) return message;
   return value instanceof Uint8Array
     ? { ...message, value_base64: toBase64(value) }
@@ -104,6 +123,28 @@ export function durationOf(name, duration) {
   if (duration === undefined || typeof duration === "string") return duration;
   throw new TypeError(`${name} must be a string with a unit, such as "500ms", "90s" or "1h30m"`);
 }
+
+/** @type {Record<string, number>} */
+const UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/**
+ * The retention of a topic in milliseconds, where 0 means no limit.
+ * @param {string} age
+ */
+export function ageMsOf(age) {
+  if (age === "none") return 0;
+  const parts = [...`${age}`.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/gy)];
+  const ms = parts.reduce((sum, [, count, unit]) => sum + Number(count) * UNITS_MS[unit], 0);
+  if (ms > 0 && parts.map(([text]) => text).join("") === age) return Math.ceil(ms);
+  throw new TypeError('age must be above zero and have a unit, such as "12h" or "30d", or be "none"');
+}
+
+/**
+ * The cluster recognizes a repeated transaction by a marker, which is shown only to a caller who asks for those.
+ * @param {string} key
+ * @param {string} prefix
+ */
+export const isHiddenMarker = (key, prefix) => key.startsWith("_chorus/txn/") && !prefix.startsWith("_chorus");
 
 /**
  * The name of a topic or consumer in a path, where ".." would lead elsewhere. Proxies decode %2F, so the API takes a
@@ -146,6 +187,7 @@ function refuseLossy(name, value) {
   if (isInvalidDate || (typeof value === "number" && !Number.isFinite(value))) {
     throw new TypeError(`JSON cannot hold ${this[name]}; check how it was computed, or write null`);
   }
+  if (typeof value !== "object") return value;
   const lossy = [Promise, Map, Set, ArrayBuffer, Blob].find((type) => value instanceof type);
   if (lossy) throw new TypeError(`JSON cannot hold this ${lossy.name}; await or convert it first`);
   return value;

@@ -1,9 +1,11 @@
 // Takes the jobs of a queue. An Attempt does the rest for each.
 
+import { Batcher } from "./batcher.js";
 import { ChorusError, hasCode, isTemporary, refuseUnknown } from "./errors.js";
 import { Attempt } from "./job.js";
 import { durationOf, segmentOf } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
+import { acknowledgeTogether } from "./writes.js";
 
 /** @import { Queue } from "./job.js" */
 /** @import { Fields } from "./values.js" */
@@ -58,18 +60,24 @@ export async function work(target, options) {
   const fatalErrors = [];
   const isStopping = () => Boolean(signal?.aborted) || fatalErrors.length > 0;
   const path = `/topic/${segmentOf(target.topic)}/consumer/${segmentOf(target.consumer)}`;
-  const queue = { ...target, path, leaseMs, timeoutMs, isStopping, fatalErrors };
+  /** @type {Queue["acknowledgements"]} */
+  const acknowledgements = new Batcher((ackPath, jobs) => acknowledgeTogether(target.servers, ackPath, jobs));
+  const queue = { ...target, path, acknowledgements, leaseMs, timeoutMs, isStopping, fatalErrors };
   const places = new Places(concurrency);
+  // Jobs whose workers may have crashed because of them. The cluster gives a worker one at a time.
+  const suspects = new Set();
   let lastNote;
   while (!isStopping()) {
     try {
-      const { messages, note } = await take(queue, `${settings}&limit=${places.free}`);
+      const { messages, note } = await take(queue, `${settings}&limit=${places.free}`, suspects.size > 0);
       // Such as a pause, or a topic that is missing because its name is mistyped.
       if (note && note !== lastNote)
         queue.onError(new ChorusError({ code: "idle", detail: `a worker waits: ${note}` }));
       lastNote = note;
       for (const fields of messages) {
-        places.occupy(new Attempt(queue, fields).run().catch((error) => fatalErrors.push(error)));
+        if (fields.suspect) suspects.add(fields);
+        const attempt = new Attempt(queue, fields).run().catch((error) => fatalErrors.push(error));
+        places.occupy(attempt.then(() => suspects.delete(fields)));
       }
     } catch (error) {
       fatalErrors.push(error);
@@ -84,12 +92,14 @@ export async function work(target, options) {
  * Waits for the end of any outage.
  * @param {Queue} queue
  * @param {string} query
+ * @param {boolean} holdsSuspect
  * @returns {Promise<{messages: Fields[], note?: string}>}
  */
-async function take(queue, query) {
+async function take(queue, query, holdsSuspect) {
+  const headers = { "X-Chorus-Holds-Suspect": `${holdsSuspect}` };
   for (let failures = 1; !queue.isStopping(); failures++) {
     try {
-      return (await queue.servers.sendOnce({ path: `${queue.path}/take?${query}`, body: "" })).json;
+      return (await queue.servers.sendOnce({ path: `${queue.path}/take?${query}`, body: "", headers })).json;
     } catch (error) {
       if (!isTemporary(error) && !hasCode(error, "no_topic")) throw error;
       queue.onError(error);

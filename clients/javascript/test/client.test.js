@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { Chorus, RejectJob } from "../src/index.js";
+import { Chorus, makeJob, RecordedEffects, RejectJob } from "../src/index.js";
 
 const URL = process.env.CHORUS_URL;
 const connect = (options, servers = URL) => new Chorus(servers, { onError() {}, ...options });
@@ -29,6 +29,16 @@ function lossyFetch() {
     seen.add(url + request.body);
     throw new Error("lost");
   };
+}
+
+/** A client that notes the bodies of its requests to a route. */
+function spying(route, send = fetch) {
+  const bodies = [];
+  function spy(url, request) {
+    if (url.includes(route)) bodies.push(JSON.parse(request.body));
+    return send(url, request);
+  }
+  return { client: connect({ fetch: spy }), bodies };
 }
 
 /** Publishes some jobs, and works until all are finished. */
@@ -109,7 +119,7 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
       effects.publish(`${name}.out`, `${job.value} ${job.attempt}`);
       if (job.attempt > 1) return;
       if (job.value === "throws") throw new Error("no");
-      await (job.value === "hangs" ? new Promise(() => {}) : once(job.signal, "abort"));
+      await (job.value === "hangs" ? new Promise(() => {}) : once({ ...job }.signal, "abort"));
     }
     await workOff(name, ["throws", "hangs", "obeys"], handler, { timeoutMs: 200 }, connect({ fetch: lossyFetch() }));
     assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["hangs 2", "obeys 2", "throws 2"]);
@@ -211,7 +221,162 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
     await assert.rejects(chorus.transaction(generator), /generator/);
   });
 
+  it("sends concurrent publishes together and once, but one with its own key alone", async (name) => {
+    const { client, bodies } = spying("/messages", lossyFetch());
+    const values = Array.from({ length: 200 }, (_, i) => `${i}`);
+    const publish = (value) => client.publish(name, value, { idempotencyKey: value === "9" ? name : undefined });
+    const places = await Promise.all(values.map(publish));
+    const stored = await valuesOf(name);
+    assert.deepEqual([stored.length, places.map(({ offset }) => stored[offset])], [200, values]);
+    assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 127, 72]));
+  });
+
+  it("fails only the bad messages of a batch", async (name) => {
+    await chorus.createTopic(name, { partitions: 4, compact: true });
+    const lossy = connect({ fetch: lossyFetch() });
+    const options = [{ key: "a" }, { key: "b", headers: { n: 1 } }, {}, { key: "c" }];
+    const calls = options.map((one, i) => lossy.publish(name, i, one).catch((error) => error));
+    const codes = (await Promise.all(calls)).map((outcome) => outcome.code);
+    assert.deepEqual(codes, [undefined, "bad_request", "no_key", undefined]);
+    assert.deepEqual((await valuesOf(name)).sort(), ["0", "3"]);
+  });
+
+  it("tells each caller the truth when only some partitions take their part of a batch", async (name) => {
+    await chorus.createTopic(name, { partitions: 2, compact: true });
+    // The second partition refuses its message, as a full one would.
+    const steer = ({ key, value }) => (value === "refused" ? { value, partition: 1 } : { key, value, partition: 0 });
+    const steering = (url, request) =>
+      fetch(url, { ...request, body: JSON.stringify(JSON.parse(request.body).map(steer)) });
+    const client = connect({ fetch: steering });
+    const [refused, stored] = await Promise.allSettled(
+      ["refused", "a"].map((key) => client.publish(name, key, { key })),
+    );
+    assert.deepEqual([refused.reason.maybeApplied, stored.value], [false, { partition: 0, offset: 0 }]);
+    assert.deepEqual(await valuesOf(name), ["a"]);
+  });
+
+  it("sends no message again that a refused batch may have stored", async (name) => {
+    const full = (fields) => Response.json({ code: "topic_full", ...fields }, { status: 507 });
+    for (const responses of [[full({ partial: true })], [new Response("", { status: 504 }), full()]]) {
+      const { client, bodies } = spying("/messages", async () => responses.shift());
+      const calls = [1, 2].map((value) => client.publish(name, value));
+      await Promise.all(calls.map((call) => assert.rejects(call, { code: "topic_full", maybeApplied: true })));
+      assert.ok(bodies.every((body) => body.length === 2));
+    }
+  });
+
+  it("acknowledges jobs together, unless they share a key or one is refused", async (name) => {
+    const { client, bodies } = spying("/ack");
+    function handler(job, effects) {
+      effects.ifAbsent(name + job.value).set(name + job.value, 1);
+      effects.publish(job.value === "bad" ? "not a name" : `${name}.out`, job.value);
+    }
+    await workOff(name, ["a", "b", "b", "c", "bad"], handler, { concurrency: 5, tries: 1 }, client);
+    assert.deepEqual([bodies[0].receipts.length, bodies[1].receipts.length], [2, 3]);
+    assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["a", "b", "c"]);
+  });
+
+  it("lists from a start up to a limit, and warns once of an unknown option", async (name) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    for (const key of "abcd") await chorus.set(name + key, key);
+    for (let round = 0; round < 2; round++) {
+      const entries = await collect(chorus.list(name, { after: `${name}a`, limit: 2, reverse: true }));
+      assert.equal(entries.map((entry) => entry.value).join(""), "bc");
+    }
+    assert.equal(warn.mock.callCount(), 1);
+  });
+
+  it("creates a topic with its retention, and takes Headers and a Date", async (name) => {
+    await chorus.createTopic(name, { age: "1h30m", limitBytes: 0 });
+    const topic = await read(name);
+    assert.deepEqual([topic.age_ms, topic.limit_bytes], [5_400_000, 0]);
+    for (const age of [5, "1month", "0s"]) await assert.rejects(chorus.createTopic(name, { age }), /unit/);
+    await chorus.publish(name, 1, { headers: new Headers({ via: "web" }) });
+    const [message] = await collect(chorus.subscribe(name, { from: new Date(Date.now() - 600_000) }), 1);
+    assert.deepEqual(message.headers, { via: "web" });
+  });
+
+  it("tells a repeated transaction, but not its own retry", async (name) => {
+    const write = async (client, options) =>
+      (await client.transaction((steps) => steps.set(name, 1), options)).duplicate;
+    assert.equal(await write(connect({ fetch: lossyFetch() })), false);
+    for (const isRepeat of [false, true]) assert.equal(await write(chorus, { idempotencyKey: name }), isRepeat);
+  });
+
+  it("watches keys from a cursor, and reports a reset", async (name) => {
+    const [first] = await collect(chorus.watch(name, { onConnect: () => chorus.set(name, "a") }), 1);
+    await chorus.delete(name);
+    const [second] = await collect(chorus.watch(name, { from: first.cursor }), 1);
+    assert.deepEqual([first.type, first.value, second.type, second.key], ["set", "a", "delete", name]);
+    const from = first.cursor.replace(/[^/]+/, crypto.randomUUID());
+    await assert.rejects(collect(chorus.watch(name, { from })), { code: "reset" });
+    assert.equal((await collect(chorus.watch(name, { from, onReset() {} }), 1))[0].value, "a");
+  });
+
+  it("ends a call at its signal, and a waiting subscription at return", async (name) => {
+    const hung = connect({ fetch: (_, { signal }) => once(signal, "abort").then(() => Promise.reject(signal.reason)) });
+    await assert.rejects(hung.get(name, { signal: AbortSignal.timeout(10) }), { name: "TimeoutError" });
+    await assert.rejects(hung.publish(name, 1, { signal: AbortSignal.timeout(10) }), { name: "TimeoutError" });
+    await chorus.createTopic(name);
+    const messages = chorus.subscribe(name, { onConnect: () => setImmediate(() => messages.return()) });
+    assert.equal((await messages.next()).done, true);
+  });
+
   await Promise.all(cases);
+});
+
+test("a lone publish waits for no timer, and the next not for a request that hangs", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const { client, bodies } = spying("/messages", () => new Promise(() => {}));
+  for (const count of [1, 2]) {
+    client.publish("t", count);
+    if (count === 2) t.mock.timers.tick(10);
+    await new Promise(setImmediate);
+    assert.equal(bodies.length, count);
+  }
+});
+
+test("a subscription outlasts bad tickets and the wrong server, and reads any line ends", async () => {
+  const bytes = new TextEncoder().encode('id:1\r\ndata:{"value":\r\ndata:"ü"}\r\r');
+  const responses = [
+    Response.json({ code: "unauthorized" }, { status: 401 }),
+    Response.json({ code: "other_source" }, { status: 409 }),
+    new Response(ReadableStream.from([...bytes].map((byte) => Uint8Array.of(byte)))),
+  ];
+  const urls = new Set();
+  const client = connect({ fetch: async (url) => urls.add(url) && responses.shift() }, `${URL}/a,${URL}/b`);
+  const tickets = ["Bad Gateway", "Error", "a.b.c", "a.b.c"];
+  const [message] = await collect(client.subscribe("t", { ticket: () => tickets.shift() }), 1);
+  assert.deepEqual([message.value, message.cursor, tickets, urls.size], ["ü", "1", [], 2]);
+});
+
+test("a page can name its proxy by a path, and learns of a login page there", async (t) => {
+  globalThis.location = { href: `${URL}/app/` };
+  t.after(() => delete globalThis.location);
+  const login = async () => new Response("<html>", { headers: { "Content-Type": "text/html" } });
+  const messages = connect({ fetch: login }, "/chorus").subscribe("t");
+  await assert.rejects(messages.next(), { code: "not_a_stream", message: /\d\/chorus responds with text\/html/ });
+});
+
+test("a watch repeats no half of a transaction, and resumes no half of a reset", async () => {
+  const [a, b] = ["a", "b"].map((key) => `event: set\ndata: {"key":"${key}"}\n\n`);
+  const streams = [`id: log/1/0\n\n${a}`, `${a}id: 2\n${b}event: reset\ndata: {}\n\n${a}`, b];
+  const starts = [];
+  const scripted = async (url) => starts.push(url.split("from=")[1].slice(0, 3)) && new Response(streams.shift());
+  const changes = await collect(connect({ fetch: scripted }).watch("", { onReset() {} }), 4);
+  assert.deepEqual([changes.map((change) => change.key).join(""), starts], ["abab", ["", "log", "fff"]]);
+});
+
+test("effects can be recorded", () => {
+  const job = makeJob({ id: 7 }, { headers: { via: "web" }, attempt: 2 });
+  const effects = new RecordedEffects().set("a", job.json()).delete("b").ifAbsent("a").cancelTimer("later", "x");
+  effects.publish("now", job.attempt).schedule("later", job.headers.via, { after: "1d" });
+  const { written, deleted, conditions, cancelled, published, scheduled } = effects;
+  assert.deepEqual([written.a.json(), deleted, conditions], [{ id: 7 }, ["b"], [{ key: "a", exists: false }]]);
+  assert.deepEqual(
+    [published.length, published[0].value, scheduled[0].value, cancelled[0].timer],
+    [1, "2", "web", "x"],
+  );
 });
 
 test("a subscription resumes with a fresh ticket after half an event, an expiry and silence", async (t) => {

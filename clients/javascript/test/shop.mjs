@@ -18,9 +18,13 @@ function placeOrder(number) {
 async function order(first, end) {
   let next = first;
   async function sell() {
-    while (next < end) await placeOrder(next++);
+    while (next < end) {
+      const number = next++;
+      await placeOrder(number);
+      await chorus.publish(`${PREFIX}confirmations`, number);
+    }
   }
-  await Promise.all([sell(), sell(), sell(), sell()]);
+  await Promise.all(Array.from({ length: 8 }, sell));
 }
 
 async function bill(job, effects) {
