@@ -1,10 +1,27 @@
 """Keys, transactions, timers, workers and subscriptions of a Chorus cluster, over HTTP."""
 
-from ._client import Chorus, Place
+from ._async_client import AsyncChorus
+from ._client import Chorus
 from ._errors import ChorusError, RejectJob
 from ._job import Job
 from ._subscription import StreamMessage
+from ._testing import RecordedEffects, make_job
 from ._transaction import Transaction
-from ._values import Entry, Message
+from ._values import Entry, Message, Place
+from ._watch import Change
 
-__all__ = ["Chorus", "ChorusError", "Entry", "Job", "Message", "Place", "RejectJob", "StreamMessage", "Transaction"]
+__all__ = [
+    "AsyncChorus",
+    "Change",
+    "Chorus",
+    "ChorusError",
+    "Entry",
+    "Job",
+    "Message",
+    "Place",
+    "RecordedEffects",
+    "RejectJob",
+    "StreamMessage",
+    "Transaction",
+    "make_job",
+]

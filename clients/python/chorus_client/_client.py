@@ -1,31 +1,24 @@
-import inspect
-import os
-import ssl
 import threading
-import uuid
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from datetime import datetime
-from typing import Any, NamedTuple
-from urllib.parse import quote
+from typing import TypeVar
 
+from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
 from ._job import Handler, Queue
-from ._servers import Request, Servers, encode
-from ._subscription import NOT_ASYNC, StreamMessage, filter_of, subscribe
+from ._runtime import Stopped
+from ._servers import Servers, Tls, context_of, urls_of
+from ._stream import Stream
+from ._subscription import StreamMessage, Subscription, filter_of
+from ._threads import ThreadRuntime, complete
 from ._transaction import Transaction, finish
-from ._values import Duration, Entry, duration_of, message_of, segment_of
+from ._values import Duration, Entry, Place, duration_of, message_of
+from ._watch import Change, Watch
 from ._worker import Worker
+from ._writes import commit, publish
 
-# The keys by which the cluster recognizes a repeated transaction.
-MARKERS = "_chorus/txn/"
-
-
-class Place(NamedTuple):
-    """Where a message was published."""
-
-    partition: int
-    offset: int
+T = TypeVar("T")
 
 
 class Chorus:
@@ -46,30 +39,44 @@ class Chorus:
         *,
         token: str | None = None,
         timeout: float = 30,
-        tls: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        tls: Tls = None,
     ) -> None:
-        if isinstance(tls, str | os.PathLike):
-            tls = ssl.create_default_context(cafile=tls)
-        self._servers = Servers(servers, token, timeout, tls)
+        urls = urls_of(servers)
+        self._runtime = ThreadRuntime(urls, context_of(tls, urls))
+        self._servers = Servers(self._runtime, urls, token, timeout)
 
     def close(self) -> None:
         """Closes the connections that are not in use. A later call opens a new one."""
-        self._servers.close()
+        self._runtime.close()
 
     def get(self, key: str) -> Entry | None:
         """Returns None if the key does not exist."""
-        [fields] = self._servers.send(Request(f"/keys?details&key={quote(key)}")).json
-        return Entry(fields) if fields else None
+        return complete(get(self._servers, key))
 
-    def list(self, prefix: str = "") -> Iterator[Entry]:
-        """The keys with a prefix, in order. The markers of transactions need a prefix that begins with "_chorus"."""
-        after: str | None = ""
-        while after is not None:
-            page = self._servers.send(Request(f"/key?details&prefix={quote(prefix)}&after={after}"))
-            for entry in map(Entry, page.json):
-                if prefix.startswith("_chorus") or not entry.key.startswith(MARKERS):
-                    yield entry
-            after = page.headers["X-Chorus-More"]
+    def list(self, prefix: str = "", *, after: str | None = None, limit: int | None = None) -> Iterator[Entry]:
+        """The keys with a prefix, in order, beginning after the key `after`."""
+        listing = Listing(self._servers, prefix, after, limit)
+        while listing.has_more():
+            yield from complete(listing.next_page())
+
+    def watch(
+        self,
+        prefix: str = "",
+        *,
+        from_: str | None = None,
+        on_reset: Callable[[], object] | None = None,
+        on_connect: Callable[[], object] | None = None,
+        stop: threading.Event | None = None,
+    ) -> Generator[Change, None, None]:
+        """The changes of the keys with a prefix. It connects when the loop over it begins, and resumes after outages.
+
+        Args:
+            from_: The cursor of a change. The default is now.
+            on_reset: Discards your copy of the keys, which come anew. Without it, a reset raises.
+            on_connect: Is called at the start of each connection.
+            stop: Ends the loop, also while it waits.
+        """
+        return follow(Watch(self._servers, prefix, from_, on_reset, on_connect), stop)
 
     def set(self, key: str, value: object, *, ttl: Duration | None = None, idempotency_key: str | None = None) -> None:
         """Sets a key to a string, or to anything that JSON can hold. `ttl` lets it expire."""
@@ -79,6 +86,27 @@ class Chorus:
     def delete(self, key: str, *, idempotency_key: str | None = None) -> None:
         with self.transaction(idempotency_key=idempotency_key) as steps:
             steps.delete(key)
+
+    def create_topic(
+        self,
+        topic: str,
+        *,
+        partitions: int | None = None,
+        age: Duration | None = None,
+        limit_bytes: int | None = None,
+        until_consumed: bool | None = None,
+        compact: bool | None = None,
+    ) -> None:
+        """Creates a topic. If it exists, this changes the settings that are given.
+
+        Args:
+            age: Older messages are removed. The default is "7d", and "none" means no limit.
+            limit_bytes: Beyond this, the oldest are removed. The default is 1 GiB, and 0 means no limit.
+            until_consumed: Keeps what a consumer has not finished. A full topic then refuses messages.
+            compact: Keeps the newest message of each key.
+        """
+        retention = {"limit_bytes": limit_bytes, "until_consumed": until_consumed, "compact": compact}
+        complete(create_topic(self._servers, topic, age, partitions=partitions, **retention))
 
     def publish(
         self,
@@ -90,9 +118,7 @@ class Chorus:
         idempotency_key: str | None = None,
     ) -> Place:
         """Publishes a string, bytes or anything that JSON can hold, and creates the topic if it is missing."""
-        path = f"/topic/{segment_of(topic)}/messages?batch"
-        [place] = self._write(path, [message_of(value, key, headers)], idempotency_key)
-        return Place(place["partition"], place["offset"])
+        return complete(publish(self._servers, topic, message_of(value, key, headers), idempotency_key))
 
     def schedule(
         self,
@@ -131,9 +157,8 @@ class Chorus:
         try:
             yield transaction
         finally:
-            steps = finish(transaction)
-        if steps:
-            self._write("/txn", steps, idempotency_key)
+            finish(transaction)
+        complete(commit(self._servers, transaction, idempotency_key))
 
     def work(
         self,
@@ -149,7 +174,7 @@ class Chorus:
         lease: float = 30,
         dead_letters: str | None = None,
     ) -> None:
-        """Calls `handler(job, effects)` for each job of a work queue, each time on a new thread.
+        """Calls `handler(job, effects)` for each job of a work queue, on threads that it uses again.
 
         Returning acknowledges the job, in one transaction with its effects. Raising retries it.
 
@@ -165,17 +190,19 @@ class Chorus:
         """
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or threading.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
-        Worker(queue, concurrency, settings).run()
+        complete(Worker(queue, concurrency, settings).run())
 
     def subscribe(
         self,
         topic: str,
         *,
-        from_: str | None = None,
+        from_: str | datetime | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
         ticket: Callable[[], str] | None = None,
         on_gap: Callable[[ChorusError], object] | None = None,
+        on_connect: Callable[[], object] | None = None,
+        stop: threading.Event | None = None,
     ) -> Generator[StreamMessage, None, None]:
         """The messages of a topic as they arrive. It connects when the loop over it begins, and resumes after outages.
 
@@ -185,14 +212,14 @@ class Chorus:
             match: Or with keys that fit these patterns, such as "user/7/*".
             ticket: Gets a fresh ticket. It is called before each connection.
             on_gap: Accepts that retention has removed messages. Otherwise that raises.
+            on_connect: Is called at the start of each connection.
+            stop: Ends the loop, also while it waits.
         """
-        if ticket is not None and not callable(ticket):
-            raise TypeError("ticket must be a function")
-        if inspect.iscoroutinefunction(ticket) or inspect.iscoroutinefunction(on_gap):
-            raise TypeError(NOT_ASYNC)
-        path = f"/topic/{segment_of(topic)}/messages?stream&{filter_of(keys, match)}"
-        return subscribe(self._servers, path, "end" if from_ is None else str(from_), ticket, on_gap)
+        stream = Subscription(self._servers, topic, filter_of(keys, match), from_, ticket, on_gap, on_connect)
+        return follow(stream, stop)
 
-    def _write(self, path: str, body: object, idempotency_key: str | None) -> Any:
-        key = uuid.uuid4().hex if idempotency_key is None else quote(idempotency_key)
-        return self._servers.send(Request(path, encode(body), {"Idempotency-Key": key})).json
+
+def follow(stream: Stream[T], stop: threading.Event | None) -> Generator[T, None, None]:
+    with closing(stream), suppress(Stopped):
+        while True:
+            yield complete(stream.next(stop))

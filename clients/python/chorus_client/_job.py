@@ -2,18 +2,18 @@ import inspect
 import itertools
 import os
 import threading
-import time
 import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from queue import Empty, SimpleQueue
 
 from ._errors import ChorusError, RejectJob, is_outage, is_temporary, log
-from ._servers import Request, Servers, backoff, encode
+from ._runtime import Flag, Request, backoff
+from ._servers import Servers, encode
 from ._transaction import Transaction, finish
 from ._values import Fields, Message, segment_of
+from ._writes import acknowledge
 
-NOT_PLAIN = "the handler must not be async or a generator; for async code, let it call asyncio.run"
+NOT_PLAIN = "the handler must not be a generator, and can be async only with AsyncChorus"
 
 # The codes that say that a job is no longer this worker's.
 LOST = {"lease_lost", "settled", "no_topic", "no_consumer"}
@@ -52,7 +52,7 @@ Handler = Callable[[Job, Transaction], object]
 
 @dataclass
 class Queue:
-    """What the threads of one worker share."""
+    """What the threads or tasks of one worker share."""
 
     servers: Servers
     topic: str
@@ -60,9 +60,14 @@ class Queue:
     handler: Handler
     lease: float
     timeout: float
-    stop: threading.Event
+    stop: Flag
     fatal_errors: list[BaseException] = field(default_factory=list)
     running_calls: set[Job] = field(default_factory=set)
+
+    def __post_init__(self) -> None:
+        # Handlers get threads of their own, so that as few threads as possible hold a connection to a database.
+        self.handlers = self.servers.runtime.runner()
+        self.background = self.servers.runtime.runner()
 
     def __str__(self) -> str:
         return f"consumer {self.consumer} of topic {self.topic}"
@@ -82,27 +87,28 @@ class Attempt:
         self._queue = queue
         self._fields = fields
         self._name = f"job {fields['offset']} of {queue}"
-        self._ended = threading.Event()
+        self._runtime = queue.servers.runtime
+        self._ended = self._runtime.mailbox()
         # What ends the wait for the handler: its effects, its exception, or the loss of the lease.
-        self._outcomes: SimpleQueue[Fields | BaseException] = SimpleQueue()
+        self._outcomes = self._runtime.mailbox()
 
-    def run(self) -> None:
+    async def run(self) -> None:
         """Raises only if the worker must stop."""
-        start_thread(self._renew_lease)
+        self._queue.background.start(self._renew_lease())
         try:
             if self._queue.is_stopping():
-                self._settle("release", {"refund": True, "delay": 0})
-            elif (failure := self._handle()) is not None:
-                self._fail(failure)
+                await self._settle("release", {"refund": True, "delay": 0})
+            elif (failure := await self._handle()) is not None:
+                await self._fail(failure)
         except ChorusError as error:
             # The next take would create the consumer anew, which would run all finished jobs again.
             if error.code == "no_consumer":
                 raise
             log.warning("%s could not be given back: %s", self._name, error)
         finally:
-            self._ended.set()
+            self._ended.put(True)
 
-    def _handle(self) -> BaseException | None:
+    async def _handle(self) -> BaseException | None:
         """Returns why the attempt has failed, if it has.
 
         Losing a race for a key is no failure: the handler runs again if that changes its conditions.
@@ -110,11 +116,11 @@ class Attempt:
         failed_conditions = None
         conflicts = 0
         while True:
-            outcome = self._await_handler()
+            outcome = await self._await_handler()
             if isinstance(outcome, BaseException):
                 return outcome
             try:
-                self._acknowledge(outcome)
+                await self._acknowledge(outcome)
                 return None
             except ChorusError as error:
                 conditions = outcome.get("if")
@@ -125,35 +131,38 @@ class Attempt:
             except (TypeError, ValueError) as unserializable:
                 return unserializable
             failed_conditions = conditions
-            time.sleep(backoff(conflicts))
+            await self._runtime.sleep(backoff(conflicts))
             conflicts += 1
 
-    def _await_handler(self) -> Fields | BaseException:
+    async def _await_handler(self) -> Fields | BaseException:
+        outcome: Fields | BaseException | None = await self._outcomes.get(0)
         # The lease was lost after the last call.
-        if not self._outcomes.empty():
-            return self._outcomes.get()
+        if outcome is not None:
+            return outcome
         job = Job(self._fields)
-        start_thread(self._call_handler, job)
-        try:
-            outcome = self._outcomes.get(timeout=self._queue.timeout)
-        except Empty:
+        cancel = self._queue.handlers.start(self._call_handler(job), self._outcomes)
+        outcome = await self._outcomes.get(self._queue.timeout)
+        if outcome is None:
             outcome = TimeoutError(f"the handler has taken longer than its timeout of {self._queue.timeout} seconds")
         if isinstance(outcome, BaseException):
             self._abandon(job)
+            cancel()
         return outcome
 
-    def _call_handler(self, job: Job) -> None:
+    async def _call_handler(self, job: Job) -> Fields | BaseException:
         effects = Transaction()
         self._queue.running_calls.add(job)
         try:
             result = self._queue.handler(job, effects)
+            while self._runtime.is_async and inspect.isawaitable(result):
+                result = await result
             # None of its code has run then, and the job would be acknowledged undone.
             if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
                 self._queue.fatal_errors.append(TypeError(NOT_PLAIN))
                 raise TypeError(NOT_PLAIN)
-            self._outcomes.put(finish(effects))
+            return finish(effects)
         except BaseException as error:  # noqa: BLE001 - even sys.exit() only fails the job
-            self._outcomes.put(error)
+            return error
         finally:
             self._queue.running_calls.remove(job)
 
@@ -163,22 +172,22 @@ class Attempt:
             cause = f"more than {ABANDONED_CALLS_MAX} calls of the handler hang; give its requests a timeout"
             self._queue.fatal_errors.append(RuntimeError(cause))
 
-    def _acknowledge(self, effects: Fields) -> None:
+    async def _acknowledge(self, effects: Fields) -> None:
         """Waits for the end of an outage, or for room, so that the handler need not run again.
 
         Repeating is safe, because the first acknowledgement that is applied voids the receipt.
         """
         for failures in itertools.count(1):
             try:
-                self._settle("ack", effects)
+                await acknowledge(self._queue.servers, f"{self._queue.path}/ack", self._fields["receipt"], effects)
                 return
             except ChorusError as error:
                 if not is_temporary(error) or self._queue.is_stopping():
                     raise
                 log.warning("%s waits for its acknowledgement: %s", self._name, error)
-            time.sleep(backoff(failures))
+            await self._runtime.sleep(backoff(failures))
 
-    def _fail(self, cause: BaseException) -> None:
+    async def _fail(self, cause: BaseException) -> None:
         log.warning("%s has failed in attempt %d", self._name, self._fields["attempt"], exc_info=cause)
         if isinstance(cause, ChorusError) and cause.code in ("lease_lost", "settled"):
             return
@@ -189,18 +198,19 @@ class Attempt:
             denial = ChorusError({**cause.problem, "detail": f"{detail}: {cause.problem.get('detail')}"})
             self._queue.fatal_errors.append(denial)
         if isinstance(cause, RejectJob):
-            self._settle("reject", {"error": describe(cause)})
+            await self._settle("reject", {"error": describe(cause)})
         else:
             # An outage says nothing about the job, and neither does a failure while the program shuts down.
-            self._settle("release", {"error": describe(cause), "refund": is_outage(cause) or self._queue.is_stopping()})
+            refund = is_outage(cause) or self._queue.is_stopping()
+            await self._settle("release", {"error": describe(cause), "refund": refund})
 
-    def _renew_lease(self) -> None:
+    async def _renew_lease(self) -> None:
         interval = self._queue.lease / 3
         timeout = min(max(interval, RENEWAL_TIMEOUT_MIN), RENEWAL_TIMEOUT_MAX)
         failures = 0
-        while not self._ended.wait(backoff(failures) if failures else interval):
+        while not await self._ended.get(backoff(failures) if failures else interval):
             try:
-                self._queue.servers.send_once(self._request_of("extend", {}), timeout)
+                await self._queue.servers.send_once(self._request_of("extend", {}), timeout)
                 failures = 0
             except ChorusError as error:
                 if error.code in LOST:
@@ -208,16 +218,12 @@ class Attempt:
                     return
                 failures += 1
 
-    def _settle(self, action: str, fields: Fields) -> None:
-        self._queue.servers.send(self._request_of(action, fields))
+    async def _settle(self, action: str, fields: Fields) -> None:
+        await self._queue.servers.send(self._request_of(action, fields))
 
     def _request_of(self, action: str, fields: Fields) -> Request:
-        return Request(f"{self._queue.path}/{action}", encode({"receipts": [self._fields["receipt"]], **fields}))
-
-
-def start_thread(run: Callable[..., None], *arguments: object) -> None:
-    """A daemon, so that a handler that hangs does not keep the program from ending."""
-    threading.Thread(target=run, args=arguments, daemon=True).start()
+        body = encode({"receipts": [self._fields["receipt"]], **fields})
+        return Request(f"{self._queue.path}/{action}", body, method="POST")
 
 
 def describe(error: BaseException) -> str:

@@ -5,9 +5,14 @@ from ._values import Duration, Fields, duration_of, message_of, text_of
 
 
 class Transaction:
-    """Conditions and writes that are applied together or not at all. Each method only notes its step."""
+    """Conditions and writes that are applied together or not at all. Each method only notes its step.
+
+    Attributes:
+        duplicate: After its block, whether the cluster had already applied it with the same idempotency key.
+    """
 
     def __init__(self) -> None:
+        self.duplicate = False
         self._body: Fields = {"if": [], "set": {}, "ttl": {}, "delete": [], "cancel": [], "publish": []}
         self._has_ended = False
 

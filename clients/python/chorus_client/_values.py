@@ -2,17 +2,29 @@
 
 import base64
 import json
+import math
 import re
 from collections.abc import Mapping
-from datetime import datetime, timedelta
-from typing import Any
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any, NamedTuple
 from urllib.parse import quote
+from uuid import UUID
 
 # An object of the API.
 Fields = dict[str, Any]
 
 # Seconds, or text such as "1h30m".
 Duration = float | str | timedelta
+
+UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+
+
+class Place(NamedTuple):
+    """Where a message was published."""
+
+    partition: int
+    offset: int
 
 
 class Stored:
@@ -64,7 +76,16 @@ def text_of(value: object) -> str:
     """A string is stored as it is, and anything else as JSON."""
     if isinstance(value, str):
         return value
-    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=json_string_of)
+
+
+def json_string_of(value: object) -> str:
+    """For the types that JSON lacks, and that have a standard form as text."""
+    if isinstance(value, date | time):
+        return value.isoformat()
+    if isinstance(value, Decimal | UUID):
+        return str(value)
+    raise TypeError(f"JSON cannot hold this {type(value).__name__}; convert it first")
 
 
 def message_of(value: object, key: str | None, headers: Mapping[str, str] | None) -> Fields:
@@ -78,6 +99,24 @@ def message_of(value: object, key: str | None, headers: Mapping[str, str] | None
 
 def duration_of(duration: Duration | None) -> float | str | None:
     return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def age_ms_of(age: Duration) -> int:
+    """The retention of a topic in milliseconds, where 0 means no limit."""
+    if age == "none":
+        return 0
+    seconds = duration_of(age)
+    part = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+    if isinstance(seconds, str) and re.fullmatch(f"({part})+", seconds):
+        seconds = sum(float(count) * UNIT_SECONDS[unit] for count, unit in re.findall(part, seconds))
+    if isinstance(seconds, int | float) and 0 < seconds < math.inf:
+        return max(1, round(seconds * 1000))
+    raise ValueError('age must be a duration above zero, such as "12h" or "30d", or be "none"')
+
+
+def is_hidden_marker(key: str, prefix: str) -> bool:
+    """The cluster recognizes a repeated transaction by a marker, which is shown only to a caller who asks for those."""
+    return key.startswith("_chorus/txn/") and not prefix.startswith("_chorus")
 
 
 def segment_of(name: str) -> str:

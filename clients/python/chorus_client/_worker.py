@@ -1,11 +1,11 @@
+import asyncio
 import inspect
 import threading
-import time
 from urllib.parse import urlencode
 
 from ._errors import ChorusError, is_temporary, log
-from ._job import NOT_PLAIN, Attempt, Queue, start_thread
-from ._servers import Request, backoff
+from ._job import NOT_PLAIN, Attempt, Queue
+from ._runtime import Request, backoff
 from ._values import Fields
 
 # A take is never cut off, which could cost its jobs an attempt. So this is also how long an idle worker needs to stop.
@@ -19,7 +19,8 @@ class Worker:
 
     def __init__(self, queue: Queue, concurrency: int, settings: Fields) -> None:
         # A handler that cannot be called would turn every job into a dead letter.
-        if inspect.iscoroutinefunction(queue.handler) or inspect.isgeneratorfunction(queue.handler):
+        needs_loop = inspect.iscoroutinefunction(queue.handler) and not queue.servers.runtime.is_async
+        if needs_loop or inspect.isgeneratorfunction(queue.handler):
             raise TypeError(NOT_PLAIN)
         try:
             inspect.signature(queue.handler, follow_wrapped=False).bind("job", "effects")
@@ -33,56 +34,69 @@ class Worker:
         self._take_path = f"{queue.path}/take?wait={WAIT_SECONDS}&{urlencode(given)}"
         self._queue = queue
         self._concurrency = concurrency
-        self._free_places = concurrency
-        self._place_freed = threading.Condition()
-        self._ended = threading.Event()
+        self._runtime = queue.servers.runtime
+        self._running = 0
+        # Jobs whose workers may have crashed because of them. The cluster gives a worker one at a time.
+        self._suspects: set[str] = set()
+        self._ended_attempts = self._runtime.mailbox()
+        self._ended = self._runtime.mailbox()
+        self._has_ended = False
         self._last_note: str | None = None
 
-    def run(self) -> None:
-        # This thread only waits, so that Ctrl-C cannot strike between a take and the start of its jobs.
+    async def run(self) -> None:
+        """The caller only waits, so that no interruption can strike between a take and the start of its jobs."""
+        queue = self._queue
         try:
-            start_thread(self._take_until_stopped)
-        except (KeyboardInterrupt, SystemExit) as interruption:
-            # The thread may be running already, and must not go on taking jobs.
-            self._queue.fatal_errors.append(interruption)
+            queue.background.start(self._take_until_stopped(), self._ended)
+            try:
+                await self._await_end()
+            except (KeyboardInterrupt, SystemExit, asyncio.CancelledError) as interruption:
+                queue.fatal_errors.insert(0, interruption)
+                queue.handlers.close()
+                await self._await_end()
+        except BaseException as error:
+            # A thread cannot be cancelled, and must not go on taking jobs.
+            queue.fatal_errors.append(error)
             raise
-        try:
-            self._await_end()
-        except (KeyboardInterrupt, SystemExit) as interruption:
-            self._queue.fatal_errors.append(interruption)
-            self._await_end()
-        if self._queue.fatal_errors:
-            raise self._queue.fatal_errors[0]
+        finally:
+            queue.handlers.close()
+            queue.background.close()
+        if queue.fatal_errors:
+            raise queue.fatal_errors[0]
 
-    def _await_end(self) -> None:
+    async def _await_end(self) -> None:
         # On Windows, Ctrl-C cannot interrupt a wait.
-        while not self._ended.wait(0.5):
-            pass
+        while not self._has_ended:
+            if failure := await self._ended.get(0.5):
+                raise failure
 
-    def _take_until_stopped(self) -> None:
+    async def _take_until_stopped(self) -> None:
         try:
             while not self._queue.is_stopping():
-                for fields in self._take(self._await_places(1)):
-                    with self._place_freed:
-                        start_thread(self._attempt, fields)
-                        self._free_places -= 1
+                await self._await_attempts(self._concurrency - 1)
+                for fields in await self._take(self._concurrency - self._running):
+                    if fields.get("suspect"):
+                        self._suspects.add(fields["receipt"])
+                    self._queue.background.start(self._attempt(fields), self._ended_attempts)
+                    self._running += 1
         except Exception as error:  # noqa: BLE001 - run() raises it
             self._queue.fatal_errors.append(error)
-        self._await_places(self._concurrency)
-        self._ended.set()
+        await self._await_attempts(0)
+        self._has_ended = True
 
-    def _await_places(self, count: int) -> int:
-        with self._place_freed:
-            self._place_freed.wait_for(lambda: self._free_places >= count)
-            return self._free_places
+    async def _await_attempts(self, running_max: int) -> None:
+        """Counts all attempts that have ended, and waits until no more than this many run."""
+        while await self._ended_attempts.get(None if self._running > running_max else 0):
+            self._running -= 1
 
-    def _take(self, limit: int) -> list[Fields]:
+    async def _take(self, limit: int) -> list[Fields]:
         """Waits for the end of any outage."""
-        request = Request(f"{self._take_path}&limit={limit}", b"")
         failures = 0
         while not self._queue.is_stopping():
+            headers = {"X-Chorus-Holds-Suspect": "true" if self._suspects else "false"}
+            request = Request(f"{self._take_path}&limit={limit}", b"", headers, "POST")
             try:
-                taken = self._queue.servers.send_once(request).json
+                taken = (await self._queue.servers.send_once(request)).json
                 self._report(taken.get("note"))
                 return list(taken["messages"])
             except ChorusError as error:
@@ -90,7 +104,7 @@ class Worker:
                     raise
                 log.warning("%s waits: %s", self._queue, error)
             failures += 1
-            time.sleep(backoff(failures))
+            await self._runtime.sleep(backoff(failures))
         return []
 
     def _report(self, note: str | None) -> None:
@@ -99,12 +113,10 @@ class Worker:
             log.warning("%s waits: %s", self._queue, note)
         self._last_note = note
 
-    def _attempt(self, fields: Fields) -> None:
+    async def _attempt(self, fields: Fields) -> bool:
         try:
-            Attempt(self._queue, fields).run()
+            await Attempt(self._queue, fields).run()
         except Exception as error:  # noqa: BLE001 - run() raises it
             self._queue.fatal_errors.append(error)
-        finally:
-            with self._place_freed:
-                self._free_places += 1
-                self._place_freed.notify()
+        self._suspects.discard(fields["receipt"])
+        return True

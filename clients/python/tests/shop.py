@@ -19,10 +19,11 @@ def place_order(number):
         order.set(f"{PREFIX}order/{number}", "new")
         order.publish(f"{PREFIX}orders", number)
         order.schedule(f"{PREFIX}mails", number, after="1s" if number % 2 else "1h", name=f"remind/{number}")
+    chorus.publish(f"{PREFIX}confirmations", number)
 
 
 def order(first, end):
-    with ThreadPoolExecutor(4) as sellers:
+    with ThreadPoolExecutor(8) as sellers:
         list(sellers.map(place_order, range(first, end)))
 
 

@@ -1,24 +1,29 @@
 """Needs the replica at CHORUS_URL that scripts/checks/test-clients starts."""
 
+import contextvars
 import json
 import logging
 import os
 import signal
+import socket
 import ssl
 import sys
 import threading
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta
+from contextlib import suppress
+from datetime import date, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import islice
 from unittest.mock import patch
 from urllib.request import ProxyHandler, Request, build_opener
 
-from chorus_client import Chorus, ChorusError, RejectJob
+from chorus_client import Chorus, ChorusError, RecordedEffects, RejectJob, make_job
 from chorus_client._job import Attempt
 from chorus_client._servers import Servers
+from chorus_client._stream import EventParser
+from chorus_client._watch import NOWHERE
 from chorus_client._worker import Worker
 
 URL = os.environ["CHORUS_URL"]
@@ -53,8 +58,8 @@ class ClientTests(unittest.TestCase):
     def lose_first_responses(self):
         send_once, seen = Servers.send_once, set()
 
-        def lossy(servers, request, *timeout):
-            reply = send_once(servers, request, *timeout)
+        async def lossy(servers, request, *timeout):
+            reply = await send_once(servers, request, *timeout)
             if not request.body or request.body in seen:
                 return reply
             seen.add(request.body)
@@ -197,9 +202,9 @@ class ClientTests(unittest.TestCase):
         self.assertEqual(calls, [1] * 20)
 
     def test_a_handler_is_not_called_again_once_its_lease_is_lost(self):
-        def conflict_after_loss(attempt, effects):
+        async def conflict_after_loss(attempt, effects):
             self.ask("/consumer/c/give-up", {"offset": 0})
-            attempt._renew_lease()
+            await attempt._renew_lease()
             raise ChorusError({"code": "condition_failed", "status": 412})
 
         self.use(patch.object(Attempt, "_acknowledge", conflict_after_loss))
@@ -242,9 +247,9 @@ class ClientTests(unittest.TestCase):
         waiting, interrupted = threading.Event(), threading.Event()
         await_end = Worker._await_end
 
-        def note_waiting(worker):
+        async def note_waiting(worker):
             waiting.set()
-            await_end(worker)
+            await await_end(worker)
 
         def interrupt(*_):
             interrupted.set()
@@ -293,8 +298,142 @@ class ClientTests(unittest.TestCase):
             if cursor == "2":
                 request.rfile.read()
 
-        self.use(patch("chorus_client._subscription.SILENCE_SECONDS", 0.3))
+        self.use(patch("chorus_client._stream.SILENCE_SECONDS", 0.3))
         messages = Chorus(self.serve(respond)).subscribe("t", ticket=lambda: uuid.uuid4().hex)
         self.assertEqual(next(messages).value, "a")
         self.assertEqual(self.failure_of(next, messages).code, "other_source")
         self.assertEqual(len(set(tickets.values())), 4)
+
+    def serve_streams(self, *streams, content_type="text/event-stream"):
+        left, self.paths = list(streams), []
+
+        def respond(request):
+            self.paths.append(request.path)
+            request.wfile.write(f"HTTP/1.0 200 OK\r\nContent-Type: {content_type}\r\n\r\n{left.pop(0)}".encode())
+
+        return self.serve(respond)
+
+    def connect_in_order(self, *urls):
+        with patch("random.randrange", return_value=0):
+            client = Chorus(urls)
+        self.addCleanup(client.close)
+        return client
+
+    def test_threads_are_used_again_with_a_fresh_context_and_one_that_hangs_is_replaced(self):
+        variable, threads, inherited = contextvars.ContextVar("user", default=None), {}, set()
+
+        def handler(job, effects):
+            threads[job.value] = threading.current_thread()
+            inherited.add(variable.get())
+            variable.set(job.value)
+            if job.value == "c":
+                self.ask("/consumer/c/give-up", {"offset": job.offset})
+                threading.Event().wait()
+
+        self.work_off("abcde", handler, lease=3)
+        self.assertEqual([threads[name] for name in "abcde"], 3 * [threads["a"]] + 2 * [threads["d"]])
+        self.assertEqual(inherited, {None})
+
+    def test_publishes_of_many_threads_are_applied_once_and_each_gets_its_own_place(self):
+        def publish(number):
+            if number % 20 == 0:
+                return self.failure_of(lambda: self.chorus.publish(self.name, number, headers={"n": 1})).code
+            return self.chorus.publish(self.name, number).offset
+
+        self.lose_first_responses()
+        with ThreadPoolExecutor(16) as pool:
+            offsets = list(pool.map(publish, range(100)))
+        self.assertEqual([offsets[int(value)] for value in self.values()], list(range(95)))
+
+    def test_a_list_has_a_start_and_a_limit_and_a_topic_its_retention(self):
+        for key in "abcd":
+            self.chorus.set(self.name + key, [date(2030, 1, 2)])
+        entries = self.chorus.list(self.name, after=self.name + "a", limit=2)
+        self.assertEqual([(one.key[-1], *one.json()) for one in entries], [("b", "2030-01-02"), ("c", "2030-01-02")])
+        self.chorus.create_topic(self.name, age="1h30m", partitions=2)
+        self.chorus.create_topic(self.name, until_consumed=True)
+        topic = self.ask()
+        self.assertEqual((topic["age_ms"], topic["until_consumed"], len(topic["partitions"])), (5400000, True, 2))
+        self.assertRaises(ValueError, self.chorus.create_topic, self.name, age="1month")
+
+    def test_a_transaction_tells_a_repeat(self):
+        for is_repeat in (False, True):
+            with self.chorus.transaction(idempotency_key="same") as steps:
+                steps.set(self.name, 1)
+            self.assertEqual(steps.duplicate, is_repeat)
+
+    def test_a_subscription_ends_while_it_waits(self):
+        self.chorus.create_topic(self.name)
+        stop = threading.Event()
+        messages = self.chorus.subscribe(self.name, stop=stop, on_connect=threading.Timer(0.1, stop.set).start)
+        self.assertEqual(list(messages), [])
+
+    def test_a_watch_continues_at_its_cursor_and_reports_a_reset(self):
+        first = next(self.chorus.watch(self.name, on_connect=lambda: self.chorus.set(self.name, "a")))
+        self.chorus.delete(self.name)
+        self.assertEqual((first.value, next(self.chorus.watch(self.name, from_=first.cursor)).type), ("a", "delete"))
+        self.assertEqual(self.failure_of(next, self.chorus.watch(self.name, from_=NOWHERE)).code, "reset")
+
+    def test_a_watch_repeats_no_half_of_a_transaction_and_resumes_no_half_of_a_reset(self):
+        a, b = (f'event: set\ndata: {{"key":"{key}"}}\n\n' for key in "ab")
+        url = self.serve_streams(f"id: log/1/0\n\n{a}", f"{a}id: 2\n{b}event: reset\ndata: {{}}\n\n{a}", b)
+        changes = Chorus(url).watch(on_reset=lambda: None)
+        self.assertEqual([change.key for change in islice(changes, 4)], list("abab"))
+        self.assertEqual([path.split("from=")[1] for path in self.paths], ["", "log/1/0", NOWHERE])
+
+    def test_events_may_have_any_line_ends_and_be_cut_anywhere(self):
+        stream = "id:1\r\ndata:ü\r\ndata: b\r\n\r\n:\n\nevent:x\rdata:c\r\r".encode()
+        for cut in range(len(stream)):
+            parser = EventParser()
+            events = [*parser.feed(stream[:cut]), *parser.feed(stream[cut:])]
+            self.assertEqual(events, [{"event": "message", "id": "1", "data": "ü\nb"}, {"event": "x", "data": "c"}])
+
+    def test_a_subscription_finds_the_server_of_its_cursor_and_names_a_login_page(self):
+        self.chorus.publish(self.name, "a")
+        other = self.serve_streams('event: gone\ndata: {"code":"other_source","status":409}\n\n')
+        since = datetime.now().astimezone() - timedelta(hours=1)
+        self.assertEqual(next(self.connect_in_order(other, URL).subscribe(self.name, from_=since)).value, "a")
+        login = Chorus(self.serve_streams("<html>", content_type="text/html"))
+        self.assertEqual(self.failure_of(next, login.subscribe("t")).code, "not_a_stream")
+
+    def test_neither_an_error_page_nor_a_broken_token_is_sent(self):
+        url = self.serve_streams('event: gone\ndata: {"code":"topic_gone","status":410}\n\n')
+        tickets = ["a.b.c", "<html>\n502"]
+        self.assertEqual(self.failure_of(next, Chorus(url).subscribe("t", ticket=tickets.pop)).code, "topic_gone")
+        self.assertRaisesRegex(ValueError, "^the token has a line break", Chorus, URL, token="secret\nmore")
+
+    def test_the_timeout_covers_a_response_that_trickles_and_a_new_client_soon_leaves_its_server(self):
+        def trickle(request):
+            with suppress(OSError):
+                request.wfile.write(b"HTTP/1.0 200 OK\r\nSlow: ")
+                while not threading.Event().wait(0.05):
+                    request.wfile.write(b"x")
+
+        slow = self.serve(trickle)
+        self.assertIn("in time", str(self.failure_of(Chorus(slow, timeout=0.3).get, "a")))
+        with patch.object(Servers, "send_once", autospec=True, side_effect=Servers.send_once) as attempts:
+            self.connect_in_order(slow, URL).get(self.name)
+        self.assertEqual([call.args[2] for call in attempts.call_args_list[:2]], [2, 15])
+
+    def test_a_connection_that_a_proxy_has_closed_is_not_used_again(self):
+        closed = threading.Semaphore(0)
+
+        def refuse_and_close(request):
+            request.rfile.read(int(request.headers["Content-Length"]))
+            request.wfile.write(b"HTTP/1.1 403 No\r\nContent-Length: 0\r\n\r\n")
+            request.connection.shutdown(socket.SHUT_RDWR)
+            closed.release()
+
+        client = self.connect_in_order(self.serve(refuse_and_close))
+        for _ in range(2):
+            self.assertFalse(self.failure_of(client.set, "a", 1).maybe_applied)
+            closed.acquire()
+
+    def test_effects_can_be_recorded(self):
+        job, effects = make_job({"id": 7}, headers={"via": "web"}, attempt=2), RecordedEffects()
+        effects.set("a", job.json(), ttl="1h")
+        effects.publish("now", job.attempt)
+        effects.schedule("later", job.headers["via"], after="1d")
+        self.assertEqual((effects.written["a"].json(), effects.written["a"].ttl), ({"id": 7}, "1h"))
+        self.assertEqual([(one.topic, one.value) for one in effects.published], [("now", "2")])
+        self.assertEqual([(one.after, one.value) for one in effects.scheduled], [("1d", "web")])

@@ -1,0 +1,48 @@
+"""The plain requests that both clients make."""
+
+import math
+from urllib.parse import quote
+
+from ._runtime import Request
+from ._servers import Servers, encode
+from ._values import Duration, Entry, age_ms_of, is_hidden_marker, segment_of
+
+PAGE_KEYS = 1000
+
+
+async def get(servers: Servers, key: str) -> Entry | None:
+    [fields] = (await servers.send(Request(f"/keys?details&key={quote(key)}"))).json
+    return Entry(fields) if fields else None
+
+
+async def create_topic(servers: Servers, topic: str, age: Duration | None, **settings: int | None) -> None:
+    settings["age_ms"] = None if age is None else age_ms_of(age)
+    given = {name: value for name, value in settings.items() if value is not None}
+    await servers.send(Request(f"/topic/{segment_of(topic)}", encode(given), method="PUT"))
+
+
+class Listing:
+    """Reads the keys with a prefix, page by page."""
+
+    def __init__(self, servers: Servers, prefix: str, after: str | None, limit: int | None) -> None:
+        self._left = math.inf if limit is None else limit
+        if self._left < 0:
+            raise ValueError("limit must be at least 0")
+        self._servers = servers
+        self._prefix = prefix
+        self._start: str | None = quote(after or "")
+        self._page_keys = min(self._left, PAGE_KEYS)
+
+    def has_more(self) -> bool:
+        return self._start is not None and self._left > 0
+
+    async def next_page(self) -> list[Entry]:
+        path = f"/key?details&prefix={quote(self._prefix)}&limit={self._page_keys}&after={self._start}"
+        page = await self._servers.send(Request(path))
+        self._start = page.more
+        # Further pages are full, because thousands of hidden markers may come before the next key.
+        self._page_keys = PAGE_KEYS
+        entries = [entry for entry in map(Entry, page.json) if not is_hidden_marker(entry.key, self._prefix)]
+        count = int(min(len(entries), self._left))
+        self._left -= count
+        return entries[:count]

@@ -1,0 +1,153 @@
+"""Blocking HTTP on the standard library, with time limits for a whole exchange."""
+
+import io
+import os
+import selectors
+import socket
+import ssl
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from http.client import HTTPConnection, HTTPResponse, HTTPSConnection, IncompleteRead
+from typing import Any, cast
+from urllib.parse import urlsplit
+
+from ._runtime import Deadline, Request, Stopped
+
+# Servers and proxies close idle connections, and a request on one of those would look like a lost write.
+IDLE_SECONDS_MAX = 20
+
+# A thread cannot wait for a socket and an Event together, so it looks at the Event this often.
+POLL_SECONDS = 0.5
+
+CONNECT_SECONDS_MAX = 10
+PIECE_BYTES = 64 << 10
+
+
+class Connections:
+    """The connections to one server that are not in use. Thread-safe."""
+
+    def __init__(self, url: str, tls: ssl.SSLContext | None) -> None:
+        parts = urlsplit(url)
+        self.root = parts.path
+        self._address = parts.netloc
+        self._tls = tls if parts.scheme == "https" else None
+        self._idle: deque[tuple[HTTPConnection, int, Deadline]] = deque()
+
+    def take(self, timeout: float) -> HTTPConnection:
+        with suppress(IndexError):
+            while True:
+                connection, process, deadline = self._idle.popleft()
+                # After a fork, two processes would read each other's responses.
+                if connection.sock and process == os.getpid() and deadline.left() and not was_closed(connection.sock):
+                    return connection
+                connection.close()
+        if self._tls:
+            return HTTPSConnection(self._address, timeout=timeout, context=self._tls)
+        return HTTPConnection(self._address, timeout=timeout)
+
+    def keep(self, connection: HTTPConnection) -> None:
+        self._idle.append((connection, os.getpid(), Deadline(IDLE_SECONDS_MAX)))
+
+    def close(self) -> None:
+        with suppress(IndexError):
+            while True:
+                self._idle.pop()[0].close()
+
+
+class Exchange:
+    """Sends a request, and is its Response."""
+
+    def __init__(self, connections: Connections, request: Request, timeout: float) -> None:
+        self._connections = connections
+        self._request = request
+        self._timeout = timeout
+        self._deadline = Deadline(timeout)
+        self._is_complete = False
+        self._connection = connections.take(min(timeout, CONNECT_SECONDS_MAX))
+        try:
+            self._response = self._send()
+        except BaseException:
+            self._connection.close()
+            raise
+        self.status = self._response.status
+
+    def header(self, name: str) -> str | None:
+        return self._response.getheader(name)
+
+    async def read(self) -> bytes:
+        if self._request.is_stream:
+            self._reader.deadline = Deadline(self._timeout)
+        piece = self._response.read1(PIECE_BYTES)
+        if not piece and self._response.length:
+            raise IncompleteRead(piece, self._response.length)
+        self._is_complete = not piece
+        return piece
+
+    def close(self) -> None:
+        self._response.close()
+        if self._is_complete:
+            self._connections.keep(self._connection)
+        else:
+            self._connection.close()
+
+    def _send(self) -> HTTPResponse:
+        connection, request = self._connection, self._request
+        if not connection.sock:
+            connection.connect()
+        limit_wait(connection.sock, self._deadline)
+        headers = dict(request.headers)
+        if request.body:
+            headers["Content-Length"] = str(len(request.body))
+        body = self._pieces_of(request.body) if request.body else None
+        connection.request(request.method, self._connections.root + request.path, body, headers)
+        reader = self._reader = LimitedReader(connection.sock, self._deadline, request)
+        connection.response_class = cast(Any, lambda *_, method: HTTPResponse(cast(Any, reader), method=method))
+        return connection.getresponse()
+
+    def _pieces_of(self, body: bytes) -> Iterator[bytes]:
+        for start in range(0, len(body), PIECE_BYTES):
+            limit_wait(self._connection.sock, self._deadline)
+            yield body[start : start + PIECE_BYTES]
+
+
+class LimitedReader(io.RawIOBase):
+    """Stands in for the socket of a response, whose own timeout would begin anew with each byte that trickles in."""
+
+    def __init__(self, sock: socket.socket, deadline: Deadline, request: Request) -> None:
+        self.deadline = deadline
+        self._socket = sock
+        self._stop = request.stop
+        # At "Connection: close", http.client closes the socket early, and only an open file keeps it readable.
+        self._file = sock.makefile("rb", buffering=0)
+
+    def makefile(self, _mode: str) -> io.BufferedIOBase:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        while not (self._stop and self._stop.is_set()):
+            limit_wait(self._socket, self.deadline, POLL_SECONDS if self._stop else float("inf"))
+            with suppress(TimeoutError):
+                return self._socket.recv_into(buffer)
+        raise Stopped
+
+    def close(self) -> None:
+        self._file.close()
+        super().close()
+
+
+def limit_wait(sock: socket.socket, deadline: Deadline, seconds_max: float = float("inf")) -> None:
+    left = deadline.left()
+    if not left:
+        raise TimeoutError("it has not responded in time")
+    sock.settimeout(min(left, seconds_max))
+
+
+def was_closed(idle: socket.socket) -> bool:
+    """An idle connection has nothing to read but its end."""
+    with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+        selector.register(idle, selectors.EVENT_READ)
+        return bool(selector.select(0))

@@ -1,0 +1,115 @@
+"""The Runtime of the blocking client."""
+
+import contextvars
+import ssl
+import threading
+import time
+from collections.abc import Callable, Coroutine
+from queue import Empty, SimpleQueue
+from typing import Any, TypeVar, cast
+
+from ._connections import Connections, Exchange
+from ._runtime import Mailbox, Request, Work
+
+T = TypeVar("T")
+
+Assignment = tuple[Coroutine[Any, Any, object], Mailbox | None]
+
+
+def complete(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that uses only this runtime, and therefore never suspends."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return cast(T, end.value)
+    raise AssertionError("a coroutine of the blocking client has suspended")
+
+
+class ThreadMailbox:
+    def __init__(self) -> None:
+        self._items: SimpleQueue[object] = SimpleQueue()
+
+    def put(self, item: object) -> None:
+        self._items.put(item)
+
+    async def get(self, timeout: float | None = None) -> Any:
+        try:
+            return self._items.get(timeout=timeout)
+        except Empty:
+            return None
+
+
+class ThreadRunner:
+    """Starts a thread only if none is idle, because libraries such as Django keep a connection for each thread.
+
+    ThreadPoolExecutor would not do: a handler that hangs would keep the program from ending.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._idle: list[SimpleQueue[Assignment | None]] = []
+        self._is_closed = False
+
+    def start(self, work: Coroutine[Any, Any, object], outcomes: Mailbox | None = None) -> Callable[[], object]:
+        with self._lock:
+            inbox = self._idle.pop() if self._idle else None
+        if inbox is None:
+            inbox = SimpleQueue()
+            threading.Thread(target=self._serve, args=[inbox], daemon=True).start()
+        inbox.put((work, outcomes))
+        return lambda: None
+
+    def close(self) -> None:
+        with self._lock:
+            self._is_closed = True
+            while self._idle:
+                self._idle.pop().put(None)
+
+    def _serve(self, inbox: SimpleQueue[Assignment | None]) -> None:
+        for work, outcomes in iter(inbox.get, None):
+            try:
+                outcome = contextvars.Context().run(complete, work)
+            except BaseException as error:  # noqa: BLE001 - the reader of the outcomes handles it
+                outcome = error
+            # It must be idle before its outcome is known, or the next job would start another thread.
+            with self._lock:
+                if self._is_closed:
+                    inbox.put(None)
+                else:
+                    self._idle.append(inbox)
+            if outcomes:
+                outcomes.put(outcome)
+
+
+class ThreadRuntime:
+    is_async = False
+
+    def __init__(self, urls: list[str], tls: ssl.SSLContext | None) -> None:
+        self._connections = {url: Connections(url, tls) for url in urls}
+
+    async def open(self, url: str, request: Request, timeout: float) -> Exchange:
+        try:
+            return Exchange(self._connections[url], request, timeout)
+        except OSError:
+            # The other connections to this server are probably broken too.
+            self._connections[url].close()
+            raise
+
+    async def sleep(self, seconds: float) -> None:
+        time.sleep(seconds)  # noqa: ASYNC251 - this runtime blocks
+
+    async def detach(self, work: Work) -> None:
+        await work
+
+    def scope(self) -> object:
+        return None
+
+    def mailbox(self) -> ThreadMailbox:
+        return ThreadMailbox()
+
+    def runner(self) -> ThreadRunner:
+        return ThreadRunner()
+
+    def close(self) -> None:
+        for connections in self._connections.values():
+            connections.close()

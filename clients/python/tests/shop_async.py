@@ -1,0 +1,67 @@
+"""The shop of shop.py on the asyncio client."""
+
+import asyncio
+import os
+import signal
+import sys
+
+from chorus_client import AsyncChorus
+
+PREFIX = os.environ["PREFIX"]
+chorus = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=120)
+
+
+async def place_order(number):
+    # A repeat that is not recognized fails the condition, and thus the program.
+    async with chorus.transaction() as order:
+        order.if_absent(f"{PREFIX}order/{number}")
+        order.set(f"{PREFIX}order/{number}", "new")
+        order.publish(f"{PREFIX}orders", number)
+        order.schedule(f"{PREFIX}mails", number, after="1s" if number % 2 else "1h", name=f"remind/{number}")
+    await chorus.publish(f"{PREFIX}confirmations", number)
+
+
+async def order(first, end):
+    numbers = iter(range(first, end))
+
+    async def sell():
+        for number in numbers:
+            await place_order(number)
+
+    await asyncio.gather(*(sell() for _ in range(8)))
+
+
+async def bill(job, effects):
+    number = job.json()
+    effects.set(f"{PREFIX}order/{number}", "billed")
+    effects.publish(f"{PREFIX}bills", number)
+    if number % 2 == 0:
+        effects.cancel_timer(f"{PREFIX}mails", f"remind/{number}")
+    if job.attempt == 1 and number % 50 == 7:
+        raise OSError("the bank is busy")
+    if job.attempt == 1 and number % 500 == 8:
+        await asyncio.Event().wait()
+
+
+async def bill_carelessly(job, _effects):
+    await chorus.publish(f"{PREFIX}bills", job.json())
+    if job.attempt == 1:
+        raise OSError("the bank is busy")
+
+
+async def work(handler):
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    options = {"concurrency": 8, "tries": 50, "lease": 2, "timeout": 3, "dead_letters": f"{PREFIX}dead"}
+    await chorus.work(f"{PREFIX}orders", "billing", handler, stop=stop, **options)
+
+
+async def follow(count):
+    async for message in chorus.subscribe(f"{PREFIX}bills", from_="start"):
+        print(message.value)
+        if message.offset == count - 1:
+            break
+
+
+ROLES = {"order": order, "follow": follow, "bill": lambda: work(bill), "bill-carelessly": lambda: work(bill_carelessly)}
+asyncio.run(ROLES[sys.argv[1]](*map(int, sys.argv[2:])))

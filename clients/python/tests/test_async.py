@@ -1,0 +1,132 @@
+"""What the asyncio client does differently. test_client.py covers the logic that both clients share."""
+
+import asyncio
+import logging
+import os
+import unittest
+import uuid
+from unittest.mock import patch
+
+from chorus_client import AsyncChorus, ChorusError
+from chorus_client._servers import Servers
+
+URL = os.environ["CHORUS_URL"]
+logging.getLogger("chorus_client").disabled = True
+logging.getLogger("asyncio").setLevel(logging.ERROR)
+
+
+class AsyncTests(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self):
+        self.name = f"{{py}}/{uuid.uuid4()}"
+        self.chorus = AsyncChorus(URL)
+        self.addAsyncCleanup(self.chorus.close)
+        self.addCleanup(patch.stopall)
+        patch("chorus_client._worker.WAIT_SECONDS", 0.2).start()
+
+    def count_requests(self, route):
+        spy = patch.object(Servers, "send", autospec=True, side_effect=Servers.send).start()
+        return lambda: sum(route in call.args[1].path for call in spy.call_args_list)
+
+    def publish_all(self, values, **options):
+        calls = (self.chorus.publish(self.name, value, **options) for value in values)
+        return asyncio.gather(*calls, return_exceptions=True)
+
+    async def test_keys_are_written_listed_and_watched(self):
+        prefix = f"{self.name} +&ü/../"
+
+        async def write():
+            async with self.chorus.transaction() as steps:
+                for key in "abc":
+                    steps.set(prefix + key, 1)
+
+        self.assertEqual((await anext(self.chorus.watch(prefix, on_connect=write))).key, prefix + "a")
+        await self.chorus.delete(prefix + "a")
+        self.assertIsNone(await self.chorus.get(prefix + "a"))
+        self.assertEqual([entry.key async for entry in self.chorus.list(prefix, limit=1)], [prefix + "b"])
+
+    async def test_publishes_share_a_request_which_outlasts_the_cancellation_of_the_first(self):
+        requests = self.count_requests("/messages")
+        first = asyncio.create_task(self.chorus.publish(self.name, "first"))
+        others = self.publish_all(range(20))
+        asyncio.get_running_loop().call_soon(first.cancel)
+        self.assertEqual([place.offset for place in await others], list(range(1, 21)))
+        self.assertEqual(requests(), 1)
+        await self.publish_all(range(3), idempotency_key="own")
+        self.assertEqual(requests(), 4)
+
+    async def test_a_bad_message_fails_alone(self):
+        good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": 1}))
+        self.assertEqual((sorted(place.offset for place in good), bad.code), ([0, 1], "bad_request"))
+
+    async def test_of_a_partial_batch_only_messages_that_are_known_to_be_missing_are_sent_again(self):
+        place = {"partition": 0, "offset": 5}
+        full = {"code": "topic_full", "status": 507}
+        refusals = [{**full, "partial": True, "places": [place, None]}, full, {**full, "partial": True}]
+        patch.object(Servers, "send_once", side_effect=map(ChorusError, refusals)).start()
+        stored, refused = await self.publish_all("ab")
+        self.assertEqual((stored.offset, refused.maybe_applied), (5, False))
+        self.assertEqual([error.maybe_applied for error in await self.publish_all("ab")], [True, True])
+
+    async def test_acknowledgements_share_a_request_unless_they_share_a_key(self):
+        stop = asyncio.Event()
+
+        async def handler(job, effects):
+            effects.set(f"{self.name}/{job.value}", 1)
+            stop.set()
+
+        await self.publish_all("abcdd")
+        requests = self.count_requests("/ack")
+        await self.chorus.work(self.name, "c", handler, concurrency=5, stop=stop)
+        self.assertEqual((requests(), len([one async for one in self.chorus.list(self.name)])), (2, 4))
+
+    async def test_a_handler_is_cancelled_by_its_timeout_and_with_its_worker(self):
+        events = asyncio.Queue()
+
+        async def hang(job, effects):
+            effects.set(self.name, 1)
+            events.put_nowait(job.attempt)
+            try:
+                await asyncio.Event().wait()
+            finally:
+                events.put_nowait("cancelled")
+
+        await self.chorus.publish(self.name, "a")
+        working = asyncio.create_task(self.chorus.work(self.name, "c", hang, lease=3600))
+        self.assertEqual(await events.get(), 1)
+        working.cancel()
+        await asyncio.wait([working])
+        self.assertTrue(working.cancelled())
+        stop = asyncio.Event()
+        working = asyncio.create_task(self.chorus.work(self.name, "c", hang, timeout=0.1, stop=stop))
+        self.assertEqual([await events.get() for _ in range(4)], ["cancelled", 1, "cancelled", 2])
+        stop.set()
+        await working
+        self.assertIsNone(await self.chorus.get(self.name))
+
+    async def test_a_subscription_that_waits_closes_its_connection_at_a_cancellation_or_its_stop(self):
+        closed = asyncio.Queue()
+
+        async def respond(reader, writer):
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"HTTP/1.1 200 OK\r\n\r\nid: 1\n\n")
+            closed.put_nowait(await reader.read())
+            writer.close()
+
+        async def follow(chorus, **options):
+            return [message async for message in chorus.subscribe("t", **options)]
+
+        async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+            chorus = AsyncChorus(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", timeout=0.2)
+            self.addAsyncCleanup(chorus.close)
+            stop = asyncio.Event()
+            self.assertEqual(await follow(chorus, stop=stop, on_connect=stop.set), [])
+            await closed.get()
+            following = asyncio.create_task(follow(chorus, on_connect=lambda: following.cancel()))
+            await closed.get()
+            with self.assertRaisesRegex(ChorusError, "not responded in time"):
+                await chorus.get("a")
+
+    async def test_one_client_serves_several_loops(self):
+        for value in "ab":
+            await asyncio.to_thread(asyncio.run, self.chorus.publish(self.name, value))
+        self.assertEqual((await self.chorus.publish(self.name, "c")).offset, 2)
