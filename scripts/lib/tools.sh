@@ -9,6 +9,9 @@ kubernetes=$root/artifacts/kubernetes
 seaweedfs=$root/artifacts/seaweedfs
 minio=$root/artifacts/minio
 kafka_node=$root/artifacts/kafka-node
+aiohttp=$root/artifacts/aiohttp
+frameworks=$root/artifacts/frameworks
+jest=$root/artifacts/jest
 biome=$root/artifacts/biome
 biome_version=2.6.9
 typescript=$root/artifacts/typescript
@@ -26,6 +29,9 @@ has() {
     biome) [ "$("$biome/node_modules/.bin/biome" --version)" = "Version: $biome_version" ] ;;
     tsc) [ "$("$typescript/node_modules/.bin/tsc" --version)" = "Version $typescript_version" ] ;;
     node) node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)' ;;
+    aiohttp) "$aiohttp/bin/python3" -c 'import aiohttp' ;;
+    postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
+    frameworks) has postgresql && has node && [ -x "$frameworks/bin/pytest" ] && [ -x "$jest/node_modules/.bin/jest" ] ;;
     wheel) /usr/bin/python3 -c 'import setuptools.config.pyprojecttoml, wheel, pip' ;;
     nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
     browser) has chromium && has nginx && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
@@ -66,6 +72,13 @@ install_tool() {
       command -v npm || apt_install npm
       npm install --prefix "$typescript" --ignore-scripts --no-audit --no-fund "typescript@$typescript_version" ;;
     node) apt_install nodejs npm ;;
+    # With the oldest Python that the client supports.
+    aiohttp) micromamba create -y -p "$aiohttp" --override-channels -c conda-forge python=3.10 pip aiohttp ;;
+    frameworks)
+      bring postgresql node
+      npm install --prefix "$jest" --ignore-scripts --no-audit --no-fund jest@29.7.0
+      micromamba create -y -p "$frameworks" --override-channels -c conda-forge \
+        python=3.12 pip aiohttp fastapi uvicorn httpx 'django>=5.1' psycopg psycopg-pool pytest ;;
     wheel) apt_install python3-pip python3-setuptools python3-wheel ;;
     seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;

@@ -21,10 +21,11 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         foreach (LossyProxy proxy in _proxies)
             _ = run.Spawn("a proxy", proxy.ServeAsync);
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
-        foreach ((string interpreter, string script) in new[] { ("node", "shop.mjs"), ("python3", "shop.py") })
+        string[] scripts = ["shop.mjs", "shop.py", "shop_async.py"];
+        foreach (string script in scripts)
         {
-            await SellAsync(new Shop(store, interpreter, script, $"m/{interpreter}/"));
-            await SellCarelesslyAsync(new Shop(store, interpreter, script, $"m/careless-{interpreter}/"));
+            await SellAsync(new Shop(store, script, $"m/{script}/"));
+            await SellCarelesslyAsync(new Shop(store, script, $"m/careless-{script}/"));
         }
         await cluster.EqualAsync();
     }
@@ -75,6 +76,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         int[] all = [.. Enumerable.Range(0, Orders)];
         List<int> bills = await shop.ReadAsync("bills");
         ExpectOnce(all, await shop.ReadAsync("orders"), "jobs");
+        ExpectOnce(all, await shop.ReadAsync("confirmations"), "confirmations");
         ExpectOnce(all, bills, "bills");
         int billed = await shop.Store.ListAsync<string>($"{shop.Prefix}order/").CountAsync(
             order => order.Value == "billed");
@@ -114,15 +116,17 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             $"SERVERS={string.Join(',', _proxies.Select(proxy => proxy.Url))}", $"TOKEN={PortAccess.Token}",
             $"PREFIX={shop.Prefix}", $"NODE_EXTRA_CA_CERTS={PortAccess.Pem}", $"SSL_CERT_FILE={PortAccess.Pem}",
         ];
-        var program = new Server(run, programs, $"{shop.Interpreter}-{name}", "/usr/bin/env", 0);
+        var program = new Server(run, programs, $"{shop.Script}-{name}", "/usr/bin/env", 0);
         program.Start(
             [.. settings, shop.Interpreter, $"shop/{shop.Script}", .. arguments],
             mayExit: arguments[0] is "order" or "follow");
         return program;
     }
 
-    private sealed record Shop(KeyValueStore Store, string Interpreter, string Script, string Prefix)
+    private sealed record Shop(KeyValueStore Store, string Script, string Prefix)
     {
+        public string Interpreter => Path.GetExtension(Script) == ".py" ? "python3" : "node";
+
         public TopicClient Topic(string name) => Store.Topic(Prefix + name);
 
         public async Task<long> CountAsync(string name) => (await Topic(name).DescribeAsync())?.Partitions[0].End ?? 0;
