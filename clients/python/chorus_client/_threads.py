@@ -4,8 +4,10 @@ import contextvars
 import ssl
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Coroutine
-from queue import Empty, SimpleQueue
+from contextlib import suppress
+from queue import SimpleQueue
 from typing import Any, TypeVar, cast
 
 from ._connections import Connections, Exchange
@@ -26,17 +28,23 @@ def complete(coroutine: Coroutine[Any, Any, T]) -> T:
 
 
 class ThreadMailbox:
+    """It is no SimpleQueue, whose get can wait for ever in Python 3.10 if its timeout is very short."""
+
     def __init__(self) -> None:
-        self._items: SimpleQueue[object] = SimpleQueue()
+        self._items: deque[object] = deque()
+        self._wakeup = threading.Lock()
 
     def put(self, item: object) -> None:
-        self._items.put(item)
+        self._items.append(item)
+        # The reader may not have used the last wakeup yet.
+        with suppress(RuntimeError):
+            self._wakeup.release()
 
     async def get(self, timeout: float | None = None) -> Any:
-        try:
-            return self._items.get(timeout=timeout)
-        except Empty:
-            return None
+        while not self._items:
+            if not self._wakeup.acquire(timeout=-1 if timeout is None else timeout):
+                return None
+        return self._items.popleft()
 
 
 class ThreadRunner:

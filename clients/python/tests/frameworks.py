@@ -76,7 +76,7 @@ def database(monkeypatch):
     # PostgreSQL refuses to run as root, and another user may not be able to enter the checkout. So it is Debian's.
     programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent
     user = "nobody" if os.geteuid() == 0 else None
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+    with tempfile.TemporaryDirectory() as folder:
         if user:
             shutil.chown(folder, user)
         for name, value in {"PGHOST": folder, "PGDATA": folder, "PGUSER": "shop", "PGDATABASE": "postgres"}.items():

@@ -9,10 +9,19 @@ from unittest.mock import patch
 
 from chorus_client import AsyncChorus, ChorusError
 from chorus_client._servers import Servers
+from chorus_client._threads import ThreadMailbox, complete
 
 URL = os.environ["CHORUS_URL"]
 logging.getLogger("chorus_client").disabled = True
 logging.getLogger("asyncio").setLevel(logging.ERROR)
+
+
+class OldestPythonTests(unittest.TestCase):
+    """This file runs with the oldest Python that the package supports."""
+
+    def test_a_wait_of_a_thread_ends_although_its_time_is_over_before_it_begins(self):
+        for timeout in 20_000 * [0] + 1_000 * [1e-9]:
+            self.assertIsNone(complete(ThreadMailbox().get(timeout)))
 
 
 class AsyncTests(unittest.IsolatedAsyncioTestCase):
