@@ -158,7 +158,7 @@ internal sealed class Plan
         if (run.Kind is RunKind.Slow or RunKind.Health)
             return new Plan(random);
         if (run.Kind == RunKind.Scripted)
-            return OfScripts(random);
+            return run.Has("observers", 0.15) ? OfScriptWithObservers(random) : OfScripts(random);
         if (run.Kind == RunKind.Timers)
             return OfTimers(random);
         Plan plan = run.Kind is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
@@ -182,6 +182,16 @@ internal sealed class Plan
         Following = new FollowingPlan(loggers: 0),
         Workload = new Workload { IsRunning = false, Clients = 2 },
     };
+
+    private static Plan OfScriptWithObservers(SeededRandom random)
+    {
+        Plan plan = OfScripts(random);
+        plan.Following = new FollowingPlan(loggers: 1, subscribers: 1);
+        plan.Snapshots = new SnapshotPlan(random, isFollowed: true, cutsEarly: true);
+        plan.Log = plan.Log with { SegmentSizeBytes = 8 << 10 };
+        plan.Workload.PaddingMax = 800;
+        return plan;
+    }
 
     // As a group of a sharded store, whose runs have few events and whose clocks nearly agree.
     private static Plan OfTimers(SeededRandom random)
@@ -283,7 +293,7 @@ internal sealed class Plan
     public long CatchUpBytesPerRound { get; }
 
     /// <summary>Who follows the log, and how.</summary>
-    public FollowingPlan Following { get; private init; }
+    public FollowingPlan Following { get; private set; }
 
     /// <summary>When sessions of clients end by themselves.</summary>
     public SessionLimits Sessions { get; }
@@ -439,10 +449,11 @@ internal sealed class FollowingPlan
     /// <summary>Size of the segments of a logger that does not keep everything.</summary>
     public const long SegmentBytes = 16 << 10;
 
-    /// <summary>Loggers with the default limits.</summary>
-    public FollowingPlan(int loggers)
+    /// <summary>Observers with the default limits.</summary>
+    public FollowingPlan(int loggers, int subscribers = 0)
     {
         Loggers = loggers;
+        Subscribers = subscribers;
         HeldBytesMax = 8 << 20;
         Fetch = new TransferStreamOptions();
         Serve = new TransferServerOptions();

@@ -20,7 +20,7 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
     private readonly SimulationContext _context = cluster.Context;
     private readonly SeededRandom _random = cluster.Context.Run.Random("details of the script");
 
-    private Action Script => _context.Run.Pick<Action>(
+    private Action Script => cluster.Observers.Count > 0 ? CutLogsPastObservers : _context.Run.Pick<Action>(
         "script",
         [DelayAnswerToFollowerRead, StopLeaderAfterClockRead, RestartOldCopy, LoseUnpinnedFounder, DamageLogsInTurn]);
 
@@ -118,6 +118,25 @@ internal sealed class ScriptedScenario(Cluster cluster, Operator @operator)
             victim.Start();
             Await("the log is repaired", () => !victim.IsImpaired);
         }
+    }
+
+    // All disks run short while the observers are away, so no replica keeps the records that they need next.
+    private void CutLogsPastObservers()
+    {
+        Settle();
+        Await("the observers follow", () => cluster.Observers.All(observer => observer.Reached > 0));
+        foreach (SimulatedObserver observer in cluster.Observers)
+            observer.Kill();
+        for (int i = 0; i < 150; i++)
+            Write();
+        SimulatedStorage[] disks = [cluster.Leader!.Storage, .. Followers().Select(node => node.Storage)];
+        foreach (SimulatedStorage disk in disks)
+            disk.ShrinkTo(disk.CapacityBytes - disk.FreeBytes + _context.Plan.Log.SegmentSizeBytes);
+        Pass(6 * ElectionMicros);
+        foreach (SimulatedStorage disk in disks)
+            disk.CapacityBytes = SimulatedStorage.UsualCapacityBytes;
+        foreach (SimulatedObserver observer in cluster.Observers)
+            observer.Start();
     }
 
     private SimulatedNode[] Followers() => [.. cluster.Nodes.Where(node => !node.IsRetired && node != cluster.Leader)];
