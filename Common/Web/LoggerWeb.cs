@@ -82,7 +82,7 @@ public static class LoggerWeb
                 routes => ArchiveRoutes.Map(routes, view, pages, data),
                 routes => AccessRoute.Map(routes, data, AccessRoute.Archive, () => false),
             ],
-            watch, probe, pages);
+            watch, probe);
     }
 
     private static MetricSet Collect(LoggerView view, LoggerHealth health, ServerTls? tls)

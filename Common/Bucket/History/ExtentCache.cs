@@ -10,6 +10,10 @@ namespace Chorus.Bucket;
 /// A folder of limited size, into which extents are downloaded for readers. Thread-safe; downloads run on threads of
 /// their own. Nothing in it outlives the process.
 /// </summary>
+/// <remarks>
+/// No file is used under the lock. A reader pins its entry instead, and the file of an evicted entry is deleted when
+/// its last reader has left.
+/// </remarks>
 /// <param name="open">Creates the folder, when the first download begins.</param>
 /// <param name="bytesMax">Its size. At the limit, readers wait until others have read what they asked for.</param>
 /// <param name="download">Downloads and verifies an object; false if it no longer exists.</param>
@@ -34,12 +38,19 @@ internal sealed class ExtentCache(
     private readonly Lock _lock = new();
     private readonly Dictionary<ExtentKey, Entry> _entries = [];
     private readonly List<Entry> _running = [];
-    private (IStorage Storage, ExtentReader Reader)? _folder;
+    private readonly List<Entry> _evicted = [];
+
+    // Only downloads wait for this one.
+    private readonly Lock _opening = new();
+    private volatile CacheFolder? _folder;
     private long _bytes;
     private bool _isClosed;
 
     /// <summary>Downloads that were started for a waiting reader.</summary>
     public long MissesTotal { get; private set; }
+
+    /// <summary>Whether the calling thread holds the lock, and so must not use a file.</summary>
+    public bool IsLockHeld => _lock.IsHeldByCurrentThread;
 
     /// <summary>The disk space that it may still take.</summary>
     public long UnusedBytes => Math.Max(0, bytesMax - Volatile.Read(ref _bytes));
@@ -50,18 +61,30 @@ internal sealed class ExtentCache(
     /// <param name="continues">Whether the reader will ask for the rest of the extent, which then stays here.</param>
     public bool TryFill(ExtentObject extent, PageBuilder page, bool continues)
     {
+        Entry? entry;
         lock (_lock)
         {
-            if (_entries.GetValueOrDefault(extent.Extent) is not { IsReady: true } entry || entry.Extent != extent)
+            if (!_entries.TryGetValue(extent.Extent, out entry) || !entry.IsReady || entry.Extent != extent)
                 return false;
             entry.UsedMicros = clock.MonotonicMicros;
-            if (!_folder!.Value.Reader.TryFill(extent.Extent, extent.Bytes, page))
+            entry.Readers++;
+        }
+        bool isSound = false;
+        try
+        {
+            isSound = entry.Folder!.Reader.TryFill(extent.Extent, extent.Bytes, page);
+            return isSound;
+        }
+        finally
+        {
+            lock (_lock)
             {
-                Evict(entry);
-                return false;
+                entry.Readers--;
+                entry.WasRead = !continues || page.Next >= extent.End;
+                if (!isSound && _entries.GetValueOrDefault(extent.Extent) == entry)
+                    Evict(entry);
             }
-            entry.WasRead = !continues || page.Next >= extent.End;
-            return true;
+            DeleteEvicted();
         }
     }
 
@@ -69,21 +92,15 @@ internal sealed class ExtentCache(
     /// <returns>Ends when another attempt may succeed; null if waiting is not worthwhile.</returns>
     public Task? Request(StoredExtent extent)
     {
+        Task? next;
         lock (_lock)
         {
             if (TryStart(extent, isAhead: false))
                 MissesTotal++;
-            long now = clock.MonotonicMicros;
-            Entry? own = _entries.GetValueOrDefault(extent.Object.Extent);
-            if (own is { IsReady: true })
-                return Task.CompletedTask;
-            Task[] awaited =
-            [
-                .. _running.Where(one => (own is null || one == own) && now - one.UsedMicros < SlowMicros)
-                    .Select(one => one.Download),
-            ];
-            return awaited.Length == 0 ? null : Task.WhenAny(awaited);
+            next = NextChanceOf(extent.Object.Extent);
         }
+        DeleteEvicted();
+        return next;
     }
 
     /// <summary>Starts the download of an extent that a reader will probably need, if there is much room.</summary>
@@ -91,13 +108,14 @@ internal sealed class ExtentCache(
     {
         lock (_lock)
             TryStart(extent, isAhead: true);
+        DeleteEvicted();
     }
 
     /// <summary>Whether it has or is downloading a file of an erased topic.</summary>
     public bool HasErased(PartitionStarts starts)
     {
         lock (_lock)
-            return _entries.Keys.Any(key => starts.IsErased(key.Files));
+            return _entries.Values.Concat(_evicted).Any(entry => starts.IsErased(entry.Extent.Extent.Files));
     }
 
     /// <summary>Deletes the files of erased topics, except those that are being downloaded.</summary>
@@ -111,6 +129,7 @@ internal sealed class ExtentCache(
                     Evict(entry);
             }
         }
+        DeleteEvicted();
     }
 
     /// <summary>Waits for the downloads, which the caller has cancelled.</summary>
@@ -123,6 +142,20 @@ internal sealed class ExtentCache(
             running = [.. _running.Select(entry => entry.Download)];
         }
         Task.WaitAll(running);
+    }
+
+    private Task? NextChanceOf(ExtentKey key)
+    {
+        long now = clock.MonotonicMicros;
+        Entry? own = _entries.GetValueOrDefault(key);
+        if (own is { IsReady: true })
+            return Task.CompletedTask;
+        Task[] awaited =
+        [
+            .. _running.Where(one => (own is null || one == own) && now - one.UsedMicros < SlowMicros)
+                .Select(one => one.Download),
+        ];
+        return awaited.Length == 0 ? null : Task.WhenAny(awaited);
     }
 
     private bool TryStart(StoredExtent stored, bool isAhead)
@@ -143,14 +176,16 @@ internal sealed class ExtentCache(
         _entries[extent.Extent] = entry;
         _bytes += extent.Bytes;
         _running.Add(entry);
-        entry.Download = Task.Factory.StartNew(() => Download(entry, stored), TaskCreationOptions.LongRunning);
+        Task? deletion = _evicted.Find(one => one.Extent.Extent == extent.Extent)?.Deleted.Task;
+        entry.Download = Task.Factory.StartNew(
+            () => Download(entry, stored, deletion), TaskCreationOptions.LongRunning);
         return true;
     }
 
     // Reading ahead takes at most half of the room, and evicts nothing that a reader may still be in.
     private bool TryMakeRoom(long bytes, bool isAhead, long nowMicros)
     {
-        bool IsAwaited(Entry entry) => _running.Contains(entry)
+        bool IsAwaited(Entry entry) => entry.Readers > 0 || _running.Contains(entry)
             || (entry is { IsReady: true, WasRead: false } && nowMicros - entry.UsedMicros < UnreadMicros);
         long awaitedBytes = _entries.Values.Where(IsAwaited).Sum(entry => (long)entry.Extent.Bytes);
         if (awaitedBytes + bytes > (isAhead ? bytesMax / 2 : Math.Max(bytesMax, bytes)))
@@ -161,8 +196,10 @@ internal sealed class ExtentCache(
         return true;
     }
 
-    private void Download(Entry entry, StoredExtent stored)
+    private void Download(Entry entry, StoredExtent stored, Task? earlierDeletion)
     {
+        // An earlier file of the extent has the same name, so its deletion could hit the new one.
+        earlierDeletion?.Wait();
         bool isReady = false;
         try
         {
@@ -170,7 +207,8 @@ internal sealed class ExtentCache(
             Memory<byte> bytes = buffer.AsMemory(0, stored.Object.Bytes);
             if (download(stored, bytes))
             {
-                using IStorageFile file = Folder().CreateAnew(stored.Object.Extent.FileName);
+                entry.Folder = OpenFolder();
+                using IStorageFile file = entry.Folder.Storage.CreateAnew(stored.Object.Extent.FileName);
                 file.Write(0, bytes.Span);
                 isReady = true;
             }
@@ -188,13 +226,14 @@ internal sealed class ExtentCache(
         }
     }
 
-    private IStorage Folder()
+    private CacheFolder OpenFolder()
     {
-        lock (_lock)
+        lock (_opening)
         {
-            if (_folder is null && open() is var storage)
-                _folder = (storage, new ExtentReader(storage));
-            return _folder!.Value.Storage;
+            if (_folder is { } folder)
+                return folder;
+            IStorage storage = open();
+            return _folder = new CacheFolder(storage, new ExtentReader(storage));
         }
     }
 
@@ -211,21 +250,46 @@ internal sealed class ExtentCache(
             if (_running.Count == 1)
                 _folder = null;
         }
+        DeleteEvicted();
     }
 
     private void Evict(Entry entry)
     {
         _entries.Remove(entry.Extent.Extent);
         _bytes -= entry.Extent.Bytes;
-        try
+        _evicted.Add(entry);
+    }
+
+    // Every method that may evict calls this after it has left the lock.
+    private void DeleteEvicted()
+    {
+        while (TakeEvicted() is { } entry)
         {
-            _folder?.Storage.DeleteIfExists(entry.Extent.Extent.FileName);
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            failed(error);
+            try
+            {
+                entry.Folder?.Storage.DeleteIfExists(entry.Extent.Extent.FileName);
+            }
+            catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+            {
+                failed(error);
+            }
+            lock (_lock)
+                _evicted.Remove(entry);
+            entry.Deleted.SetResult();
         }
     }
+
+    private Entry? TakeEvicted()
+    {
+        lock (_lock)
+        {
+            Entry? entry = _evicted.Find(one => one is { Readers: 0, IsBeingDeleted: false });
+            entry?.IsBeingDeleted = true;
+            return entry;
+        }
+    }
+
+    private sealed record CacheFolder(IStorage Storage, ExtentReader Reader);
 
     private sealed class Entry(ExtentObject extent)
     {
@@ -233,7 +297,17 @@ internal sealed class ExtentCache(
 
         public Task Download { get; set; } = Task.CompletedTask;
 
+        /// <summary>Where its file is; null if none was created.</summary>
+        public CacheFolder? Folder { get; set; }
+
         public bool IsReady { get; set; }
+
+        /// <summary>The threads that are reading its file.</summary>
+        public int Readers { get; set; }
+
+        public bool IsBeingDeleted { get; set; }
+
+        public TaskCompletionSource Deleted { get; } = new();
 
         /// <summary>Whether its last reader has finished with it.</summary>
         public bool WasRead { get; set; }

@@ -63,12 +63,13 @@ internal sealed class MessageUploader(
     /// <summary>Whether a file awaits its upload that the base has trimmed, of a topic that still exists.</summary>
     public bool AwaitsHistory()
     {
+        ArchivedExtent?[] oldest;
         lock (archive.Lock)
         {
-            return archive.Partitions.Where(partition => !partition.IsDeleted)
-                .Select(partition => partition.Extents.Find(extent => IsWaiting(partition, extent) && IsOwed(extent)))
-                .Any(oldest => oldest is not null && Base.HasTrimmed(oldest.Key, oldest.FirstMicros(archive.Storage)));
+            oldest = [.. archive.Partitions.Where(partition => !partition.IsDeleted)
+                .Select(partition => partition.Extents.Find(extent => IsWaiting(partition, extent) && IsOwed(extent)))];
         }
+        return oldest.Any(one => one is not null && Base.HasTrimmed(one.Key, one.FirstMicros(archive.Storage)));
     }
 
     /// <summary>Uploads some files.</summary>

@@ -23,6 +23,9 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     private readonly Dictionary<string, (long PauseMicros, long UntilMicros)> _failed = [];
     private ulong _id = (ulong)Random.Shared.NextInt64();
 
+    /// <summary>How often a source has said that it has never had a topic.</summary>
+    public long NoTopicsTotal { get; private set; }
+
     /// <summary>Whether a source has responded to the last request.</summary>
     public bool IsResponding(string address) => !_failed.ContainsKey(address);
 
@@ -32,14 +35,22 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     {
         if (_failed.TryGetValue(address, out var failed) && clock.MonotonicMicros < failed.UntilMicros)
             return null;
-        if (!_withTopics.Contains(address)
-            && (Exchange(address, TransferMessageType.Describe, [], TimeoutMicros) is not { } description
-                || LogDescription.Parser.ParseOrNull(description) is not { HasTopics: true }))
+        if (!_withTopics.Contains(address) && !HasTopics(address))
             return null;
         _withTopics.Add(address);
         return Exchange(
             address, TransferMessageType.Topic, request.ToByteArray(),
             request.Read is null ? TimeoutMicros : PieceTimeoutMicros);
+    }
+
+    private bool HasTopics(string address)
+    {
+        if (Exchange(address, TransferMessageType.Describe, [], TimeoutMicros) is not { } response
+            || LogDescription.Parser.ParseOrNull(response) is not { } description)
+            return false;
+        if (!description.HasTopics)
+            NoTopicsTotal++;
+        return description.HasTopics;
     }
 
     private byte[]? Exchange(string address, TransferMessageType type, byte[] body, long timeoutMicros)

@@ -84,10 +84,11 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
     /// <summary>Tells who belongs to another port where to go; null: such messages are garbage.</summary>
     public Signpost? Signpost { get; init; }
 
-    /// <summary>
-    /// Answers frames of clients, from their caller and address; with nothing they are not meant for it.
-    /// </summary>
-    internal Func<ReadOnlySpan<byte>, Principal?, string?, ReadOnlySpan<byte>>? Clients { get; init; }
+    /// <summary>Answers the frames of clients; null if this port has none.</summary>
+    internal ClientFrameHandler? Clients { get; init; }
+
+    /// <summary>The responses to them. <see cref="TryReceive"/> sends those that are ready.</summary>
+    internal ClientReplies Replies { get; } = new();
 
     /// <summary>Messages received that were not of a known shape, since the start.</summary>
     public long GarbageTotal { get; private set; }
@@ -103,6 +104,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         header = body = default;
         for (int attempts = 0; attempts < GarbagePerCallMax; attempts++)
         {
+            Replies.Send(_socket, _watch);
             if (!_socket.TryReceiveFrame(_identity))
             {
                 _watch.Look();
@@ -122,14 +124,8 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             if (!_watch.Admits(_header, out TrustedKey? holder))
                 continue;
-            if (Clients is not null
-                && Clients(_header.Span, holder?.Principal(), traffic.Address) is { IsEmpty: false } responses)
-            {
-                if (_socket.TrySendFrame(_identity.Span, more: true))
-                    _socket.TrySendFrame(responses, more: false);
-                traffic.BytesSent += responses.Length;
+            if (TryAnswerClient(holder, traffic))
                 continue;
-            }
 
             if (Signpost?.Redirect(_header.Span) is { } answer)
             {
@@ -166,6 +162,18 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
         _identity.Dispose();
         _header.Dispose();
         _body.Dispose();
+    }
+
+    private bool TryAnswerClient(TrustedKey? holder, ConnectionTraffic traffic)
+    {
+        if (Clients is null)
+            return false;
+        Action<ReadOnlySpan<byte>> reply = Replies.To(_identity.Span.ToArray(), traffic);
+        if (!Clients(_header.Span, holder?.Principal(), traffic.Address, reply))
+            return false;
+        // The table notices when another connection takes over the routing id before the response is ready.
+        _receivers.TryAdmit(_identity.Span, traffic, out _);
+        return true;
     }
 
     // The server does nothing but count and refuse for a header that it cannot read.

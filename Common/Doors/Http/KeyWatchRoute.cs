@@ -20,7 +20,7 @@ internal sealed class KeyWatchRoute(KvClient store, ReplicaSurroundings replica,
     public Task AnswerAsync(HttpContext context)
     {
         byte[] prefix = KeyRequest.PrefixOf(context);
-        FeedCursor? from = PositionOf(context.Request.Headers["Last-Event-ID"].FirstOrDefault())
+        FeedCursor? from = PositionOf(LastEventId.Of(context.Request))
             ?? PositionOf(context.Request.Query["from"].FirstOrDefault());
         return guard.Streams.RunAsync(context, StreamKind.Reader, () => StreamAsync(context, prefix, from));
     }

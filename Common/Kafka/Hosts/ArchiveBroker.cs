@@ -22,16 +22,18 @@ internal sealed class ArchiveBroker(LoggerView view, string record, ArchivePages
             ? new(new KafkaCluster(new Guid(log.ClusterId.Span), [own], own, own))
             : throw TopicException.Unavailable(Starting);
 
-    public async ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => pages.IsLoaded
-        ? new KafkaListing(await pages.ListAsync(cancellation).ConfigureAwait(false))
+    public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => pages.IsLoaded
+        ? new(new KafkaListing(pages.List(), Unreachable: pages.DoubtAboutList() is null ? null : []))
         : throw TopicException.Unavailable(Starting);
 
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
+        // Any description has the ends, at which a consumer may begin or stop.
+        (TopicInfo? info, ArchiveDoubt? doubt) = pages.LookUp(topic);
+        if (doubt is { AllowsAnswer: false })
+            (info, doubt) = await pages.FindCurrentAsync(topic, _ => true, cancellation).ConfigureAwait(false);
         // Clients take an unknown topic for a deleted one.
-        bool isLoaded = pages.IsLoaded;
-        return await pages.FindAsync(topic, cancellation).ConfigureAwait(false)
-            ?? (isLoaded ? null : throw TopicException.Unavailable(Starting));
+        return doubt is null || (info is not null && doubt.AllowsAnswer) ? info : throw doubt.ToException();
     }
 
     public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>

@@ -30,7 +30,7 @@ internal sealed class LoggerKafka : IDisposable
                 TrustedTokens? tokens = tokensOf?.Invoke(options.Record);
                 var port = new KafkaPort(
                     new ArchiveBroker(view, options.Record, pages, new(options.Advertised)), tokens, loggers);
-                kafka._open.AddRange(port, pages);
+                kafka._open.Add(port);
                 KafkaReads.AddTo(port, new KafkaTopics(port.Store));
                 KafkaReadOnly.AddTo(port);
                 tls?.CheckKafkaHost(options.Advertised.Host);

@@ -89,6 +89,9 @@ internal sealed class KafkaTopics(IKafkaStore store)
         }
         catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {
+            // The error has no room for the cause, and at a Logger that may last.
+            if (store.IsArchive)
+                call.Connection.LogRefusal($"Kafka {call.Api.Name}", error.Message);
             return new(call.Unreachable());
         }
     }

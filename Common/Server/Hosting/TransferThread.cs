@@ -43,7 +43,10 @@ public sealed class TransferThread : IDisposable
         _clock = clock;
         _logger = logger;
         foreach (TransferService service in services)
+        {
             _poller.Add(service.Socket.Socket);
+            service.Socket.Replies.Wake = _wakeup.Signal;
+        }
         _poller.Add(_wakeup);
         _thread = new Thread(Run) { Name = "transfer", IsBackground = true };
         _thread.Start();
@@ -78,6 +81,7 @@ public sealed class TransferThread : IDisposable
                         next = Math.Min(next, _clock.MonotonicMicros + ServingWaitMicrosMax);
                 }
                 _poller.WaitMicros(MicrosUntil(next));
+                _wakeup.Clear();
             }
         }
         catch (Exception error)

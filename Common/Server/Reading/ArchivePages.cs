@@ -1,22 +1,28 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Reading;
 
-/// <summary>The messages that a Logger has archived: in the record with a name, or in all.</summary>
-internal sealed class ArchivePages(LoggerView view, string? record = null) : ITopicPages, IDisposable
+/// <summary>
+/// The messages that a Logger has archived: in the record with a name, or in all. While the Logger hears its cluster, a
+/// partition ends where the cluster's does, and its readers wait for what is not copied yet.
+/// </summary>
+internal sealed class ArchivePages(LoggerView view, string? record = null) : ITopicPages
 {
-    // How long a reader waits for messages that are being downloaded, before it gets an error and asks again.
-    private const int DownloadMs = 3_000;
     private const string NotListed = "the Logger has not listed its bucket yet";
 
-    // Reads block on the disk, so the others wait here and not on threads of the pool.
-    private readonly SemaphoreSlim _turn = new(1);
+    // Shorter than the five seconds after which Kafka's tools give up a lookup.
+    private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(4);
+
+    // The Logger's source may itself be this far behind the server from which a reader knows an offset or a topic.
+    private static readonly TimeSpan SourceLag = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan LookupPause = TimeSpan.FromMilliseconds(100);
 
     // One for each topic that has been read, so that its readers share its descriptions.
-    private readonly ConcurrentDictionary<string, SplitSource> _sources = [];
+    private readonly ConcurrentDictionary<string, ArchiveSource> _sources = [];
 
     public bool IsArchive => true;
 
@@ -25,23 +31,78 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 
     private bool HasBucket => view.Archives(record).Any(topics => topics.HasOldMessages);
 
-    /// <summary>The newest topic of each name.</summary>
-    public ValueTask<TopicInfo[]> ListAsync(CancellationToken cancellation) => InTurnAsync(
-        () => view.Archives(record).SelectMany(topics => topics.List()).OrderByDescending(topic => topic.Id)
-            .DistinctBy(topic => topic.Name).OrderBy(topic => topic.Name, StringComparer.Ordinal).ToArray(),
-        cancellation);
+    /// <summary>The newest topic of each name, as far as it is copied.</summary>
+    public TopicInfo[] List() =>
+    [
+        .. view.Archives(record).SelectMany(topics => topics.List()).OrderByDescending(topic => topic.Id)
+            .DistinctBy(topic => topic.Name).OrderBy(topic => topic.Name, StringComparer.Ordinal),
+    ];
 
-    public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
+    /// <summary>A topic as far as it is copied; null if there is none.</summary>
+    public TopicInfo? Describe(string topic)
     {
         bool awaitsListing = view.Archives(record).Any(topics => topics.AwaitsListing);
-        TopicInfo? info =
-            await InTurnAsync(() => view.DescribeTopic(topic, record), cancellation).ConfigureAwait(false);
-        if (info is null)
+        if (view.DescribeTopic(topic, record) is not { } info)
             return awaitsListing ? throw TopicException.Unavailable(NotListed) : null;
         // Another Logger may have uploaded earlier messages since the last listing.
         foreach (PartitionInfo range in info.Partitions)
             range.First = HasBucket ? 0 : Math.Min(range.First, LatestStartOf(info, range));
         return info;
+    }
+
+    /// <summary>A topic as readers see it at this moment.</summary>
+    public TopicLookup LookUp(string topic)
+    {
+        // The doubt comes first. Otherwise the first catalog could arrive after the description, and vouch for it.
+        ArchiveDoubt? doubt = DoubtAbout(topic);
+        if (Describe(topic) is not { } info)
+            return new TopicLookup(null, doubt);
+        if (doubt == ArchiveDoubt.Diverged)
+            throw doubt.ToException();
+        if (doubt is not null)
+            return new TopicLookup(info, doubt);
+        foreach (PartitionInfo range in info.Partitions)
+            range.End += range.Uncopied;
+        return new TopicLookup(info);
+    }
+
+    public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) => new(LookUp(topic).Topic);
+
+    public async ValueTask<TopicLookup> FindCurrentAsync(
+        string topic, Func<TopicInfo?, bool> isPlausible, CancellationToken cancellation)
+    {
+        long start = Stopwatch.GetTimestamp();
+        // This ends, because an archive that hears nothing for some seconds is cut off.
+        while (true)
+        {
+            TimeSpan waited = Stopwatch.GetElapsedTime(start);
+            bool isConfirmed = waited > SourceLag && HasHeardWithin(topic, waited - SourceLag);
+            TopicLookup found = LookUp(topic);
+            bool isFinal = found.Doubt is null
+                ? isConfirmed || isPlausible(found.Topic)
+                : !found.Doubt.IsSettling || waited >= SettleTime;
+            if (isFinal)
+                return found;
+            await view.ArchiveChanges.NextChange().WaitAsync(LookupPause, cancellation)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            cancellation.ThrowIfCancellationRequested();
+        }
+    }
+
+    public ArchiveDoubt? DoubtAbout(string topic) =>
+        HolderOf(topic) is { } archive ? DoubtOf(archive, topic) : DoubtAboutList();
+
+    /// <summary>Why the cluster or store may have topics that are not listed here; null if it has none.</summary>
+    public ArchiveDoubt? DoubtAboutList()
+    {
+        ArchiveReads[] archives = [.. view.Archives(record)];
+        if (archives.Length == 0)
+            return ArchiveDoubt.Starting with { IsSettling = true };
+        if (archives.Select(archive => DoubtOf(archive, null)).FirstOrDefault(one => one is not null) is { } doubt)
+            return doubt;
+        bool lacksShard = archives.SelectMany(archive => archive.Shards.Others)
+            .Except(archives.Select(archive => archive.Shards.Own)).Any();
+        return lacksShard ? ArchiveDoubt.OtherShards : null;
     }
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
@@ -53,45 +114,38 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         return Math.Min(latest, gap.GapEnd ?? throw TopicException.Unavailable(NotListed));
     }
 
-    public TieredPartition Open(string topic) => new(_sources.GetOrAdd(topic, _ => new SplitSource(
-        (fetch, token) => FetchAsync(topic, fetch, token), () => FindAsync(topic, default), TimeProvider.System)
-    {
-        NextChange = view.ArchiveChanges.NextChange,
-    }));
+    public TieredPartition Open(string topic) =>
+        new(_sources.GetOrAdd(topic, _ => new ArchiveSource(view, record, topic)));
 
     // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
     // begins later than the replicas do.
     private static ulong LatestStartOf(TopicInfo topic, PartitionInfo range) =>
         topic.Compacted ? range.TableFirst : ulong.MaxValue;
 
-    private async ValueTask<ReadResult> FetchAsync(string topic, TopicFetch fetch, CancellationToken cancellation)
+    private static ArchiveDoubt? DoubtOf(ArchiveReads archive, string? topic)
     {
-        long untilMs = Environment.TickCount64 + DownloadMs;
-        while (true)
+        ArchiveFreshness freshness = archive.Freshness();
+        if (freshness.State == ArchiveState.Current)
+            return null;
+        if (freshness.State == ArchiveState.Diverged)
+            return ArchiveDoubt.Diverged;
+        bool hasAllItKnows = topic is null || archive.Describe(topic)?.Partitions.All(one => one.Uncopied == 0) == true;
+        long? ageMicros = hasAllItKnows ? freshness.SilenceMicros ?? freshness.AgeMicros : freshness.AgeMicros;
+        ArchiveDoubt doubt = freshness.State == ArchiveState.Starting ? ArchiveDoubt.Starting : ArchiveDoubt.CutOff;
+        return doubt with
         {
-            List<Task> downloads = [];
-            FetchedPage page = await InTurnAsync(() => view.FetchTopic(topic, fetch, record, downloads), cancellation)
-                .ConfigureAwait(false);
-            long leftMs = untilMs - Environment.TickCount64;
-            if (downloads.Count == 0 || leftMs <= 0)
-                return ReadResult.Of(fetch, page);
-            await downloads[0].WaitAsync(TimeSpan.FromMilliseconds(leftMs), cancellation)
-                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
+            Age = ageMicros is { } micros ? TimeSpan.FromMicroseconds(micros) : null,
+            IsSettling = freshness.IsSettling,
+        };
     }
 
-    public void Dispose() => _turn.Dispose();
+    private ArchiveReads? HolderOf(string topic) => view.Archives(record)
+        .Select(archive => (Archive: archive, Id: archive.IdOf(topic, 0))).Where(found => found.Id != 0)
+        .OrderByDescending(found => found.Id).FirstOrDefault().Archive;
 
-    private async ValueTask<T> InTurnAsync<T>(Func<T> read, CancellationToken cancellation)
+    private bool HasHeardWithin(string topic, TimeSpan time)
     {
-        await _turn.WaitAsync(cancellation).ConfigureAwait(false);
-        try
-        {
-            return read();
-        }
-        finally
-        {
-            _turn.Release();
-        }
+        IEnumerable<ArchiveReads> archives = HolderOf(topic) is { } own ? [own] : view.Archives(record);
+        return archives.All(archive => (archive.Freshness().SilenceMicros ?? 0) < time.TotalMicroseconds);
     }
 }

@@ -27,6 +27,20 @@ internal interface ITopicPages
     /// </summary>
     ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation);
 
+    /// <summary>
+    /// The same for a reader that relies on the ends, or on the absence of the topic. A Logger may wait for news from
+    /// its cluster first, and says if it has none.
+    /// </summary>
+    /// <param name="topic">The name.</param>
+    /// <param name="isPlausible">Whether a result fits what the reader knows. A Logger checks any other again.</param>
+    /// <param name="cancellation">Ends the wait.</param>
+    async ValueTask<TopicLookup> FindCurrentAsync(
+        string topic, Func<TopicInfo?, bool> isPlausible, CancellationToken cancellation) =>
+        new(await FindAsync(topic, cancellation).ConfigureAwait(false));
+
+    /// <summary>Why a Logger may lack a topic, or its newest messages; null if there is no reason.</summary>
+    ArchiveDoubt? DoubtAbout(string topic) => null;
+
     /// <summary>The exact first offset of a partition of a topic from <see cref="FindAsync"/>.</summary>
     ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         new(topic.Partitions[partition].First);

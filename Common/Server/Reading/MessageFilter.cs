@@ -13,6 +13,10 @@ internal sealed record MessageFilter(KeyFilter? Permitted, KeyFilter? Wanted, by
     /// <summary>Bounds the time of a comparison, which in the worst case is the product of the two lengths.</summary>
     public const int PartBytesMax = 256;
 
+    /// <summary>Whether its ticket allows none of the keys that it has asked for.</summary>
+    public bool IsForbidden => Permitted is not null && Wanted is not null
+        && !Wanted.Patterns.Any(wanted => Permitted.Patterns.Any(wanted.MayOverlap));
+
     public bool Matches(StoredMessage message) => Matches(message, message.Field(TopicMessage.KeyFieldNumber));
 
     /// <summary>The same for a message whose key has been found before.</summary>

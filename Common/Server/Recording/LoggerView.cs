@@ -3,7 +3,6 @@ using Chorus.Common.Client;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Google.Protobuf;
 
 namespace Chorus.Common.Hosting;
 
@@ -111,31 +110,6 @@ public sealed class LoggerView
     /// <summary>Describes an archived topic, with the offsets that are here; null if there is none.</summary>
     internal TopicInfo? DescribeTopic(string name, string? record = null) =>
         ArchivesFor(name, record).Select(topics => topics.Describe(name)).OfType<TopicInfo>().MaxBy(topic => topic.Id);
-
-    /// <summary>
-    /// Reads a page of an archived topic from the disk, without waiting for messages. If several groups have the name
-    /// and the fetch has no id, the newest topic is meant.
-    /// </summary>
-    /// <param name="name">The topic.</param>
-    /// <param name="fetch">What is wanted.</param>
-    /// <param name="record">The name of a record; null: any.</param>
-    /// <param name="downloads">Gets what is to be awaited before the next attempt, if the page is unavailable.</param>
-    internal FetchedPage FetchTopic(string name, TopicFetch fetch, string? record = null, List<Task>? downloads = null)
-    {
-        FetchedPage Fetch(ArchiveReads topics, TopicFetch exact)
-        {
-            var page = new FetchedPage(topics.Fetch(name, exact, out Task? download));
-            if (download is not null)
-                downloads?.Add(download);
-            return page;
-        }
-
-        ulong id = fetch.TopicId != 0 ? fetch.TopicId : DescribeTopic(name, record)?.Id ?? 0;
-        var exact = new TopicFetch(fetch) { TopicId = id, TakesCompressed = true };
-        return ArchivesFor(name, record).Select(topics => Fetch(topics, exact))
-            .OrderByDescending(page => (page.Head.TopicId != 0, page.Head.Lagging)).FirstOrDefault()
-            ?? new FetchedPage(new TopicPage { Lagging = true, Next = fetch.Offset }.ToByteArray());
-    }
 
     /// <summary>Shows the clusters of the process.</summary>
     internal void Show(RecordedCluster[] clusters) => _clusters = clusters;

@@ -110,6 +110,9 @@ internal sealed class RecordedCluster : IDisposable
     /// <summary>See <see cref="FeedPublisher.Groups"/>.</summary>
     public Func<byte[]?>? Groups { get; set; }
 
+    /// <summary>Whether the Logger follows shards, and has not asked this cluster for them yet.</summary>
+    public bool AwaitsGroups { get; set; }
+
     /// <summary>When it wants to work again.</summary>
     public long NextWorkMicros =>
         Math.Min(_recorder?.NextWorkMicros ?? long.MaxValue, _faults?.NextWorkMicros ?? long.MaxValue);
@@ -148,7 +151,7 @@ internal sealed class RecordedCluster : IDisposable
             _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _shortage);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
-            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).Answer,
+            Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).TryAnswer,
             Signpost = new Signpost(
                 _options.Id, PortUse.Transfer,
                 new Dictionary<PortUse, string> { [PortUse.Transfer] = _options.TransferEndpoint.ToString() }, _logger),
@@ -488,8 +491,12 @@ internal sealed class RecordedCluster : IDisposable
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };
-        _topics!.Use(mayCopy ? _recorder.Sources : [], report.Source);
-        _topics.NoteSearching(report.State == "searching");
+        LogFollower follower = _recorder.Follower;
+        if (_view.Extent is { } log)
+            _topics!.Divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, _clock.MonotonicMicros);
+        _topics!.Reads.Shards = KnownShards.Of(ClusterId, Groups?.Invoke() ?? _heardGroups?.Bytes);
+        _topics.Contact.Note(report.State == "searching", AwaitsGroups);
+        _topics.Use(mayCopy ? _recorder.Sources : [], report.Source);
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)

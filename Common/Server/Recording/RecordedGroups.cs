@@ -47,6 +47,7 @@ internal sealed class RecordedGroups(
         {
             _asking = null;
             Take(asked.Result);
+            _first.AwaitsGroups = false;
             return _dueMicros = nowMicros + AskMicros;
         }
         if (_asking is null
@@ -74,6 +75,7 @@ internal sealed class RecordedGroups(
     private void Resume()
     {
         _first.Groups = () => _layout?.Groups;
+        _first.AwaitsGroups = true;
         _found = GroupsFile.Load(_first.Options.Folder);
         // One that has no log yet needs a join address, which the next survey finds.
         foreach (KnownGroup group in _found.Where(group => !group.IsClosed && HasLog(group)))

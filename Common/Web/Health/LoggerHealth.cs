@@ -50,8 +50,17 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
             return following.State;
         ulong goal = _goals.GetOrAdd(log.Id, following.CommitIndex);
         return log.LastIndex >= goal
-            ? null
+            ? TroubleOfArchive(log.Id)
             : string.Create(
                 CultureInfo.InvariantCulture, $"{following.State}: has {log.LastIndex} of {goal} entries");
     }
+
+    // Messages are copied apart from the log, and subscribers get new ones only after all old ones.
+    private string? TroubleOfArchive(string id) => view.Archives(id).FirstOrDefault()?.Freshness() switch
+    {
+        { State: ArchiveState.Starting } => "has not learned the cluster's topics yet",
+        { State: ArchiveState.Diverged } => ArchiveDivergence.Trouble,
+        { IsInFirstCopy: true } => "is copying the messages that it has missed",
+        _ => null,
+    };
 }

@@ -22,7 +22,9 @@ internal static class ArchiveRoutes
     {
         string prefix = context.Request.Query["prefix"].FirstOrDefault() ?? "";
         DataGuard.Permit(context, Encoding.UTF8.GetBytes(prefix));
-        TopicInfo[] topics = await pages.ListAsync(context.RequestAborted).ConfigureAwait(false);
+        if (pages.DoubtAboutList() is { } doubt)
+            context.Response.Headers[DoubtJson.Header] = doubt.Code;
+        TopicInfo[] topics = pages.List();
         HashSet<string> ambiguous = view.AmbiguousNames();
         IEnumerable<JsonObject> listed = topics
             .Where(topic => topic.Name.StartsWith(prefix, StringComparison.Ordinal))
@@ -33,6 +35,9 @@ internal static class ArchiveRoutes
     private static JsonObject Summarize(TopicInfo topic, bool isAmbiguous)
     {
         JsonObject json = TopicJson.Summarize(topic);
+        long uncopied = topic.Partitions.Sum(range => (long)range.Uncopied);
+        if (uncopied > 0)
+            json["uncopied"] = uncopied;
         if (isAmbiguous)
             json["ambiguous"] = true;
         return json;
@@ -41,9 +46,14 @@ internal static class ArchiveRoutes
     private static async Task DescribeAsync(HttpContext context, ArchivePages pages)
     {
         string name = TopicRequest.TopicOf(context);
-        TopicInfo topic = await pages.FindAsync(name, context.RequestAborted).ConfigureAwait(false)
-            ?? throw TopicProblems.NoTopic(name);
-        JsonObject json = TopicJson.Summarize(topic);
+        (TopicInfo? found, ArchiveDoubt? doubt) = pages.LookUp(name);
+        if (found is null)
+            doubt = (await pages.FindCurrentAsync(name, _ => true, context.RequestAborted).ConfigureAwait(false)).Doubt;
+        // Unlike a read, this shows only what is copied, so that a script can wait for that.
+        TopicInfo topic = pages.Describe(name) ?? throw DoubtJson.NoTopic(name, doubt);
+        JsonObject json = Summarize(topic, isAmbiguous: false);
+        if (doubt is not null)
+            json[DoubtJson.Field] = DoubtJson.Of(doubt);
         json["partitions"] = TopicJson.PartitionsOf(topic);
         await Json.AnswerAsync(context, json).ConfigureAwait(false);
     }

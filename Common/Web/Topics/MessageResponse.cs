@@ -27,7 +27,9 @@ internal sealed class MessageResponse(
 
     // Present once the topic is open.
     private TableGuard? _table;
+    private ArchiveDoubt? _doubt;
     private bool _isStream;
+    private bool _waits;
     private long? _limit;
     private long _count;
     private long _bytes;
@@ -66,6 +68,7 @@ internal sealed class MessageResponse(
     public async Task PageAsync(long limit, TimeSpan wait)
     {
         _limit = limit;
+        _waits = wait > TimeSpan.Zero;
         TimeSpan Left() =>
             HasBegun || IsHead ? TimeSpan.Zero : WithinLifetime(wait - Stopwatch.GetElapsedTime(_startedAt));
 
@@ -73,7 +76,7 @@ internal sealed class MessageResponse(
         while (reader is null)
         {
             if (Left() <= TimeSpan.Zero)
-                throw TopicProblems.NoTopic(topic);
+                throw DoubtJson.NoTopic(topic, pages.DoubtAbout(topic) ?? _doubt);
             reader = await TryOpenLaterAsync().ConfigureAwait(false);
         }
         context.Response.ContentType = "application/json; charset=utf-8";
@@ -101,6 +104,8 @@ internal sealed class MessageResponse(
         _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
         if (reader.Cursor.Only is not null)
             _writer.Write($"\"next_offset\":{reader.Cursor.Offsets[0]},");
+        if ((pages.DoubtAbout(topic) ?? _doubt) is { } doubt)
+            _writer.Write($"\"{DoubtJson.Field}\":{Json.TextOf(DoubtJson.Of(doubt))},");
         _writer.Write($"\"more\":{(hasMore || reader.HasMore ? "true" : "false")}}}\n");
     }
 
@@ -108,6 +113,7 @@ internal sealed class MessageResponse(
     public async Task StreamAsync(long? limit)
     {
         _isStream = true;
+        _waits = true;
         _limit = limit;
         PieceWriter.BeginEvents(context.Response);
         if (IsHead)
@@ -125,7 +131,10 @@ internal sealed class MessageResponse(
             }
             if (reader is not null)
                 await FollowAsync(reader).ConfigureAwait(false);
-            if (!IsFull)
+            // Without the position, a client that reconnects would pass the same messages again, and never get further.
+            if (IsFull)
+                WritePositionIfMoved(reader?.Cursor);
+            else
                 WriteEnd("expired", TicketGate.ProblemOf(TicketException.Expired()), reader?.Cursor);
         }
         // A browser reconnects after a stream that ends, but never after a status: that is for lasting problems.
@@ -183,27 +192,58 @@ internal sealed class MessageResponse(
         return subscriber;
     }
 
-    private async ValueTask<CursorReader?> TryOpenLaterAsync() =>
-        await dispatchers.Reads.AwaitCreationAsync(topic).WaitAsync(stop).ConfigureAwait(false)
-            ? await TryOpenAsync().ConfigureAwait(false)
-            : null;
+    private async ValueTask<CursorReader?> TryOpenLaterAsync()
+    {
+        bool exists = await dispatchers.Reads.AwaitCreationAsync(topic).WaitAsync(stop).ConfigureAwait(false);
+        bool mayMissIt = !exists && _isStream && pages.DoubtAbout(topic) is not null;
+        return exists || mayMissIt ? await TryOpenAsync().ConfigureAwait(false) : null;
+    }
 
     // Null if the topic does not exist yet.
     private async ValueTask<CursorReader?> TryOpenAsync()
     {
-        if (await pages.FindAsync(topic, stop).ConfigureAwait(false) is { } info)
+        (TopicInfo? info, _doubt) = await pages.FindCurrentAsync(topic, IsPlausible, stop).ConfigureAwait(false);
+        if (info is null)
         {
-            TopicCursor cursor = await From.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
-            _table = new TableGuard(info, pages.IsArchive);
-            _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
-            return new CursorReader(dispatchers.Reads, topic, info, cursor);
+            NoteAbsence();
+            return null;
         }
-        if (From.Cursor is not null && !pages.MayLag)
-            throw TopicProblems.Gone(topic);
-        // All its messages will be new.
+        if (_doubt is not null && !CanBeginDespite(_doubt, info))
+            throw _doubt.ToException();
+        TopicPlace from = From with { IsEndConfirmed = _doubt is null && From.IsAheadOf(info, Partition) };
+        TopicCursor cursor = await from.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
+        _table = new TableGuard(info, pages.IsArchive);
+        _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
+        return new CursorReader(dispatchers.Reads, topic, info, cursor);
+    }
+
+    private bool IsPlausible(TopicInfo? info) => !From.IsAheadOf(info, Partition);
+
+    private void NoteAbsence()
+    {
+        if (_doubt is null)
+        {
+            if (From.Cursor is not null)
+                throw TopicProblems.Gone(topic);
+            // All its messages will be new.
+            if (From.IsEnd)
+                From = TopicPlace.Parse("0");
+            return;
+        }
+        // The topic may be old, or may be created while the client reconnects. Only a time is right in both cases.
         if (From.IsEnd)
-            From = TopicPlace.Parse("0");
-        return null;
+            From = TopicPlace.Since(DateTimeOffset.UtcNow - Stopwatch.GetElapsedTime(_startedAt));
+        if (_isStream)
+            throw _doubt.ToException();
+    }
+
+    // A Logger that is cut off serves its history, and each page says so. But a reader that it put at the end of that
+    // history would later get old messages as new ones, and one that it told of a changed topic would start over.
+    private bool CanBeginDespite(ArchiveDoubt doubt, TopicInfo info)
+    {
+        if (From.IsAheadOf(info, Partition))
+            return !_isStream && From.Cursor is null;
+        return !From.MayBeMissed(doubt) || (doubt.AllowsAnswer && !_waits);
     }
 
     // Writes the next page or gap; false if none has come.
@@ -368,7 +408,9 @@ internal sealed class MessageResponse(
     private void WriteEnd(string name, Problem problem, TopicCursor? cursor)
     {
         WritePositionIfMoved(cursor);
-        _writer.Write($"event: {name}\ndata: {problem.ToJson()}\n\n");
+        // A first event without an id would make an EventSource forget the id with which it has come.
+        string id = HasBegun ? "" : $"id: {From.Resume}\n";
+        _writer.Write($"event: {name}\n{id}data: {problem.ToJson()}\n\n");
     }
 
     // Sends what was written, or else a keep-alive if one is due. An empty flush would only postpone that.

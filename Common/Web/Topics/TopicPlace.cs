@@ -26,10 +26,13 @@ internal sealed record TopicPlace
 
     public ulong? Offset { get; private init; }
 
-    /// <summary>The text from which a stream resumes before the topic exists.</summary>
+    /// <summary>The text from which a stream resumes before it has a cursor.</summary>
     public string Resume => NotBeforeMicros > 0
         ? KeyJson.TimeOf(DateTimeOffset.FromUnixTimeMilliseconds(NotBeforeMicros / 1_000))
-        : Cursor?.ToString() ?? Offset?.ToString(CultureInfo.InvariantCulture) ?? "start";
+        : Cursor?.ToString() ?? Offset?.ToString(CultureInfo.InvariantCulture) ?? (IsEnd ? "end" : "start");
+
+    /// <summary>Whether a Logger has made sure that the partitions end before <see cref="Offset"/>.</summary>
+    public bool IsEndConfirmed { get; init; }
 
     private long NotBeforeMicros { get; init; }
 
@@ -42,14 +45,32 @@ internal sealed record TopicPlace
             new() { Offset = offset },
         _ when TopicCursor.Parse(text) is { } cursor => new() { Cursor = cursor },
         _ when (TimeText.TimeOrAgo(text, DateTimeOffset.UtcNow) ?? TimeText.Time(WithPlus(text))) is { } time =>
-            Start with
-            {
-                NotBeforeMicros = Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond),
-            },
+            Since(time),
         _ => throw new ProblemException(Problem.BadRequest(
             "a position must be start, end, an offset, a time or a cursor",
             $"Send a cursor unchanged, or write {TimeText.Forms}")),
     };
+
+    /// <summary>The first message since a time.</summary>
+    public static TopicPlace Since(DateTimeOffset time) => Start with { NotBeforeMicros = MicrosOf(time) };
+
+    /// <summary>Whether it names a topic, a partition or an offset that a server does not know, or not yet.</summary>
+    /// <remarks>The offsets of a cursor do not count: a server has had them, so a reader may wait for them.</remarks>
+    public bool IsAheadOf(TopicInfo? topic, int? partition)
+    {
+        if (topic is null)
+            return Cursor is not null;
+        return Cursor?.TopicId > topic.Id || partition >= topic.Partitions.Count
+            || topic.Partitions.Where((range, number) => number == (partition ?? number) && Offset > range.End).Any();
+    }
+
+    /// <summary>Whether it may lie among the messages that a Logger has missed, where that cannot find it.</summary>
+    public bool MayBeMissed(ArchiveDoubt doubt)
+    {
+        if (NotBeforeMicros == 0)
+            return IsEnd;
+        return doubt.Age is { } age ? NotBeforeMicros > MicrosOf(DateTimeOffset.UtcNow - age) : !doubt.AllowsAnswer;
+    }
 
     /// <summary>Finds the offsets in one partition or in all.</summary>
     public async ValueTask<TopicCursor> FindAsync(
@@ -78,7 +99,7 @@ internal sealed record TopicPlace
             found.Offsets[i] = Cursor?.Offsets[Cursor.Only is null ? number : 0] ?? Offset
                 ?? (IsEnd ? range.End : await FindOldestAsync(pages, name, topic, number, cancellation)
                     .ConfigureAwait(false));
-            if (found.Offsets[i] > range.End && !pages.MayLag)
+            if (found.Offsets[i] > range.End && (!pages.MayLag || IsEndConfirmed))
             {
                 throw new ProblemException(Problem.BadRequest(
                     $"partition {number} of topic {name} ends at offset {range.End}, before {found.Offsets[i]}",
@@ -87,6 +108,9 @@ internal sealed record TopicPlace
             }
         }
     }
+
+    private static long MicrosOf(DateTimeOffset time) =>
+        Math.Max(0, (time - DateTimeOffset.UnixEpoch).Ticks / TimeSpan.TicksPerMicrosecond);
 
     // In a URL the plus sign of a zone arrives as a space.
     private static string WithPlus(string time) =>

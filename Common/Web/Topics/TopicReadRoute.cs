@@ -19,7 +19,10 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     private const int WaitSecondsMax = 60;
 
     private static readonly string[] Parameters =
-        ["from", "partition", "limit", "wait", "stream", "key", "match", "contains", "shorten", TicketGate.Parameter];
+    [
+        "from", "partition", "limit", "wait", "stream", "key", "match", "contains", "shorten", TicketGate.Parameter,
+        LastEventId.Parameter,
+    ];
 
     private readonly TopicDispatchers _dispatchers =
         new(new SharedReads(pages, TimeProvider.System, stopping), new DispatchOptions(), stopping);
@@ -67,7 +70,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         TicketGate.RefuseUnverified(context);
         Ticket? ticket = TicketGate.TicketOf(context);
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
-        string from = request.Headers["Last-Event-ID"].FirstOrDefault() is { Length: > 0 } last
+        string from = LastEventId.Of(request) is { } last
             ? last
             : request.Query["from"].FirstOrDefault() is { Length: > 0 } named ? named
             : isStream ? "end" : "start";
@@ -82,6 +85,11 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
             Lifetime = ticket?.ValidUntil - DateTimeOffset.UtcNow,
             Shorten = TopicRequest.ShortenOf(context),
         };
+        if (isStream && response.Filter is { IsForbidden: true })
+        {
+            throw new ProblemException(Problem.Forbidden(
+                "the ticket opens none of the keys that the stream asks for", "Get a ticket with one of these keys"));
+        }
         Task RespondAsync() => isStream ? response.StreamAsync(limit) : response.PageAsync(limit ?? LimitDefault, wait);
 
         try

@@ -2,8 +2,8 @@ using System.Runtime.CompilerServices;
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -17,7 +17,7 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
     private const long CacheBytes = 30_000;
 
     private readonly PriorityQueue<Action, (long AtMs, long Order)> _events = new();
-    private readonly ConditionalWeakTable<TopicArchive, ArchiveReads> _reads = [];
+    private readonly ConditionalWeakTable<TopicArchive, ServedArchive> _reads = [];
     private long _order;
 
     public override long NowMs => run.MonotonicMicros / 1_000;
@@ -87,14 +87,23 @@ internal sealed class BucketReader(BucketRun run, UploadingLogger[] loggers, See
     {
         if (logger.RunningArchive is not { } archive || Random.Chance(run.FaultRate))
             return null;
-        ArchiveReads reads = _reads.GetValue(archive, _ => new ArchiveReads(
-            archive,
-            new BucketHistory(() => new MemoryStorage(), CacheBytes, _ => { }, run) { Stored = logger.Stored }));
+        (ArchiveReads reads, SimulatedStorage cache) = _reads.GetValue(archive, _ => Serve(archive, logger.Stored));
         // Downloads and listings start on the current scheduler, which makes them events of the run.
-        var serve = new Task<byte[]>(() => reads.Fetch(topic, fetch, out _));
+        var serve = new Task<byte[]>(() => reads.Fetch(topic, fetch));
         serve.RunSynchronously(new EventScheduler(this));
+        cache.CheckNoCallUnderLock();
         return serve.GetAwaiter().GetResult();
     }
+
+    private ServedArchive Serve(TopicArchive archive, StoredMessages? stored)
+    {
+        var cache = new SimulatedStorage("cache", new SeededRandom(1));
+        var history = new BucketHistory(() => cache, CacheBytes, _ => { }, run) { Stored = stored };
+        cache.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread || history.Cache.IsLockHeld;
+        return new ServedArchive(new ArchiveReads(archive, history), cache);
+    }
+
+    private sealed record ServedArchive(ArchiveReads Reads, SimulatedStorage Cache);
 
     private sealed class EventScheduler(BucketReader reader) : TaskScheduler
     {

@@ -5,6 +5,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
+using Chorus.Simulation.Disk;
 using Chorus.Simulation.World;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -24,7 +25,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
 
     private readonly MemoryStorage _segments = new();
     private readonly HashSet<object> _busy = [];
-    private (MemoryStorage Index, MemoryStorage Files) _archiveDisk = (new(), new());
+    private (MemoryStorage Index, SimulatedStorage Files) _archiveDisk = (new(), NewMessageDisk());
     private RecordLog? _log;
     private Life? _life;
 
@@ -66,6 +67,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         var view = new LogView();
         view.Show(_log!.ExtentUpTo(_log.DurableIndex));
         var archive = new TopicArchive(_archiveDisk.Index, _archiveDisk.Files, keepBytes) { WaitsForUpload = true };
+        _archiveDisk.Files.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread;
         archive.Load(unixMicros: 0, default);
         var worker = new ArchiveWorker(
             "log", archive, (_, request) => run.Cluster.Answer(request), new ArchivePace(), run, NullLogger.Instance);
@@ -96,7 +98,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         Kill();
         Trace("loses its disk");
         _log = null;
-        _archiveDisk = (new(), new());
+        _archiveDisk = (new(), NewMessageDisk());
     }
 
     /// <summary>Begins a new record, as after a gap that no source can fill.</summary>
@@ -136,6 +138,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
             return;
         ArchivedExtent[] before = [.. life.Archive.Partitions.SelectMany(partition => partition.Extents)];
         life.Worker.Work(["cluster"], [], _log!.LastIndex);
+        _archiveDisk.Files.CheckNoCallUnderLock();
         foreach (ArchivedExtent removed in before.Where(extent => !life.Archive.Has(extent)))
             run.Watch.MessagesRemoved(removed.Content);
     }
@@ -149,6 +152,9 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         : run.Cluster.WriteSnapshot(Storage, maker: 1 + (ulong)random.Next(3));
 
     public byte[]? FetchExtent(ExtentPrefix extent) => run.Cluster.ReadExtent(extent.Key);
+
+    // It has no faults here, and so needs none of the run's random numbers.
+    private static SimulatedStorage NewMessageDisk() => new("topics", new SeededRandom(1));
 
     private void Trace(string what) => run.Trace($"{run.NameOf(this)} {what}");
 

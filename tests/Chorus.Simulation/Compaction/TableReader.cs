@@ -11,7 +11,7 @@ namespace Chorus.Simulation.Compaction;
 /// replica. It must end with the table of a reader that has seen every message.
 /// </summary>
 internal sealed class TableReader(TopicCaller caller, IReadOnlyList<SimulatedArchive> loggers)
-    : ArchiveReader(caller, loggers)
+    : ArchivedHistoryReader(caller, loggers)
 {
     private CompactionLedger Ledger => Caller.Ledger.Compaction;
 

@@ -1,4 +1,5 @@
 using Chorus.Common.Log;
+using Chorus.Simulation.Checks;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.Disk;
@@ -18,6 +19,7 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     private SortedDictionary<string, FileImage> _names = new(StringComparer.Ordinal);
     private SortedDictionary<string, FileImage> _durableNames = new(StringComparer.Ordinal);
     private FileImage[]? _images;
+    private string? _calledUnderLock;
     private long _operationsLeft = long.MaxValue;
 
     /// <summary>Size of the device.</summary>
@@ -65,6 +67,9 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
 
     /// <summary>Where the loop has called it all the same; null if it has not.</summary>
     public string? CalledByLoop { get; private set; }
+
+    /// <summary>Whether the caller holds a lock that other threads need, and so must not call the disk.</summary>
+    public Func<bool>? IsSharedLockHeld { get; set; }
 
     /// <summary>The names, for a look that is no call to the disk.</summary>
     public IEnumerable<string> Names => _names.Keys;
@@ -182,6 +187,13 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
         _durableNames = new(_names, StringComparer.Ordinal);
     }
 
+    /// <summary>Fails if any call so far has come while <see cref="IsSharedLockHeld"/>.</summary>
+    public void CheckNoCallUnderLock()
+    {
+        if (_calledUnderLock is { } stack)
+            throw new Violation("no file is used under a shared lock", $"{location} is called {stack}");
+    }
+
     /// <summary>Somebody else fills the device.</summary>
     public void ShrinkTo(long bytes)
     {
@@ -295,6 +307,8 @@ internal sealed class SimulatedStorage(string location, SeededRandom random) : I
     {
         if (IsLoopRunning)
             CalledByLoop ??= Environment.StackTrace;
+        if (IsSharedLockHeld?.Invoke() == true)
+            _calledUnderLock ??= Environment.StackTrace;
     }
 
     internal void BeforeRead()

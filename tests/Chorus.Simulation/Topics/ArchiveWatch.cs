@@ -126,7 +126,7 @@ internal sealed class ArchiveWatch
     private TopicPage Fetch(ModelTopic topic, int number, ulong offset)
     {
         var fetch = new TopicFetch { TopicId = topic.Id, Partition = (uint)number, Offset = offset };
-        TopicPage page = TopicPage.Parser.ParseFrom(Logger.Reads!.Fetch(topic.Name, fetch, out _));
+        TopicPage page = TopicPage.Parser.ParseFrom(Logger.Reads!.Fetch(topic.Name, fetch));
         // The limit removes what the replicas may keep, and without an index a lost file is a gap for a while.
         if (page.State != PageState.Trimmed || (!Logger.HasLimit && _struck.Count == 0))
             _ledger.CheckPage(Logger.Name, fetch, page);

@@ -1,3 +1,4 @@
+using Chorus.Common.Hosting;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Compaction;
 using Chorus.Simulation.Disk;
@@ -32,6 +33,7 @@ internal sealed class ArchiveWorkload
         {
             watch.Logger.Start();
             Repeat(100_000, () => watch.Read(_random));
+            Repeat(100_000, () => ReadInSteps(watch.Logger));
             foreach (Action<ArchiveWatch> fault in faults.Where(_ => _random.Chance(0.4)))
                 Repeat(_random.Pick([500_000.0, 2_000_000]), () => fault(watch));
             if (_random.Chance(0.15))
@@ -39,7 +41,7 @@ internal sealed class ArchiveWorkload
         }
         var caller = new TopicCaller(cluster, "history");
         bool hasTables = _context.Run.Kind == RunKind.Compaction;
-        Repeat(100_000, (hasTables ? new TableReader(caller, all) : new ArchiveReader(caller, all)).BeginAny);
+        Repeat(100_000, (hasTables ? new TableReader(caller, all) : new ArchivedHistoryReader(caller, all)).BeginAny);
     }
 
     /// <summary>Ends the faults. Damage stays, for the archives to find and repair.</summary>
@@ -66,7 +68,39 @@ internal sealed class ArchiveWorkload
         {
             _context.Invariants.Situations.NoteIf(logger.Missed.Messages > 0, Situation.ArchiveCountedLoss);
             _context.Invariants.Situations.NoteIf(logger.Archive!.Damaged.Count > 0, Situation.ArchiveLacksLastCopy);
+            RemoveDuringReads(logger);
             logger.Stop(losesPower: false);
+        }
+    }
+
+    private void ReadInSteps(SimulatedArchive logger)
+    {
+        if (SteppedArchiveRead.Plan(logger, _random) is not { } read)
+            return;
+        _context.Events.After(_random.Exponential(_random.Pick([1_000.0, 300_000])), () =>
+        {
+            read.Read();
+            _context.Events.After(_random.Exponential(100_000), read.Accept);
+        });
+    }
+
+    // This comes last, because the other checks expect an archive to keep what no limit removes.
+    private void RemoveDuringReads(SimulatedArchive logger)
+    {
+        TopicArchive archive = logger.Archive!;
+        if (SteppedArchiveRead.Plan(logger, _random) is { } trimmed)
+        {
+            archive.Trim(shortageBytes: archive.Bytes);
+            archive.Save();
+            trimmed.Read();
+            trimmed.Accept();
+        }
+        if (SteppedArchiveRead.Plan(logger, _random) is { } erased)
+        {
+            erased.Read();
+            archive.Erased.Add(erased.Files);
+            archive.Erase();
+            erased.Accept();
         }
     }
 

@@ -64,6 +64,7 @@ internal sealed class SimulatedArchive(
             return;
         _context.Trace.Add(name, "starts");
         var archive = new TopicArchive(Directory, Messages, keepBytes);
+        Directory.IsSharedLockHeld = Messages.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread;
         archive.Load(unixMicros: 0, default);
         var port = new TransferClientPort(_context.Events, _context.Network, random.Fork(), Operator.Machine, () => { })
         {
@@ -86,6 +87,7 @@ internal sealed class SimulatedArchive(
         _life = null;
         foreach (SimulatedStorage disk in (SimulatedStorage[])[Directory, Messages])
         {
+            disk.CheckNoCallUnderLock();
             if (disk.SyncsAfterFailure > 0)
                 throw new Violation("a failed sync is final", $"{disk.Location} is synced again");
             if (losesPower)

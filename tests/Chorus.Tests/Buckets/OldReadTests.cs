@@ -5,6 +5,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Tests.Recovery;
+using Chorus.Tests.Topics;
 using Google.Protobuf;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 
@@ -20,13 +21,14 @@ public sealed class OldReadTests : IDisposable
     private const long Second = 1_000_000;
 
     private readonly MemoryBucket _bucket = new();
+    private readonly MessageDisk _cacheDisk = new(new MemoryStorage());
     private readonly ManualClock _clock = new();
     private readonly Guid _clusterId = Guid.NewGuid();
     private readonly BucketHistory _history;
 
     public OldReadTests()
     {
-        _history = new BucketHistory(() => new MemoryStorage(), CacheBytes, _ => { }, _clock);
+        _history = new BucketHistory(() => _cacheDisk, CacheBytes, _ => { }, _clock);
         _history.Stored = new StoredMessages(_bucket, _clusterId);
     }
 
@@ -150,6 +152,29 @@ public sealed class OldReadTests : IDisposable
 
         Assert.False(_history.Cache.HasErased(erased));
         Assert.Equal(CacheBytes, _history.Cache.UnusedBytes);
+    }
+
+    [Fact]
+    public void A_download_is_read_without_the_lock_and_deleted_only_after_its_reader()
+    {
+        ExtentObject extent = Upload(0, 3);
+        List();
+        Assert.Equal("to 3", Read(0));
+        PartitionStarts erased = PartitionStarts.None.With([PartitionStarts.Erasure(Files)]);
+        _cacheDisk.BeforeOpen = () =>
+        {
+            Assert.False(_history.Cache.IsLockHeld);
+            _history.Cache.EvictErased(erased);
+            Assert.True(_history.Cache.HasErased(erased));
+        };
+        var page = new PageBuilder();
+        page.Begin(new TopicFetch());
+
+        Assert.True(_history.Cache.TryFill(extent, page, continues: true));
+
+        Assert.Equal(3ul, page.Next);
+        Assert.Empty(_cacheDisk.Files);
+        Assert.False(_history.Cache.HasErased(erased));
     }
 
     [Fact]

@@ -36,6 +36,8 @@ internal sealed class RunningServer : ServerThread
     /// <summary>Clients, peers, transfer, feed, joins and HTTP.</summary>
     public int[] Ports { get; } = FreePorts.Take(6);
 
+    public string Folder => _folder.Path;
+
     public HttpClient Http { get; }
 
     public string ClientAddress { get; }

@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Tests.Log;
 using Chorus.Web;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -62,7 +63,8 @@ public sealed class AmbiguousTopicTests : IDisposable
             Assert.Equal(HttpStatusCode.Conflict, response.StatusCode);
             Assert.Contains("an address for each cluster", await response.Content.ReadAsStringAsync());
         }
-        Assert.Throws<AmbiguousTopicException>(() => _view.FetchTopic("orders", new TopicFetch { TopicId = id }));
+        await Assert.ThrowsAsync<AmbiguousTopicException>(
+            () => new ArchivePages(_view).Open("orders").ReadAsync(new TopicFetch { TopicId = id }, default).AsTask());
         await UntilServedAsync("topic/news/messages", "only-east");
         JsonArray topics = JsonNode.Parse(await _http.GetStringAsync("topics"))!.AsArray();
         Assert.Equal(["news ", "orders true"], topics.Select(topic => $"{topic!["topic"]} {topic["ambiguous"]}"));

@@ -64,6 +64,31 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
     }
 
     [Fact]
+    public async Task A_stream_whose_limit_others_use_up_ends_with_a_position_from_which_a_polyfill_resumes()
+    {
+        const string Request = "GET topic/limited/messages?stream&from=start&key=a&limit=2";
+        await PublishAsync("limited", "b", "b", "a");
+        using var first = new EventStream(await SendAsync(Request));
+        await first.NextAsync("position");
+        JsonNode end = await first.NextAsync("position");
+
+        using var second = new EventStream(await SendAsync($"{Request}&lastEventId={end["cursor"]}"));
+
+        Assert.Equal("a", await second.NextKeyAsync());
+    }
+
+    [Fact]
+    public async Task A_watch_resumes_from_the_parameter_of_a_polyfill()
+    {
+        (await SendAsync("PUT key/missed", "x")).EnsureSuccessStatusCode().Dispose();
+
+        using var watch = new EventStream(
+            await SendAsync("GET watch?prefix=missed&lastEventId=1", null, ("Accept", "text/event-stream")));
+
+        Assert.Equal("missed", (string?)(await watch.NextAsync("set"))["key"]);
+    }
+
+    [Fact]
     public async Task The_window_does_not_serve_what_was_trimmed()
     {
         await PublishAsync("trimmed", "b");

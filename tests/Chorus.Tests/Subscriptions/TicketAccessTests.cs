@@ -86,6 +86,19 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
         Assert.Equal("*", await limited.NextKeyAsync());
     }
 
+    [Theory]
+    [InlineData("key=user/8/a", 403)]
+    [InlineData("key=allow&match=room/*", 403)]
+    [InlineData("match=a*x", 403)]
+    [InlineData("key=user/8/a&key=all", 200)]
+    [InlineData("match=user/*/b", 200)]
+    [InlineData("match=user/7/b*", 200)]
+    public async Task Only_a_stream_is_refused_if_its_ticket_opens_none_of_its_keys(string keys, int status)
+    {
+        Assert.Equal(status, await StatusAsync(Bearer(), "GET", $"{Messages}?stream&{keys}"));
+        Assert.Equal(200, await StatusAsync(Bearer(), "GET", $"{Messages}?{keys}"));
+    }
+
     [Fact]
     public async Task A_stream_has_only_the_keys_of_its_ticket_until_the_signer_is_revoked()
     {

@@ -1,10 +1,13 @@
 using System.Text;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Common.Replica;
 using Chorus.Common.Store;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -655,13 +658,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
             logger.CatchUp();
             return logger.Worker.Losses.Count;
         }
-        void Accept(string role)
-        {
-            byte[] fetch = TopicCommand.Fetch("orders", new TopicFetch { Action = ArchiveAction.AcceptLoss });
-            var frame = new Requests { Requests_ = { new Request { Read = ByteString.CopyFrom(fetch) } } };
-            new ArchiveRequests(logger.Reads, new AccessLog(NullLogger.Instance, this), new(logger.State, null))
-                .Answer(frame.ToByteArray(), new Principal("x", role, [], false), null);
-        }
+        void Accept(string role) =>
+            AskAtPort(logger, "orders", new() { Action = ArchiveAction.AcceptLoss }, new("x", role, [], false));
         Publish(9);
         Trim(6);
         Assert.Equal(6ul, LostAfterRestart());
@@ -726,7 +724,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
     {
         bool isCutOff = false;
         Archive upstream = Open("a");
-        _loggers["a"] = upstream with { Reads = new ArchiveReads(upstream.State) { IsCutOff = () => isCutOff } };
+        ArchiveFreshness Freshness() => new() { State = isCutOff ? ArchiveState.CutOff : ArchiveState.Current };
+        _loggers["a"] = upstream with { Reads = new ArchiveReads(upstream.State) { Freshness = Freshness } };
         Archive logger = Open("b");
         bool HearsInNextRound()
         {
@@ -768,20 +767,116 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Archive logger = Open("a");
         Publish(1);
         logger.CatchUp();
-        var requests = new ArchiveRequests(logger.Reads, new AccessLog(NullLogger.Instance, this));
-        Response Ask(string role, string prefix, string topic)
-        {
-            byte[] fetch = TopicCommand.Fetch(topic, new TopicFetch { TopicId = _orders.Id });
-            var frame = new Requests { Requests_ = { new Request { Id = 7, Read = ByteString.CopyFrom(fetch) } } };
-            ReadOnlySpan<byte> answer =
-                requests.Answer(frame.ToByteArray(), new Principal("x", role, [prefix], false), null);
-            return Responses.Parser.ParseFrom(answer).Responses_.Single(response => response.Id == 7);
-        }
+        Response Ask(string role, string prefix, string topic) =>
+            AskAtPort(logger, topic, new TopicFetch { TopicId = _orders.Id }, new("x", role, [prefix], false));
 
         Assert.Single(TopicPage.Parser.ParseFrom(Ask("reader", "ord", "orders").Payload).Batches);
         Assert.Contains("limited to", Ask("reader", "mail", "orders").Message);
         Assert.Contains("only see status", Ask("monitor", "ord", "orders").Message);
         Assert.Equal(PageState.NoTopic, TopicPage.Parser.ParseFrom(Ask("reader", "mail", "mails").Payload).State);
+    }
+
+    [Fact]
+    public async Task While_an_old_file_hangs_another_topic_is_copied_described_and_read_at_every_port()
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        var reads = new ArchiveReads(logger.State) { Freshness = () => new() { NowMicros = MonotonicMicros } };
+        var view = new LoggerView();
+        view.Add(new RecordedLog("a", "", logger.Storage, new LogView()) { Topics = reads });
+        var pages = new ArchivePages(view);
+        var port = new ArchiveRequests(reads, new AccessLog(NullLogger.Instance, this));
+        using var disk = new ManualResetEventSlim();
+        int hung = 0;
+        string oldFile = KeyOf(0).FileName;
+        _openError = (name, _) =>
+        {
+            if (name != oldFile)
+                return null;
+            Interlocked.Increment(ref hung);
+            return disk.Wait(2 * Waiting.Patience) ? null : new IOException("the disk was never released");
+        };
+        Task<ReadResult> replay = pages.Open("orders").ReadAsync(new TopicFetch(), default).AsTask();
+        Task<Response> remoteReplay = port.AskAsync(ArchiveFetches.FrameOf("orders", new TopicFetch()));
+        Waiting.Until(() => hung == 2, "both replays hang");
+
+        _orders = _state.Create("news", new TopicSettings(), 2);
+        Publish(2);
+        logger.Mirror.Work(["replica"], []);
+
+        Assert.Equal(2ul, (await pages.FindAsync("news", default))!.Partitions[0].End);
+        Assert.Equal(2, (await pages.Open("news").ReadAsync(new() { WaitMs = 1_000 }, default)).Messages().Count());
+        Response news = await port.AskAsync(ArchiveFetches.FrameOf("news", new TopicFetch()));
+        Assert.Equal(2ul, TopicPage.Parser.ParseFrom(news.Payload).Next);
+        Assert.False(remoteReplay.IsCompleted);
+        disk.Set();
+        Assert.Equal(9ul, TopicPage.Parser.ParseFrom((await remoteReplay).Payload).Next);
+        await replay;
+    }
+
+    [Fact]
+    public void A_file_that_is_trimmed_after_its_read_was_planned_is_a_gap_and_no_damage()
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        ArchivePlan plan = logger.Reads.Plan("orders", new TopicFetch());
+        logger.State.Trim(shortageBytes: 1);
+        logger.State.Save();
+
+        ArchivePage page = logger.Reads.Read("orders", plan, logger.Reads.NewReader());
+
+        Assert.Equal(PageState.Trimmed, TopicPage.Parser.ParseFrom(page.Payload.Span).State);
+        Assert.Empty(logger.State.Damaged);
+    }
+
+    [Theory]
+    [InlineData("repaired", 9)]
+    [InlineData("erased", 0)]
+    public void A_page_is_read_again_if_its_file_has_changed_since(string change, int batches)
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        if (change == "repaired")
+            Damage(logger.Storage, 0, "removed");
+        ArchivePlan plan = logger.Reads.Plan("orders", new TopicFetch());
+        ArchivePage page = logger.Reads.NewReader().Run(plan);
+        if (change == "erased")
+            logger.State.Erased.Add(_orders.Files);
+        else
+            logger.CatchUp();
+
+        Assert.False(logger.Reads.TryAccept(plan, page));
+        Assert.Empty(logger.State.Damaged);
+        Assert.Equal(batches, Fetch(logger, new TopicFetch()).Batches.Count);
+    }
+
+    [Fact]
+    public void An_archive_is_current_only_with_a_catalog_from_after_its_last_search()
+    {
+        Archive logger = Open("a");
+        var contact = new ArchiveContact(logger.State, new ArchiveDivergence(new MemoryStorage()), this);
+        ArchiveFreshness? duringCopy = null;
+        ArchiveState StateAfter(Action step)
+        {
+            MonotonicMicros += 1_000_000;
+            step();
+            return contact.Judge(logger.Worker).State;
+        }
+        void Copy() => logger.Mirror.Work(["replica"], []);
+        Publish(9);
+        logger.Disk.BeforeOpen = () => duringCopy = contact.Judge(logger.Worker);
+
+        Assert.Equal(ArchiveState.Starting, StateAfter(() => contact.Note(isSearching: false, false)));
+        Assert.Equal(ArchiveState.Current, StateAfter(Copy));
+        Assert.True(duringCopy is { IsInFirstCopy: true, IsFarBehind: true });
+        Assert.Equal(ArchiveState.CutOff, StateAfter(() => contact.Note(isSearching: true, false)));
+        Assert.Equal(ArchiveState.CutOff, StateAfter(() => contact.Note(isSearching: false, false)));
+        Assert.Equal(ArchiveState.Current, StateAfter(Copy));
+        Assert.Equal(ArchiveState.CutOff, StateAfter(() => MonotonicMicros += 9_000_000));
+        Assert.True(contact.Judge(logger.Worker) is { IsInFirstCopy: false, AgeMicros: 10_000_000 });
     }
 
     void IMessageSink.Append(
@@ -797,7 +892,11 @@ public sealed class ArchiveTests : IMessageSink, IClock
         [.. Enumerable.Range(from, until - from).Select(number => $"{number:000}")];
 
     private static TopicPage Fetch(Archive logger, TopicFetch fetch, string topic = "orders") =>
-        TopicPage.Parser.ParseFrom(logger.Reads.Fetch(topic, fetch, out _));
+        TopicPage.Parser.ParseFrom(logger.Reads.Fetch(topic, fetch));
+
+    private Response AskAtPort(Archive logger, string topic, TopicFetch fetch, Principal caller) =>
+        new ArchiveRequests(logger.Reads, new AccessLog(NullLogger.Instance, this), new(logger.State, null))
+            .AskAsync(ArchiveFetches.FrameOf(topic, fetch), caller).Result;
 
     private List<string> Read(Archive logger, ulong offset = 0)
     {

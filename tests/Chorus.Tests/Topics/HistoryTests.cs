@@ -312,7 +312,7 @@ public sealed class HistoryTests : IDisposable
         StartLogger();
         await Topic.CreateAsync(new TopicOptions { Partitions = 2 });
         await TrimWhenArchivedAsync(0);
-        using var pages = new ArchivePages(_logger!.View);
+        var pages = new ArchivePages(_logger!.View);
         TopicInfo old = (await pages.FindAsync(Name, default))!;
         var reader = new CursorReader(
             new SharedReads(pages, TimeProvider.System, default), Name, old, new TopicCursor(old.Id, null, [0, 0]));

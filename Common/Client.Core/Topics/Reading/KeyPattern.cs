@@ -74,6 +74,16 @@ internal sealed class KeyPattern
         return true;
     }
 
+    /// <summary>Whether a key may match both. This is exact if one of them is a key or a prefix.</summary>
+    public bool MayOverlap(KeyPattern other)
+    {
+        if (IsExact)
+            return other.Matches(Prefix);
+        if (other.IsExact)
+            return Matches(other.Prefix);
+        return Prefix.AsSpan().StartsWith(other.Prefix) || other.Prefix.AsSpan().StartsWith(Prefix);
+    }
+
     // Taken literally, the wildcards of MQTT, AMQP and NATS would give a subscriber nothing, and no error either.
     private static void RefuseForeignWildcards(ReadOnlySpan<byte> text)
     {

@@ -82,6 +82,8 @@ internal sealed class LoggerTier(ITopicServers servers)
     {
         WaitCause.Silent => $"the Logger at {logger} does not respond; start it and open that port to this machine, "
             + "or remove a lost one with Client members remove",
+        _ when answer.Page.Head.Diverged => $"the Logger at {logger} has diverged from the cluster; keep its folder, "
+            + "and remove it with Client members remove",
         _ when answer.Page.Head.Damaged =>
             $"an object in the bucket of the Logger at {logger} is damaged; Client doctor names it",
         WaitCause.Download => $"the Logger at {logger} cannot read from its bucket yet; see its log",

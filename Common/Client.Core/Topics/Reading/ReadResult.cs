@@ -52,6 +52,10 @@ internal enum WaitCause
 /// <param name="Offset">The offset that was read; after a search, the one that was found.</param>
 internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Offset)
 {
+    /// <summary>The obstacle for <see cref="TopicPage.Diverged"/>.</summary>
+    public const string DivergedLogger =
+        "this Logger has diverged from its cluster, which may have other messages at the same offsets";
+
     private static readonly FetchedPage NoPage = new(default);
 
     /// <summary>The response of the source; empty if there was none.</summary>
@@ -131,6 +135,8 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
         };
         if (outcome != ReadOutcome.Wait)
             return result;
+        if (head.Diverged)
+            return result.WaitFor(WaitCause.Behind, DivergedLogger);
         if (isWithheld && !head.Damaged)
             return result.WaitFor(WaitCause.Behind, "the server is cut off from the cluster, or catching up");
         return result.WaitFor(

@@ -24,7 +24,11 @@ internal sealed class ArchiveMirror(
     // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
     private const long ElectionMicrosMax = 3_000_000;
 
+    private const long Never = long.MinValue;
+
     private readonly Dictionary<string, long> _silentSinceMicros = [];
+    private long _heardAtMicros = Never;
+    private long _caughtUpAtMicros = Never;
     private ulong _catalogIndex;
     private long? _cutOffSinceMicros;
 
@@ -36,7 +40,10 @@ internal sealed class ArchiveMirror(
     public long Lag { get; private set; }
 
     /// <summary>When a catalog last came, except from a cut-off source, on the monotonic clock. Any thread.</summary>
-    public long HeardAtMicros { get; private set; } = long.MinValue / 2;
+    public long? HeardAtMicros => _heardAtMicros == Never ? null : _heardAtMicros;
+
+    /// <summary>The same for the last catalog of which it has copied all that it can get.</summary>
+    public long? CaughtUpAtMicros => _caughtUpAtMicros == Never ? null : _caughtUpAtMicros;
 
     /// <summary>Messages that were given up since the start.</summary>
     public long LostTotal { get; private set; }
@@ -62,12 +69,31 @@ internal sealed class ArchiveMirror(
             foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0))
                 hasMore |= Advance(partition, partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all);
             NoteProgress();
+            if (!hasMore)
+                NoteCaughtUp();
             return hasMore;
         }
         finally
         {
             Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
         }
+    }
+
+    /// <summary>A source has said that it has never had a topic, and therefore sends no catalog.</summary>
+    public void NoteNoTopics()
+    {
+        // Otherwise that source is behind another one.
+        if (archive.SourceLastId > 0)
+            return;
+        _heardAtMicros = clock.MonotonicMicros;
+        NoteCaughtUp();
+    }
+
+    private void NoteCaughtUp()
+    {
+        _caughtUpAtMicros = _heardAtMicros;
+        if (HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
+            archive.CompleteAtUnixMicros = clock.UnixMicros - (clock.MonotonicMicros - heardAt);
     }
 
     private void NoteProgress()
@@ -99,7 +125,7 @@ internal sealed class ArchiveMirror(
         }
         _known = (source, catalog.Version);
         if (!catalog.IsCutOff)
-            HeardAtMicros = clock.MonotonicMicros;
+            _heardAtMicros = clock.MonotonicMicros;
         _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
         return source;
     }
@@ -230,6 +256,8 @@ internal sealed class ArchiveMirror(
             return false;
         if (partition.Tail?.Key.First != extent.First)
             archive.FlushLast(partition);
+        lock (archive.Lock)
+            partition.NoteCopying(clock.MonotonicMicros);
         return archive.Copy(partition, extent, copier, sources)?.Bytes >= extent.Bytes;
     }
 

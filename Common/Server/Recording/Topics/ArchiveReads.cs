@@ -1,6 +1,4 @@
-using System.Buffers;
 using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
@@ -9,18 +7,31 @@ using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Serves a Logger's archive to readers, replicas, backups and other Loggers. Thread-safe; blocks.</summary>
+/// <remarks>
+/// Copying and uploading need the archive's lock, so no file is read under it. A fetch has three steps:
+/// <see cref="Plan"/> under the lock, <see cref="ArchiveReader.Run"/> without it, and <see cref="TryAccept"/>.
+/// </remarks>
 /// <param name="archive">The files.</param>
 /// <param name="old">Has messages for readers that the archive lacks; null: nothing has.</param>
 internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = null)
 {
-    private readonly ExtentReader _reader = new(archive.Storage);
-    private readonly PageBuilder _page = new();
+    // A search for a time that lies beyond these files gets an empty page that advances, and asks again.
+    private const int PlannedExtentsMax = 1_024;
+
+    private readonly ExtentReader _files = new(archive.Storage);
+    private ArchiveLanes? _lanes;
+
+    /// <summary>Runs the plans of all ports.</summary>
+    public ArchiveLanes Lanes => _lanes ?? LazyInitializer.EnsureInitialized(ref _lanes, () => new(NewReader));
+
+    /// <summary>The shards of its store, as far as the Logger has heard of them.</summary>
+    public KnownShards Shards { get; set; } = KnownShards.None;
 
     /// <summary>Wakes those who wait for its messages; null while no port serves them.</summary>
     public ArchiveSignal? Signal { get; set; }
 
-    /// <summary>Whether new messages may fail to arrive, which the readers at the end are then told.</summary>
-    public Func<bool> IsCutOff { get; init; } = () => false;
+    /// <summary>Says how it compares with its cluster now.</summary>
+    public Func<ArchiveFreshness> Freshness { get; init; } = () => default;
 
     /// <summary>Whether it knows all its topics, and where they begin.</summary>
     public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
@@ -62,26 +73,81 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             return FindTopic(name, 0) is { } topic ? DescribeForReaders(topic) : null;
     }
 
-    /// <summary>A serialized <see cref="TopicPage"/>. It does not wait for messages.</summary>
-    /// <param name="name">The topic.</param>
-    /// <param name="fetch">What is wanted.</param>
-    /// <param name="download">See <see cref="OldPage.Download"/>.</param>
-    public byte[] Fetch(string name, TopicFetch fetch, out Task? download)
+    /// <summary>The id of a topic that is here, or with 0 that of the newest with a name; 0 if there is none.</summary>
+    public ulong IdOf(string name, ulong id)
     {
         lock (archive.Lock)
-            return BuildPage(name, fetch, out download).ToArray();
+            return FindTopic(name, id)?.Id ?? 0;
     }
 
-    /// <summary>Appends the response to a fetch to a frame, which saves a copy of its page.</summary>
-    public void AppendResponse(IBufferWriter<byte> frame, ulong id, string name, TopicFetch fetch)
+    /// <summary>Whether a topic that is not here may exist all the same. The id 0 stands for any.</summary>
+    public bool MayGet(ulong id) => !IsLoaded || id > archive.LastId
+        || (id == 0 && (Freshness().State != ArchiveState.Current || Shards.Others.Count > 0));
+
+    /// <summary>Makes a reader for one thread.</summary>
+    public ArchiveReader NewReader() => new(archive.Storage, _files, old);
+
+    /// <summary>Finds the files for a fetch. It waits neither for a disk nor for messages.</summary>
+    public ArchivePlan Plan(string name, TopicFetch fetch)
     {
         lock (archive.Lock)
-            WireWriter.AppendResponse(frame, id, Code.Ok, BuildPage(name, fetch, out _), "", "", "", 0);
+        {
+            ArchiveFreshness freshness = Freshness();
+            if (freshness.State == ArchiveState.Diverged)
+                return new(fetch, new TopicPage { State = PageState.Unavailable, Diverged = true });
+            TopicInfo? topic = FindTopic(name, fetch.TopicId);
+            if (topic is null && MayGet(fetch.TopicId))
+                return new(fetch, new TopicPage { Lagging = true });
+            if (topic is not null && !archive.Erased.Contains(topic.Files)
+                && FindPartition(topic, fetch.Partition) is { } partition)
+                return PlanPartition(topic, partition, fetch, freshness);
+            bool isRenumbered = IsEarlierId(name, fetch.TopicId);
+            return new(fetch, new TopicPage { State = PageState.NoTopic, Renumbered = isRenumbered });
+        }
+    }
+
+    /// <summary>Notes what a reader has found out about the files.</summary>
+    /// <returns>False if the archive has changed so that the page is void, and the fetch needs a new plan.</returns>
+    public bool TryAccept(ArchivePlan plan, ArchivePage page)
+    {
+        lock (archive.Lock)
+        {
+            // The operator may have been told by now that the messages are gone.
+            if (plan.Start is { } start && archive.Erased.Contains(start.Files))
+                return false;
+            if (page.Dated is { } dated && dated.File.Content == dated.Content)
+                dated.File.HighestTimeMs ??= dated.HighestTimeMs;
+            if (page.Unreadable is not { } extent)
+                return true;
+            // A file that the limit has removed is not damaged. Nothing could repair it, so the report would stay.
+            if (!archive.Has(extent.File))
+                return false;
+            if (extent.File.Repairs != extent.Repairs)
+                return false;
+            archive.NoteDamaged(extent.File);
+            return true;
+        }
+    }
+
+    /// <summary>Runs a plan on the calling thread, and new ones until a page is accepted.</summary>
+    public ArchivePage Read(string name, ArchivePlan plan, ArchiveReader reader)
+    {
+        // Each further attempt needs another removal or repair of a file, during the very read of that file.
+        while (true)
+        {
+            ArchivePage page = reader.Run(plan);
+            if (TryAccept(plan, page))
+                return page;
+            plan = Plan(name, plan.Fetch);
+        }
     }
 
     /// <inheritdoc cref="ITopicSource.Answer"/>
     public IMessage? Answer(TopicTransferRequest request)
     {
+        // Another Logger would take the abandoned messages for history.
+        if (Freshness().State == ArchiveState.Diverged)
+            return null;
         if (request.Read is { Extent: { } extent } read)
         {
             ExtentPiece piece = ExtentReader.ReadPiece(archive.Storage, read);
@@ -105,43 +171,56 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         }
     }
 
-    // Valid while the lock is held.
-    private ReadOnlySpan<byte> BuildPage(string name, TopicFetch fetch, out Task? download)
+    private static bool IsSearch(TopicFetch fetch) => fetch.SearchTimeMs != 0 || fetch.NotBeforeMicros > 0;
+
+    private static List<PlannedExtent> PlanExtents(ArchivedPartition partition, TopicFetch fetch)
     {
-        download = null;
-        _page.Begin(fetch);
-        TopicInfo? topic = FindTopic(name, fetch.TopicId);
-        if (topic is null || FindPartition(topic, fetch.Partition) is not { } partition)
+        List<PlannedExtent> planned = [];
+        long roomBytes = fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : (long)fetch.BytesMax;
+        foreach (ArchivedExtent one in partition.Extents.Skip(partition.IndexOf(fetch.Offset)).Take(PlannedExtentsMax))
         {
-            bool mayCome = topic is null && (!IsLoaded || fetch.TopicId > archive.LastId);
-            return _page.Finish(mayCome
-                ? new TopicPage { Lagging = true }
-                : new TopicPage { State = PageState.NoTopic, Renumbered = IsEarlierId(name, fetch.TopicId) });
+            planned.Add(new PlannedExtent(one, one.Content, one.HighestTimeMs, one.Repairs));
+            // The page may begin at the very end of the first file.
+            if (planned.Count > 1 && !IsSearch(fetch))
+                roomBytes -= one.Bytes;
+            if (roomBytes <= 0)
+                break;
         }
-        var rest = new TopicPage
+        return planned;
+    }
+
+    private ArchivePlan PlanPartition(
+        TopicInfo topic, ArchivedPartition partition, TopicFetch fetch, ArchiveFreshness freshness)
+    {
+        bool isCurrent = freshness.State == ArchiveState.Current;
+        var header = new TopicPage
         {
             TopicId = topic.Id,
             First = FirstOf(partition),
             End = partition.Next,
+            ClusterEnd = isCurrent && partition.Lag > 0 ? partition.SourceEnd : 0,
             Lagging = partition.Lag > 0 || archive.SourceLastId == 0,
         };
+        var plan = new ArchivePlan(fetch, header)
+        {
+            Start = new ExtentKey(partition.Files, partition.Number, partition.First),
+            IsCutOff = !isCurrent,
+        };
         if (fetch.Offset == TopicLimits.RangeOffset)
-        {
-            if (old is not null && partition.First > 0)
-                download = FindOldFirst(old, partition, rest);
-            return _page.Finish(rest);
-        }
+            return plan;
         if (HasNoTableYet(topic, partition))
+            return new(fetch, new TopicPage(header) { State = PageState.Unavailable });
+        // Where a damaged last file ends is not known.
+        bool isEndKnown = partition.Extents is not [.., { IsUnread: true } last] || !archive.Damaged.Contains(last);
+        if (fetch.Offset >= partition.Next && isEndKnown)
+            return plan;
+        bool isRecent = !IsSearch(fetch) && partition.IsRecent(fetch.Offset, freshness.NowMicros);
+        return plan with
         {
-            rest.State = PageState.Unavailable;
-            return _page.Finish(rest);
-        }
-        if (fetch.SearchTimeMs == 0 || !TrySkipEarlierFiles(partition, fetch.SearchTimeMs))
-            Fill(partition, fetch, rest);
-        if (old is not null && rest.State != PageState.Ok)
-            download = FillOld(old, partition, fetch, rest);
-        rest.Lagging |= rest.State == PageState.Ok && fetch.Offset >= partition.Next && IsCutOff();
-        return _page.Finish(rest);
+            Extents = PlanExtents(partition, fetch),
+            GapEnd = partition.FirstAfter(fetch.Offset),
+            Lane = isRecent ? ArchiveLane.Recent : ArchiveLane.Backlog,
+        };
     }
 
     // Deleted topics of which only old messages are left.
@@ -178,8 +257,11 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         info.Compacted = IsCompacted(topic);
         foreach ((int number, PartitionInfo range) in info.Partitions.Index())
         {
-            if (FindPartition(topic, (uint)number) is { } partition && HasNoTableYet(topic, partition))
+            ArchivedPartition partition = FindPartition(topic, (uint)number)!;
+            if (HasNoTableYet(topic, partition))
                 range.End = partition.SourceEnd;
+            else
+                range.Uncopied = partition.Lag;
         }
         return info;
     }
@@ -191,87 +273,6 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     private bool HasNoTableYet(TopicInfo topic, ArchivedPartition partition) =>
         partition is { Next: 0, TrimmedUntil: > 0 } && IsCompacted(topic);
 
-    private static Task? FindOldFirst(IOldMessages source, ArchivedPartition partition, TopicPage rest)
-    {
-        OldPage found = source.FindFirst(partition.Files, partition.Number, partition.First);
-        if (found.State == PageState.Unavailable)
-        {
-            rest.State = PageState.Unavailable;
-            rest.Lagging = true;
-        }
-        else
-        {
-            rest.First = found.First;
-        }
-        return found.Download;
-    }
-
-    // It reads at most one file whose times are not known yet, because it holds the lock. The reader asks again.
-    private bool TrySkipEarlierFiles(ArchivedPartition partition, long timeMs)
-    {
-        ulong offset = _page.Next;
-        foreach (ArchivedExtent extent in partition.Extents.Skip(partition.IndexOf(offset)))
-        {
-            if (_page.Next < extent.Key.First || _page.Next >= extent.Content.End)
-                break;
-            bool wasKnown = extent.HighestTimeMs is not null;
-            extent.HighestTimeMs ??= extent.ReadHighestTimeMs(archive.Storage);
-            if (extent.HighestTimeMs is null || extent.HighestTimeMs >= timeMs)
-                break;
-            _page.Next = extent.Content.End;
-            if (!wasKnown)
-                break;
-        }
-        return _page.Next > offset;
-    }
-
-    // For messages that the archive has removed, never had, or has damaged.
-    private Task? FillOld(IOldMessages source, ArchivedPartition partition, TopicFetch fetch, TopicPage rest)
-    {
-        bool isTrimmed = rest.State == PageState.Trimmed;
-        _page.Begin(fetch);
-        OldPage found = source.Fill(partition.Files, fetch, isTrimmed ? rest.First : fetch.Offset, _page);
-        if (found.State != PageState.Trimmed)
-        {
-            rest.State = found.State;
-            rest.First = FirstOf(partition);
-            // Tells readers that the messages will come, so that they wait and report no gap.
-            rest.Lagging |= found.State == PageState.Unavailable;
-            rest.Damaged = found.IsDamaged;
-        }
-        else if (isTrimmed)
-        {
-            rest.First = Math.Min(rest.First, found.First);
-        }
-        return found.Download;
-    }
-
-    private void Fill(ArchivedPartition partition, TopicFetch fetch, TopicPage rest)
-    {
-        List<ArchivedExtent> extents = partition.Extents;
-        int at = partition.IndexOf(fetch.Offset);
-        if (fetch.NotBeforeMicros > 0
-            && extents.CountWhile(fetch.NotBeforeMicros, (one, time) => one.FirstMicros(archive.Storage) < time) - 1
-                is var last && last >= at)
-            (at, _page.Next) = (last, Math.Max(fetch.Offset, extents[last].Key.First));
-        // Where a damaged last file ends is not known.
-        bool isEndKnown = extents is not [.., { IsUnread: true } newest] || !archive.Damaged.Contains(newest);
-        for (; at < extents.Count && extents[at].Key.First <= _page.Next
-            && (_page.Next < partition.Next || !isEndKnown); at++)
-        {
-            if (!_reader.TryFill(extents[at].Key, extents[at].Bytes, _page))
-            {
-                archive.NoteDamaged(extents[at]);
-                rest.State = _page.Next > fetch.Offset ? PageState.Ok : PageState.Unavailable;
-                return;
-            }
-            if (_page.IsFull)
-                return;
-        }
-        if (_page.Next == fetch.Offset && fetch.Offset < partition.Next)
-            (rest.State, rest.First) = (PageState.Trimmed, at < extents.Count ? extents[at].Key.First : partition.Next);
-    }
-
     // Deleted topics are listed like the others, so that a Logger that follows this one learns their names.
     private TopicCatalog Catalog(TopicCatalogRequest asked)
     {
@@ -280,7 +281,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             Version = archive.Version,
             Unchanged = asked.KnownVersion == archive.Version,
             Index = archive.CopiedIndex,
-            IsCutOff = IsCutOff(),
+            IsCutOff = Freshness() is { State: not ArchiveState.Current } or { IsFarBehind: true },
         };
         if (catalog.Unchanged)
             return catalog;

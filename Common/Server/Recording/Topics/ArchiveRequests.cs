@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Text;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Google.Protobuf;
@@ -7,30 +8,46 @@ using Google.Protobuf;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// Answers the frames of clients at a Logger's transfer port, where only fetches are served. Used by one thread.
+/// Answers the frames of clients at a Logger's transfer port, where only fetches are served. Used by one thread,
+/// which leaves the reading of files to the archive's lanes.
 /// </summary>
 internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, ArchiveActions? actions = null)
 {
+    /// <summary>Why a read is refused or given up.</summary>
+    public const string SlowDisk = "the disk of this Logger hangs, or does not keep up with its readers";
+
     // Further fetches of the same frame are refused, and clients send them again.
     private const int FrameBytesMax = 4 << 20;
     private const int RequestsTag = (Requests.Requests_FieldNumber << 3) | 2;
 
-    private readonly ArrayBufferWriter<byte> _responses = new();
+    // The fetches that may wait for the lanes; one frame may exceed this. Further ones are refused in the same way.
+    private const int WaitingFetchesMax = 4_096;
 
-    /// <summary>A serialized <see cref="Responses"/>, valid until the next call; empty if there is no fetch.</summary>
-    /// <param name="frame">Unchecked.</param>
-    /// <param name="caller">The owner of its CURVE key; null: everything is allowed.</param>
-    /// <param name="address">The address of its sender; null: unknown.</param>
-    public ReadOnlySpan<byte> Answer(ReadOnlySpan<byte> frame, Principal? caller, string? address)
+    // The responses to the present frame that need no page.
+    private readonly ArrayBufferWriter<byte> _responses = new();
+    private int _waitingFetches;
+
+    /// <summary>See <see cref="ClientFrameHandler"/>. A frame with fetches gets one frame of responses.</summary>
+    public bool TryAnswer(
+        ReadOnlySpan<byte> frame, Principal? caller, string? address, Action<ReadOnlySpan<byte>> reply)
     {
         if (frame is not [RequestsTag, ..] || Requests.Parser.ParseOrNull(frame) is not { } requests
             || !requests.Requests_.Any(IsFetch))
-            return [];
+            return false;
         _responses.ResetWrittenCount();
+        List<AdmittedFetch> fetches = [];
         foreach (Request request in requests.Requests_)
-            Answer(request, caller, address);
-        return _responses.WrittenSpan;
+            Admit(request, caller, address, fetches);
+        if (fetches.Count > 0 && TryPost(fetches, _responses.WrittenSpan.ToArray(), reply))
+            return true;
+        foreach (AdmittedFetch fetch in fetches)
+            Postpone(_responses, fetch, SlowDisk);
+        reply(_responses.WrittenSpan);
+        return true;
     }
+
+    private static void Postpone(IBufferWriter<byte> frame, AdmittedFetch fetch, string cause) =>
+        WireWriter.AppendResponse(frame, fetch.Id, Code.Overloaded, default, cause, "Send the fetch again", "", 0);
 
     private static bool IsFetch(Request request) =>
         KvCommandView.OperationOf(request.Read.Span) == KvCommand.Types.Operation.TopicFetch;
@@ -38,13 +55,56 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
     private void Fail(Request request, Code code, string message, string cure, ReadOnlySpan<byte> payload = default) =>
         WireWriter.AppendResponse(_responses, request.Id, code, payload, message, cure, "", 0);
 
-    private void Answer(Request request, Principal? caller, string? address)
+    private bool TryPost(List<AdmittedFetch> fetches, byte[] otherResponses, Action<ReadOnlySpan<byte>> reply)
     {
-        if (_responses.WrittenCount >= FrameBytesMax)
+        // Only a plan that needs no file is kept. The others can be large, and would be out of date in the lane.
+        ArchiveLane lane = ArchiveLane.None;
+        foreach (AdmittedFetch fetch in fetches.TakeWhile(_ => lane != ArchiveLane.Backlog))
         {
-            Fail(request, Code.Overloaded, "the responses to this frame exceed 4 MiB", "Send the fetch again");
+            ArchivePlan plan = reads.Plan(fetch.Topic, fetch.Fetch);
+            if (plan.Lane == ArchiveLane.None)
+                fetch.Plan = plan;
+            else
+                lane = plan.Lane;
+        }
+        if (lane != ArchiveLane.None && Volatile.Read(ref _waitingFetches) >= WaitingFetchesMax)
+            return false;
+        bool isPosted = reads.Lanes.TryPost(lane, reader =>
+        {
+            reader.Frame.ResetWrittenCount();
+            reader.Frame.Write(otherResponses);
+            foreach (AdmittedFetch fetch in fetches)
+                AppendPage(fetch, reader);
+            Interlocked.Add(ref _waitingFetches, -fetches.Count);
+            reply(reader.Frame.WrittenSpan);
+        });
+        if (isPosted)
+            Interlocked.Add(ref _waitingFetches, fetches.Count);
+        return isPosted;
+    }
+
+    private void AppendPage(AdmittedFetch fetch, ArchiveReader reader)
+    {
+        if (reader.Frame.WrittenCount >= FrameBytesMax)
+        {
+            Postpone(reader.Frame, fetch, "the responses to this frame exceed 4 MiB");
             return;
         }
+        try
+        {
+            ArchivePage page = reads.Read(fetch.Topic, fetch.Plan ?? reads.Plan(fetch.Topic, fetch.Fetch), reader);
+            WireWriter.AppendResponse(reader.Frame, fetch.Id, Code.Ok, page.Payload.Span, "", "", "", 0);
+        }
+        catch (Exception error)
+        {
+            // On the thread of a lane it would end the process, and with it the recording.
+            Postpone(reader.Frame, fetch, $"the page could not be read: {error.Message}");
+        }
+    }
+
+    // Responds to a request, unless it is a fetch of messages that the caller may read.
+    private void Admit(Request request, Principal? caller, string? address, List<AdmittedFetch> fetches)
+    {
         if (!IsFetch(request))
         {
             Fail(request, Code.BadRequest, "a Logger answers only TOPIC_FETCH", "Send this request to a replica");
@@ -67,7 +127,7 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
         string topic = Encoding.UTF8.GetString(command.Key);
         if (fetch.Action == ArchiveAction.NoAction || actions is null)
         {
-            reads.AppendResponse(_responses, request.Id, topic, fetch);
+            fetches.Add(new AdmittedFetch(request.Id, topic, fetch));
         }
         else if (caller?.Check(Rights.Administer) is { } refusal)
         {
@@ -79,5 +139,10 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
             byte[] result = actions.Run(topic, fetch).ToByteArray();
             WireWriter.AppendResponse(_responses, request.Id, Code.Ok, result, "", "", "", 0);
         }
+    }
+
+    private sealed record AdmittedFetch(ulong Id, string Topic, TopicFetch Fetch)
+    {
+        public ArchivePlan? Plan { get; set; }
     }
 }

@@ -122,6 +122,9 @@ internal sealed class ArchiveWorker
         string[] all = [.. near, .. loggers];
         bool hasMore = false;
         long lost = Mirror.LostTotal;
+        // Its readers count it as cut off until it has asked again.
+        if (near.Count == 0)
+            _askedAtMicros = long.MinValue / 2;
         // The limit comes first, since it may cover files that are missing.
         _archive.Trim();
         Exception?[] errors =
@@ -151,7 +154,13 @@ internal sealed class ArchiveWorker
     }
 
     /// <summary>Makes everything durable, before the process ends.</summary>
-    public void Finish() => Try(_archive.Save);
+    public void Finish()
+    {
+        // The age of the copy alone never makes a round store the index.
+        lock (_archive.Lock)
+            _archive.NoteChange();
+        Try(_archive.Save);
+    }
 
     private Exception? Try(Action work)
     {

@@ -8,6 +8,13 @@ namespace Chorus.Common.Hosting;
 /// <summary>The files that a Logger has of one partition, and how far the cluster is.</summary>
 internal sealed class ArchivedPartition(ulong files, int number)
 {
+    // Messages count as recent for one to two such periods after they were copied.
+    private const long PeriodMicros = 2_000_000;
+
+    private long _periodAtMicros = long.MinValue / 2;
+    private ulong _periodFirst;
+    private ulong _recentFirst;
+
     /// <summary>See <see cref="TopicInfo.Files"/>.</summary>
     public ulong Files => files;
 
@@ -75,13 +82,30 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>Adds an extent at its place.</summary>
     public void Insert(ArchivedExtent extent) => Extents.Insert(CountUpTo(extent.Key.First), extent);
 
+    /// <summary>The messages from <see cref="Next"/> on are about to be copied.</summary>
+    public void NoteCopying(long nowMicros)
+    {
+        if (nowMicros - _periodAtMicros < PeriodMicros)
+            return;
+        _recentFirst = IsRecent(_periodFirst, nowMicros) ? _periodFirst : Next;
+        _periodFirst = Next;
+        _periodAtMicros = nowMicros;
+    }
+
+    /// <summary>Whether a message was copied in the last few seconds.</summary>
+    public bool IsRecent(ulong offset, long nowMicros) =>
+        offset >= _recentFirst && nowMicros - _periodAtMicros < 2 * PeriodMicros;
+
     private int CountUpTo(ulong offset) => Extents.CountWhile(offset, (extent, last) => extent.Key.First <= last);
 }
 
 /// <summary>One file of a Logger's archive.</summary>
 internal sealed class ArchivedExtent(ExtentPrefix content)
 {
-    private long? _firstMicros;
+    private const long Unknown = long.MinValue;
+
+    // Not nullable, because several threads set it without a lock.
+    private long _firstMicros = Unknown;
 
     /// <summary>What the file must hold.</summary>
     public ExtentPrefix Content
@@ -96,6 +120,9 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
 
     /// <summary>The highest time of its messages; null if that is not known.</summary>
     public long? HighestTimeMs { get; set; }
+
+    /// <summary>How often this process has repaired the file.</summary>
+    public int Repairs { get; set; }
 
     /// <summary>Names the file.</summary>
     public ExtentKey Key => Content.Key;
@@ -112,22 +139,25 @@ internal sealed class ArchivedExtent(ExtentPrefix content)
     /// <summary>The time of its first batch, which is read once; null if that is missing or damaged.</summary>
     public long? FirstMicros(IStorage storage)
     {
-        if (_firstMicros is not null)
+        if (_firstMicros != Unknown)
             return _firstMicros;
         if (ExtentReader.ReadPiece(storage, Key, 0, BatchFrame.HeaderBytes) is not
             { Length: BatchFrame.HeaderBytes } header)
             return null;
         var batch = new BatchFrame(ExtentReader.ReadPiece(storage, Key, 0, new BatchFrame(header.Span).Length).Span);
-        return _firstMicros = batch.IsValid(Key, Key.First) ? batch.TimeMicros : null;
+        if (!batch.IsValid(Key, Key.First))
+            return null;
+        return _firstMicros = batch.TimeMicros;
     }
 
-    /// <summary>Reads the file for the highest time of its messages; null if it is missing or damaged.</summary>
-    public long? ReadHighestTimeMs(IStorage storage)
+    /// <summary>Reads a file for the highest time of its messages; null if it is missing or damaged.</summary>
+    public static long? ReadHighestTimeMs(IStorage storage, ExtentPrefix content)
     {
-        int bytes = Bytes;
+        ExtentKey key = content.Key;
+        int bytes = content.Bytes;
         byte[] buffer = ArrayPool<byte>.Shared.Rent(bytes);
-        ReadOnlySpan<byte> batches = buffer.AsSpan(0, ExtentReader.Read(storage, Key, 0, buffer.AsSpan(0, bytes)));
-        long? timeMs = ExtentPrefix.Empty(Key).Extend(batches).Bytes == bytes ? Extent.HighestTimeMsOf(batches) : null;
+        ReadOnlySpan<byte> batches = buffer.AsSpan(0, ExtentReader.Read(storage, key, 0, buffer.AsSpan(0, bytes)));
+        long? timeMs = ExtentPrefix.Empty(key).Extend(batches).Bytes == bytes ? Extent.HighestTimeMsOf(batches) : null;
         ArrayPool<byte>.Shared.Return(buffer);
         return timeMs;
     }

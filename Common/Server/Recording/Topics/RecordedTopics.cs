@@ -24,9 +24,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private const int HurriedPauseMs = 10;
     private const int HurriedPauseFactor = 4;
 
-    // An idle archive asks its source every five seconds.
-    private const long SilenceMicrosMax = 8_000_000;
-
     private readonly string _name;
     private readonly TopicArchive _archive;
     private readonly LogView _view;
@@ -40,7 +37,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private volatile ArchiveWorker? _worker;
     private volatile ChorusException? _failure;
     private volatile string _trouble = "";
-    private volatile bool _isSearching;
+    private bool _wasDiverged;
 
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
@@ -59,7 +56,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         {
             WaitsForUpload = remote is not null,
         };
-        Reads = new ArchiveReads(_archive, remote?.OldMessages) { IsCutOff = IsCutOff };
+        Divergence = new ArchiveDivergence(directory);
+        Contact = new ArchiveContact(_archive, Divergence, clock);
+        Reads = new ArchiveReads(_archive, remote?.OldMessages) { Freshness = () => Contact.Judge(_worker) };
         Actions = new ArchiveActions(_archive, remote);
         remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
@@ -84,8 +83,11 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;
 
-    /// <summary>Says whether the Logger has lost the cluster. A source that is cut off too still responds.</summary>
-    public void NoteSearching(bool isSearching) => _isSearching = isSearching;
+    /// <summary>Is told how the log compares with those of the replicas.</summary>
+    public ArchiveDivergence Divergence { get; }
+
+    /// <summary>Is told whether the Logger hears its cluster.</summary>
+    public ArchiveContact Contact { get; }
 
     /// <summary>Says whom to copy from.</summary>
     /// <param name="members">The other members; none while the Logger does not belong to the cluster.</param>
@@ -110,6 +112,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             return;
         ArchiveWorker? worker = _worker;
         string trouble = _trouble.Length > 0 ? _trouble : worker?.Trouble ?? "";
+        if (Divergence.IsDiverged)
+            trouble = ArchiveDivergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
         following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
@@ -149,7 +153,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             {
                 ShortageBytes = MakeRoom,
             };
-            Loop(_worker);
+            Loop(_worker, peers);
         }
         catch (OperationCanceledException)
         {
@@ -180,6 +184,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     {
         try
         {
+            Divergence.Load();
             foreach (string path in _archive.Load(_clock.UnixMicros, _stop.Token))
                 _logger.ArchiveFileDamaged(_name, path);
             if (_trouble.Length > 0)
@@ -196,18 +201,21 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         }
     }
 
-    private void Loop(ArchiveWorker worker)
+    private void Loop(ArchiveWorker worker, TopicPeers peers)
     {
         try
         {
             while (true)
             {
-                Sources sources = _sources;
+                Sources sources = CheckDivergence() ? new([], []) : _sources;
                 _stop.Token.ThrowIfCancellationRequested();
                 LogIndex recorded = _view.Extent!.Limit.Index;
                 ulong version = _archive.Version;
                 long startMicros = _clock.MonotonicMicros;
+                long noTopics = peers.NoTopicsTotal;
                 bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
+                if (peers.NoTopicsTotal > noTopics)
+                    worker.Mirror.NoteNoTopics();
                 if (_archive.Version != version)
                     Reads.Signal?.NoteChange();
                 if (!hasMore)
@@ -218,6 +226,18 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         {
             worker.Finish();
         }
+    }
+
+    // Stores and logs a new verdict, and returns whether the archive has diverged.
+    private bool CheckDivergence()
+    {
+        Divergence.Store();
+        bool isDiverged = Divergence.IsDiverged;
+        if (isDiverged && !_wasDiverged)
+            _logger.ArchiveStops(_name, ArchiveDivergence.Trouble);
+        else if (!isDiverged && _wasDiverged)
+            _logger.ArchiveResumes(_name);
+        return _wasDiverged = isDiverged;
     }
 
     private void AwaitNextRound(ArchiveWorker worker, LogIndex recorded, long lastRoundMs)
@@ -232,11 +252,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 return;
         }
     }
-
-    // The silence also covers a transfer port that is blocked, and a thread that has ended or hangs on its disk.
-    private bool IsCutOff() => _isSearching || _worker is not { } worker
-        || _clock.MonotonicMicros - worker.Mirror.HeardAtMicros > SilenceMicrosMax
-        || (worker.Trouble.Length > 0 && worker.Mirror.Lag > 0);
 
     private void Pause(int ms = TickMs)
     {

@@ -70,6 +70,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>All that the cluster has trimmed up to this index is copied or given up. Needs no lock.</summary>
     public ulong CopiedIndex { get; set; }
 
+    /// <summary>See <see cref="ArchiveIndex.CompleteAtMicros"/>. Needs no lock.</summary>
+    public long CompleteAtUnixMicros { get; set; }
+
     /// <summary>Whether <see cref="Load"/> has ended.</summary>
     public bool IsLoaded { get; private set; }
 
@@ -140,6 +143,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             SinceId = index is { Version: > 0 } ? index.SinceId
                 : Math.Min((ulong)Math.Max(unixMicros, 0), hasCatalog || LastId > 0 ? LastId : ulong.MaxValue);
             DeletedAfter = index?.DeletedAfter ?? 0;
+            CompleteAtUnixMicros = index?.CompleteAtMicros ?? 0;
             Erased.UnionWith(index?.Erased ?? []);
             _hasUnsavedTopics = catalog?.Topics.Count != Topics.Count;
             IsLoaded = _hasUnsavedIndex = true;
@@ -280,7 +284,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             return;
         Writer.SyncFile(last.Key);
         // The file is in the page cache now, so searches by time need not read it from the disk later.
-        long? highestTimeMs = last.HighestTimeMs ?? last.ReadHighestTimeMs(storage);
+        long? highestTimeMs = last.HighestTimeMs ?? ArchivedExtent.ReadHighestTimeMs(storage, last.Content);
         lock (Lock)
             last.HighestTimeMs = highestTimeMs;
     }
@@ -380,6 +384,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         lock (Lock)
         {
             Describe(extent, content);
+            extent.Repairs++;
             _damaged.Remove(extent);
         }
     }
@@ -474,6 +479,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             LastId = LastId,
             SinceId = SinceId,
             DeletedAfter = DeletedAfter,
+            CompleteAtMicros = CompleteAtUnixMicros,
         };
         ulong version;
         lock (Lock)

@@ -6,8 +6,8 @@ using Google.Protobuf;
 namespace Chorus.Common.KeyValue;
 
 /// <summary>
-/// Reads the files of extents, and verifies every batch. A file that is missing or unreadable counts as damaged. Used
-/// by one thread that may block.
+/// Reads the files of extents, and verifies every batch. A file that is missing or unreadable counts as damaged.
+/// Thread-safe; blocks.
 /// </summary>
 internal sealed class ExtentReader(IStorage storage)
 {
@@ -93,26 +93,34 @@ internal sealed class ExtentReader(IStorage storage)
         return true;
     }
 
-    private (ulong Offset, int Position) LastPositionUpTo(ExtentKey key, ulong offset) =>
-        _positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known)
-        && known.CountWhile(offset, (one, limit) => one.Offset <= limit) is > 0 and int count
-            ? known[count - 1]
-            : (key.First, 0);
+    private (ulong Offset, int Position) LastPositionUpTo(ExtentKey key, ulong offset)
+    {
+        lock (_positions)
+        {
+            if (!_positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known))
+                return (key.First, 0);
+            int count = known.CountWhile(offset, (one, limit) => one.Offset <= limit);
+            return count > 0 ? known[count - 1] : (key.First, 0);
+        }
+    }
 
     private void NotePosition(ExtentKey key, ulong offset, int position)
     {
-        if (_positionCount >= PositionsMax)
+        lock (_positions)
         {
-            _positions.Clear();
-            _positionCount = 0;
+            if (_positionCount >= PositionsMax)
+            {
+                _positions.Clear();
+                _positionCount = 0;
+            }
+            if (!_positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known))
+                _positions[key] = known = [];
+            int before = known.CountWhile(offset, (one, limit) => one.Offset < limit);
+            if (before < known.Count && known[before].Offset == offset)
+                return;
+            known.Insert(before, (offset, position));
+            _positionCount++;
         }
-        if (!_positions.TryGetValue(key, out List<(ulong Offset, int Position)>? known))
-            _positions[key] = known = [];
-        int before = known.CountWhile(offset, (one, limit) => one.Offset < limit);
-        if (before < known.Count && known[before].Offset == offset)
-            return;
-        known.Insert(before, (offset, position));
-        _positionCount++;
     }
 
     // Finds the next valid batch, unless that begins after the wanted offset: no message is ever skipped.

@@ -62,6 +62,10 @@ internal static class TopicMutants
         ArchiveIndexIgnored = false,
         // A Logger that starts does not write again what a failed sync may have dropped.
         ArchiveTrustsPageCache = false,
+        // A Logger reports a file as damaged that it has trimmed while a reader was on its way to it.
+        ArchiveReportsTrimmedFile = false,
+        // A Logger sends a page of a topic that it has erased since it planned the read.
+        ArchiveServesErasedTopic = false,
         // A repeated batch of a Kafka producer is appended again.
         KafkaRepeatsAppended = false,
         // Its batch is appended although the one before it is not.

@@ -5,7 +5,7 @@ using Google.Protobuf;
 namespace Chorus.Simulation.Topics;
 
 /// <summary>Reads from the simulated replicas and the archives of their Loggers.</summary>
-internal class ArchiveReader(TopicCaller caller, IReadOnlyList<SimulatedArchive> loggers)
+internal class ArchivedHistoryReader(TopicCaller caller, IReadOnlyList<SimulatedArchive> loggers)
     : HistoryReader(caller.Random)
 {
     public override long NowMs => caller.NowMicros / 1_000;
@@ -33,7 +33,7 @@ internal class ArchiveReader(TopicCaller caller, IReadOnlyList<SimulatedArchive>
     {
         string topic = Target.Topic;
         if (loggers.FirstOrDefault(one => one.Name == address) is { } logger)
-            caller.After(1_000, () => done(Random.Chance(0.05) ? null : logger.Reads?.Fetch(topic, fetch, out _)));
+            caller.After(1_000, () => done(Random.Chance(0.05) ? null : logger.Reads?.Fetch(topic, fetch)));
         else
             caller.Fetch(address, topic, fetch, page => done(page?.ToByteArray()));
     }

@@ -1,0 +1,111 @@
+using System.Buffers.Text;
+using System.Text;
+using Chorus.Common.Feed;
+using Chorus.Common.Log;
+using Chorus.Raft;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// Knows whether the cluster has abandoned records that this Logger has, as when its disks were set back to a snapshot.
+/// The cluster then gives the same offsets to other messages. The archive cannot tell which of its own those are, so it
+/// neither serves nor copies any. Thread-safe.
+/// </summary>
+/// <remarks>
+/// The state of the <see cref="LogFollower"/> is not enough for this. It is forgotten when the replicas fall silent or
+/// the Logger restarts, and a waiting reader would get the abandoned messages in that moment. And two Loggers with the
+/// same abandoned records confirm each other. So only replicas count here, and the verdict is kept in a file until one
+/// of them agrees with the log again.
+/// </remarks>
+/// <param name="directory">The Logger's folder.</param>
+internal sealed class ArchiveDivergence(IStorage directory)
+{
+    /// <summary>The file, which has the last index of the contradicted log as text.</summary>
+    public const string FileName = "diverged";
+
+    /// <summary>For operators, after the Logger's name.</summary>
+    public const string Trouble =
+        "neither serves nor archives messages, because the replicas lack or contradict the end of its log. Keep its "
+            + "folder, remove it with Client members remove, and start it with another -logfolder";
+
+    // A leader that has just lost its majority may lack committed records, but steps down within this time.
+    private const long BehindMicrosMax = 5_000_000;
+
+    private readonly Lock _lock = new();
+    private LogIndex? _contradicted;
+    private LogIndex? _stored;
+
+    // An index that no replica has been seen to reach since a time. Under load, their heartbeats are always behind the
+    // newest record, so they are compared with an earlier one.
+    private (LogIndex Index, long SinceMicros)? _unreached;
+
+    public bool IsDiverged => Contradicted is not null;
+
+    private LogIndex? Contradicted
+    {
+        get
+        {
+            lock (_lock)
+                return _contradicted;
+        }
+    }
+
+    /// <summary>Compares the log with what the replicas publish. Called by the loop.</summary>
+    /// <param name="heard">The sources that are alive.</param>
+    /// <param name="log">The durable log.</param>
+    /// <param name="isConfirmed">See <see cref="LogFollower.IsLogConfirmed"/>.</param>
+    /// <param name="nowMicros">Monotonic time.</param>
+    public void Observe(IEnumerable<FeedSource> heard, LogExtent log, bool isConfirmed, long nowMicros)
+    {
+        FeedSource[] replicas = [.. heard.Where(source => source.Role != FeedRole.Logger)];
+        FeedSource[] agreeing = Array.FindAll(replicas, replica => !replica.HasWrongChain);
+        LogIndex last = log.Limit.Index;
+        bool hasLeader = replicas.Any(replica => replica.Role == FeedRole.Leader);
+        if (_unreached is not { } goal || !hasLeader || agreeing.Any(replica => replica.Commit >= goal.Index))
+            _unreached = (last, nowMicros);
+        bool isAhead = nowMicros - _unreached.Value.SinceMicros >= BehindMicrosMax;
+        lock (_lock)
+        {
+            if (isAhead || (replicas.Length > 0 && agreeing.Length == 0))
+            {
+                _contradicted = last;
+                return;
+            }
+            // A log that has begun anew after a gap proves nothing about the one to which the archive belongs.
+            if (_contradicted is not { } index || !isConfirmed || log.First > index.Next)
+                return;
+            if (agreeing.Any(replica => replica.Commit == last || (last > index && replica.Commit > index)))
+                _contradicted = null;
+        }
+    }
+
+    /// <summary>Reads the verdict of an earlier process. Called by the archive's thread, before it serves.</summary>
+    public void Load()
+    {
+        if (!directory.Exists(FileName))
+            return;
+        _stored = new LogIndex(Utf8Parser.TryParse(directory.ReadAll(FileName), out ulong index, out _) ? index : 0);
+        lock (_lock)
+            _contradicted ??= _stored;
+    }
+
+    /// <summary>Stores the verdict if it has changed. Called by the archive's thread.</summary>
+    public void Store()
+    {
+        LogIndex? verdict = Contradicted;
+        if (verdict == _stored)
+            return;
+        try
+        {
+            if (verdict is { } index)
+                directory.Replace(FileName, $"{FileName}.tmp", Encoding.ASCII.GetBytes($"{index.Value}\n"), true);
+            else
+                directory.DeleteIfExists(FileName);
+            _stored = verdict;
+        }
+        catch (Exception error) when (error is DiskFullException or UnauthorizedAccessException)
+        {
+            // This process still knows it, and the next round tries again.
+        }
+    }
+}
