@@ -191,12 +191,12 @@ class Replicas(harness.Cluster):
         node = client_status(address, *self.keyring, programs=self.programs)  # zmtp.py cannot encrypt
         return node and {**node, "commit": node["commit_index"]}
 
-    def observe(self, count=1, *flags):
-        """Starts Loggers and waits until they follow."""
+    def observe(self, count=1, *flags, wrapper=()):
+        """Starts Loggers and waits until they follow. wrapper: a command that runs each."""
         for n in range(count):
             port = PORT + OBSERVERS + n
             self.names[f"log{n}"] = self.sp(
-                self.program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
+                *wrapper, self.program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
                 "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *flags)
         wait(lambda: self.following() == count, "an observer does not follow", 60)
 
