@@ -879,6 +879,22 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.True(contact.Judge(logger.Worker) is { IsInFirstCopy: false, AgeMicros: 10_000_000 });
     }
 
+    [Fact]
+    public void A_source_without_topics_does_not_make_a_returning_archive_current()
+    {
+        Archive first = Open("a");
+        Publish(3);
+        first.CatchUp();
+        Archive returning = Open("a", first.Storage);
+        Archive empty = Open("b");
+
+        returning.Mirror.NoteNoTopics();
+        empty.Mirror.NoteNoTopics();
+
+        Assert.Null(returning.Mirror.HeardAtMicros);
+        Assert.NotNull(empty.Mirror.HeardAtMicros);
+    }
+
     void IMessageSink.Append(
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {

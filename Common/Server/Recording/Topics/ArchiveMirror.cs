@@ -82,8 +82,8 @@ internal sealed class ArchiveMirror(
     /// <summary>A source has said that it has never had a topic, and therefore sends no catalog.</summary>
     public void NoteNoTopics()
     {
-        // Otherwise that source is behind another one.
-        if (archive.SourceLastId > 0)
+        // The cluster has had a topic, so that source is behind: a new member, or one that replays its log.
+        if (archive.LastId > 0)
             return;
         _heardAtMicros = clock.MonotonicMicros;
         NoteCaughtUp();
