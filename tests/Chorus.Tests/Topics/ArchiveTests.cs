@@ -895,6 +895,37 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.NotNull(empty.Mirror.HeardAtMicros);
     }
 
+    [Fact]
+    public void An_archive_stays_current_during_a_long_round_of_copying()
+    {
+        for (uint number = 2; number < 8; number++)
+        {
+            _orders = _state.Create($"orders{number}", new TopicSettings(), number);
+            Publish(1);
+        }
+        TopicArchive archive = Open("a").State;
+        var contact = new ArchiveContact(archive, new ArchiveDivergence(new MemoryStorage()), this);
+        contact.Note(isSearching: false, awaitsGroups: false);
+        List<ArchiveState> states = [];
+        ArchiveWorker? worker = null;
+        byte[]? CallSlowly(string address, TopicTransferRequest request)
+        {
+            if (request.Read is not null)
+            {
+                MonotonicMicros += 2_000_000;
+                states.Add(contact.Judge(worker).State);
+            }
+            return Call(address, request);
+        }
+        worker = new ArchiveWorker("a", archive, CallSlowly, new ArchivePace(), this, NullLogger.Instance);
+
+        worker.Mirror.Work(["replica"], []);
+
+        Assert.True(MonotonicMicros >= 12_000_000);
+        Assert.All(states, state => Assert.Equal(ArchiveState.Current, state));
+        Assert.Equal(0, worker.Mirror.Lag);
+    }
+
     void IMessageSink.Append(
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {

@@ -24,6 +24,9 @@ internal sealed class ArchiveMirror(
     // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
     private const long ElectionMicrosMax = 3_000_000;
 
+    // A long round asks for the catalog again after this time, or its readers would count the archive as cut off.
+    private const long RefreshMicros = 4_000_000;
+
     private const long Never = long.MinValue;
 
     private readonly Dictionary<string, long> _silentSinceMicros = [];
@@ -65,12 +68,22 @@ internal sealed class ArchiveMirror(
             string[] near = [source, .. replicas.Where(other => other != source)];
             string[] all = [.. near, .. loggers];
             bool hasMore = false;
-            // With a limit, a new archive would copy the history of another one only to delete it.
-            foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0))
+            long heardAtMicros = _heardAtMicros;
+            long askedAtMicros = clock.MonotonicMicros;
+            foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0).ToArray())
+            {
+                if (clock.MonotonicMicros - askedAtMicros >= RefreshMicros)
+                {
+                    TakeCatalog([source]);
+                    archive.SaveTopics();
+                    askedAtMicros = clock.MonotonicMicros;
+                }
+                // With a limit, a new archive would copy the history of another one only to delete it.
                 hasMore |= Advance(partition, partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all);
+            }
             NoteProgress();
             if (!hasMore)
-                NoteCaughtUp();
+                NoteCaughtUp(heardAtMicros);
             return hasMore;
         }
         finally
@@ -86,12 +99,12 @@ internal sealed class ArchiveMirror(
         if (archive.LastId > 0)
             return;
         _heardAtMicros = clock.MonotonicMicros;
-        NoteCaughtUp();
+        NoteCaughtUp(_heardAtMicros);
     }
 
-    private void NoteCaughtUp()
+    private void NoteCaughtUp(long catalogAtMicros)
     {
-        _caughtUpAtMicros = _heardAtMicros;
+        _caughtUpAtMicros = catalogAtMicros;
         if (HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
             archive.CompleteAtUnixMicros = clock.UnixMicros - (clock.MonotonicMicros - heardAt);
     }
