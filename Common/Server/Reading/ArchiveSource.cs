@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -13,7 +14,6 @@ internal sealed class ArchiveSource : IPageSource
 
     // A long round of copying signals only at its end.
     private static readonly TimeSpan CopyPause = TimeSpan.FromMilliseconds(100);
-    private static readonly TimeSpan DiskPatience = TimeSpan.FromSeconds(20);
 
     private readonly LoggerView _view;
     private readonly string? _record;
@@ -30,6 +30,9 @@ internal sealed class ArchiveSource : IPageSource
             NextChange = view.ArchiveChanges.NextChange,
         };
     }
+
+    /// <summary>How long a read may take. It may spend three quarters of that waiting for its lane.</summary>
+    public TimeSpan DiskPatience { get; init; } = TimeSpan.FromSeconds(20);
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
@@ -83,8 +86,12 @@ internal sealed class ArchiveSource : IPageSource
         ArchiveReads archive, TopicFetch fetch, CancellationToken cancellation)
     {
         ArchivePlan plan = archive.Plan(_topic, fetch);
-        Task<ArchivePage>? reading = archive.Lanes.TryRun(plan.Lane, reader =>
+        long queuedAt = Stopwatch.GetTimestamp();
+        Task<ArchivePage?>? reading = archive.Lanes.TryRun<ArchivePage?>(plan.Lane, reader =>
         {
+            // Readers that give up ask again. A lane that still read their pages would never reach one that is awaited.
+            if (Stopwatch.GetElapsedTime(queuedAt) > DiskPatience * 3 / 4)
+                return null;
             ArchivePage page = archive.Read(_topic, plan, reader);
             byte[] copy = GC.AllocateUninitializedArray<byte>(page.Payload.Length);
             page.Payload.CopyTo(copy);

@@ -926,6 +926,32 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(0, worker.Mirror.Lag);
     }
 
+    [Fact]
+    public async Task A_lane_skips_a_read_that_was_given_up()
+    {
+        Archive logger = Open("a");
+        Publish(9);
+        logger.CatchUp();
+        var reads = new ArchiveReads(logger.State) { Freshness = () => new() { NowMicros = MonotonicMicros } };
+        var view = new LoggerView();
+        view.Add(new RecordedLog("a", "", logger.Storage, new LogView()) { Topics = reads });
+        var source = new ArchiveSource(view, null, "orders") { DiskPatience = TimeSpan.FromMilliseconds(200) };
+        bool wasOpened = false;
+        logger.Disk.BeforeOpen = () => wasOpened = true;
+        using var disk = new SemaphoreSlim(0);
+        Task<bool> Hang() => reads.Lanes.TryRun(ArchiveLane.Backlog, _ => disk.Wait(Waiting.Patience))!;
+        Task[] hung = [Hang(), Hang()];
+
+        ReadResult read = await source.ReadAsync(new TopicFetch(), default);
+        // A single free thread works through the queue in order.
+        disk.Release();
+        await reads.Lanes.TryRun(ArchiveLane.Backlog, _ => disk.Release())!;
+        await Task.WhenAll(hung);
+
+        Assert.Equal(ArchiveRequests.SlowDisk, read.Obstacle);
+        Assert.False(wasOpened);
+    }
+
     void IMessageSink.Append(
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
