@@ -89,8 +89,16 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         }
     }
 
-    public ArchiveDoubt? DoubtAbout(string topic) =>
-        HolderOf(topic) is { } archive ? DoubtOf(archive, topic) : DoubtAboutList();
+    public ArchiveDoubt? DoubtAbout(string topic)
+    {
+        if (HolderOf(topic) is { } holder)
+            return DoubtOf(holder, topic);
+        ArchiveDoubt? doubt = DoubtAboutList();
+        // A topic whose shard is recorded here will appear as soon as it is created, so a reader may wait for it.
+        if (doubt == ArchiveDoubt.OtherShards && view.Archives(record).Any(one => one.Freshness().IsShardOf(topic)))
+            return null;
+        return doubt;
+    }
 
     /// <summary>Why the cluster or store may have topics that are not listed here; null if it has none.</summary>
     public ArchiveDoubt? DoubtAboutList()

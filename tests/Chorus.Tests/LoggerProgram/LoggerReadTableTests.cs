@@ -2,6 +2,7 @@ using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
 using Chorus.Common.Replica;
 using Chorus.Kafka.Hosts;
 using Chorus.Tests.Log;
@@ -43,9 +44,9 @@ public sealed class LoggerReadTableTests : IDisposable
         new("a long poll", ports => ports.Page("from=end&wait=0.1"),
             "", Same, Starting, Same, CutOff, Diverged, "404 shard"),
         new("an absent topic", ports => ports.Page("", "absent"),
-            "404", Same, Starting, Same, "404 cut off", Diverged, "404 shard"),
+            "404", Same, Starting, Same, "404 cut off", Diverged, Same),
         new("a cursor of an absent topic", ports => ports.Page("from=1_0", "absent"),
-            "410", Same, Starting, Same, "404 cut off", Diverged, "404 shard"),
+            "410", Same, Starting, Same, "404 cut off", Diverged, Same),
         new("the description", ports => ports.Description(),
             "3", Same, Starting, "2 and 1", "2 cut_off", Diverged, "404 shard"),
         new("a stream of all", ports => ports.Stream("from=start", "message"),
@@ -185,6 +186,12 @@ public sealed class LoggerReadTableTests : IDisposable
         await PublishLastAndCheckReplicaAsync(other);
         AwaitState(logger, ArchiveState.Current);
         Waiting.Poll(() => logger.View.Records[0].Topics!.Shards.Others.Count > 0, "it has heard of the other shard");
+        var pages = new ArchivePages(logger.View);
+        string ofOwnShard = Enumerable.Range(0, 100).Select(i => $"coming{i}")
+            .First(name => ShardSlots.Of(Encoding.ASCII.GetBytes(name)) < ShardSlots.Count / 2);
+        Waiting.Poll(
+            () => pages.DoubtAbout(Topic) == ArchiveDoubt.OtherShards && pages.DoubtAbout(ofOwnShard) is null,
+            "it tells the topics of its own shard from the others");
 
         await CheckLoggerAsync(logger.View, row => row.OtherShard);
     }

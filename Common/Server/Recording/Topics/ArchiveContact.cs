@@ -62,6 +62,7 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
                 IsInFirstCopy = heardAt is not null && caughtUpAt is null,
                 IsFarBehind = caughtUpAt is null || now - caughtUpAt > SilenceMicrosMax,
                 NowMicros = now,
+                ServedSlots = worker?.Mirror.ServedSlots,
                 SilenceMicros = now - heardAt,
                 AgeMicros = completeAt > 0 && completeAt <= clock.UnixMicros ? clock.UnixMicros - completeAt : null,
             };

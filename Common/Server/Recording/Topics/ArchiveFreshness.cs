@@ -1,3 +1,7 @@
+using System.Text;
+using Chorus.Common.Protocol;
+using Google.Protobuf;
+
 namespace Chorus.Common.Hosting;
 
 /// <summary>Whether an archive knows what its cluster has.</summary>
@@ -38,4 +42,16 @@ internal readonly record struct ArchiveFreshness
 
     /// <summary>The time since it was last known to have all messages; null if that is not known.</summary>
     public long? AgeMicros { get; init; }
+
+    /// <summary>The slots of its shard, as in <see cref="TopicCatalog.ServedSlots"/>.</summary>
+    public ByteString? ServedSlots { get; init; }
+
+    /// <summary>Whether a topic of this name is known to belong to its shard, so that no other can have it.</summary>
+    public bool IsShardOf(string topic)
+    {
+        if (ServedSlots is not { Length: ShardSlots.Count / 8 } bits)
+            return false;
+        int slot = ShardSlots.Of(Encoding.UTF8.GetBytes(topic));
+        return (bits[slot / 8] & (1 << (slot % 8))) != 0;
+    }
 }

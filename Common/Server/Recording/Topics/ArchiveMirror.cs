@@ -1,6 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
@@ -44,6 +45,9 @@ internal sealed class ArchiveMirror(
 
     /// <summary>When a catalog last came, except from a cut-off source, on the monotonic clock. Any thread.</summary>
     public long? HeardAtMicros => _heardAtMicros == Never ? null : _heardAtMicros;
+
+    /// <summary>See <see cref="TopicCatalog.ServedSlots"/>; empty if the source has not said. Any thread.</summary>
+    public ByteString ServedSlots { get; private set; } = ByteString.Empty;
 
     /// <summary>The same for the last catalog of which it has copied all that it can get.</summary>
     public long? CaughtUpAtMicros => _caughtUpAtMicros == Never ? null : _caughtUpAtMicros;
@@ -137,6 +141,7 @@ internal sealed class ArchiveMirror(
             archive.Take(catalog);
         }
         _known = (source, catalog.Version);
+        ServedSlots = catalog.ServedSlots;
         if (!catalog.IsCutOff)
             _heardAtMicros = clock.MonotonicMicros;
         _catalogIndex = Math.Max(_catalogIndex, catalog.Index);

@@ -282,6 +282,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             Unchanged = asked.KnownVersion == archive.Version,
             Index = archive.CopiedIndex,
             IsCutOff = Freshness() is { State: not ArchiveState.Current } or { IsFarBehind: true },
+            ServedSlots = Freshness().ServedSlots ?? ByteString.Empty,
         };
         if (catalog.Unchanged)
             return catalog;

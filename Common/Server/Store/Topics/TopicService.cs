@@ -45,6 +45,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly JobWaits _jobWaits;
     private readonly ConsumerMonitor _consumers;
     private readonly IStateSize? _size;
+    private readonly ShardMachine? _shards;
     private readonly LogIndex _commitAtStart;
     private (Term Term, long SinceMicros) _leadership;
     private VerifyFiles? _verifying;
@@ -67,6 +68,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         (_disk, StoredCommit, _commitAtStart) = (new TopicDisk(port.Executor), node.Commit, node.Commit);
         _time = replica.Time;
         _size = replica.Machine.Find<IStateSize>();
+        _shards = replica.Machine.Find<ShardMachine>();
         _trimmed = new TrimmedFiles(port, () => node.Configuration, replica.Ports.Reports);
         _trimmed.Recover(state, node.Commit);
         _backlog = new BacklogFile(port.Storage, _trimmed, _disk, clock);
@@ -373,6 +375,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
                 IMessage? response = TopicCatalogs.Answer(request, _state, _store.Trimmed);
                 (response as TopicCatalog)?.Index = _applied.Value;
                 (response as TopicCatalog)?.IsCutOff = Reads.IsLagging;
+                (response as TopicCatalog)?.ServedSlots = _shards?.Table?.ServedSlots() ?? ByteString.Empty;
                 return response;
             }
         }
