@@ -161,8 +161,9 @@ public sealed class WebServer : IDisposable
         }
         catch (SocketException error)
         {
-            throw ChorusException.Usage(
-                $"-http: the name {endpoint.Host} does not resolve: {error.Message}",
+            // The name may resolve later, as after a boot, and service managers do not retry after a usage error.
+            throw ChorusException.Failed(
+                "cannot_listen", $"-http: the name {endpoint.Host} does not resolve: {error.Message}",
                 $"Write an address of this machine, or *:{endpoint.Port} for all of them");
         }
     }

@@ -85,6 +85,12 @@ public sealed partial class ManifestTests
         }
     }
 
+    [Theory]
+    [InlineData("chorus@.service")]
+    [InlineData("chorus-logger@.service")]
+    public void Systemd_never_gives_up_on_a_server_whose_address_is_late(string unit) =>
+        Assert.Contains("\nStartLimitIntervalSec=0\n", Repository.Read($"deploy/systemd/{unit}"));
+
     private static string Read(string manifest) => Repository.Read($"deploy/kubernetes/{manifest}");
 
     [GeneratedRegex(@"^  - ([a-z./-]+)$", RegexOptions.Multiline)]
