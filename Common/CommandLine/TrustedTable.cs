@@ -1,3 +1,5 @@
+using Chorus.Common.Messaging;
+
 namespace Chorus.Common.Hosting;
 
 /// <summary>A token or a signer that is trusted, or was.</summary>
@@ -8,7 +10,10 @@ internal abstract class TrustedEntry
     /// <summary>Who it is, for the log.</summary>
     public abstract string Description { get; }
 
-    /// <summary>Cancelled when its file is removed or changed.</summary>
+    /// <summary>Its owner, fingerprint and role.</summary>
+    public abstract CallerGrant Grant { get; }
+
+    /// <summary>Cancelled when it is revoked, or its file is removed or changed.</summary>
     public CancellationToken Revoked => _revoked.Token;
 
     /// <summary>Ends the connections that use it.</summary>
@@ -21,10 +26,12 @@ internal abstract class TrustedEntry
 internal sealed class TrustedTable<T>(Func<string, string, T?> parse, Func<T, string> keyOf)
     where T : TrustedEntry
 {
-    private readonly Dictionary<string, (string Text, T? Entry)> _files = [];
+    private readonly Dictionary<string, (string Text, T? Entry, bool IsRevoked)> _files = [];
     private volatile Dictionary<string, T> _byKey = [];
 
     public bool IsEmpty => _byKey.Count == 0;
+
+    public IEnumerable<CallerGrant> Grants => _byKey.Values.Select(entry => entry.Grant);
 
     /// <summary>The names of the files that are not valid. Only for the thread that updates.</summary>
     public IEnumerable<string> InvalidFiles => _files.Where(file => file.Value.Entry is null).Select(file => file.Key);
@@ -32,24 +39,29 @@ internal sealed class TrustedTable<T>(Func<string, string, T?> parse, Func<T, st
     public T? Find(string key) => _byKey.GetValueOrDefault(key);
 
     /// <summary>Takes the text of each file, or null for one that cannot be read and so stays as it is.</summary>
-    /// <returns>The entries whose files were removed or changed.</returns>
-    public List<T> Update(Dictionary<string, string?> found)
+    /// <returns>The entries that were revoked, or whose files were removed or changed.</returns>
+    public List<T> Update(Dictionary<string, string?> found, Revocations revocations)
     {
+        bool IsRevoked(T? entry) => entry is not null && revocations.Contains(entry.Grant.Fingerprint);
+
         List<T> removed = [];
-        foreach ((string name, (string text, T? entry)) in _files.ToArray())
+        foreach ((string name, (string text, T? entry, bool wasRevoked)) in _files.ToArray())
         {
-            if (found.TryGetValue(name, out string? now) && (now ?? text) == text)
+            if (found.TryGetValue(name, out string? now) && (now ?? text) == text && IsRevoked(entry) == wasRevoked)
                 continue;
             _files.Remove(name);
-            if (entry is not null)
+            if (entry is not null && !wasRevoked)
                 removed.Add(entry);
         }
         foreach ((string name, string? text) in found)
         {
-            if (text is not null && !_files.ContainsKey(name))
-                _files[name] = (text, parse(text, Path.GetFileNameWithoutExtension(name)));
+            if (text is null || _files.ContainsKey(name))
+                continue;
+            T? entry = parse(text, Path.GetFileNameWithoutExtension(name));
+            _files[name] = (text, entry, IsRevoked(entry));
         }
-        _byKey = _files.Values.Select(file => file.Entry).OfType<T>().DistinctBy(keyOf).ToDictionary(keyOf);
+        _byKey = _files.Values.Where(file => !file.IsRevoked).Select(file => file.Entry).OfType<T>()
+            .DistinctBy(keyOf).ToDictionary(keyOf);
         return removed;
     }
 }

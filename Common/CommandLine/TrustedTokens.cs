@@ -23,7 +23,9 @@ internal sealed partial class TrustedTokens : IDisposable
         (text, name) => TokenFile.Parse(text, name) is { } file ? new(file) : null, token => token.Hash);
     private readonly TrustedTable<TrustedSigner> _signers = new(
         (text, name) => SignerFile.Parse(text, name) is { } file ? new(file) : null, signer => signer.Name);
+    private readonly Revocations _revocations;
     private List<string> _troubles = [];
+    private volatile GrantSet _grants = new([]);
 
     /// <summary>Reads the tokens of a keyring.</summary>
     /// <param name="keyring">Its folder.</param>
@@ -32,6 +34,7 @@ internal sealed partial class TrustedTokens : IDisposable
     public TrustedTokens(string keyring, bool isInsecure, ILogger logger)
     {
         (_folder, _isInsecure, _logger) = (Path.Combine(keyring, Keyring.TrustFolder), isInsecure, logger);
+        _revocations = new Revocations(_folder);
         Log = new AccessLog(logger, new SystemClock());
         Read();
         _timer = new Timer(_ => Read(), null, TrustedFiles.ReadAgainMs, TrustedFiles.ReadAgainMs);
@@ -39,6 +42,9 @@ internal sealed partial class TrustedTokens : IDisposable
 
     /// <summary>Where the ports report refusals and administration.</summary>
     public AccessLog Log { get; }
+
+    /// <summary>The tokens and signers in force.</summary>
+    public GrantSet Grants => _grants;
 
     /// <summary>The flag <c>-auth</c>.</summary>
     public static FlagOption<bool> NewFlag() => Flag.Switch(
@@ -83,8 +89,12 @@ internal sealed partial class TrustedTokens : IDisposable
         try
         {
             List<string> troubles = [];
+            _revocations.Read(troubles);
             Update(_tokens, TokenFile.End, "has no valid hash and role, so its token is refused", troubles);
             Update(_signers, SignerFile.End, "has no valid public key and role, so its tickets are refused", troubles);
+            CallerGrant[] grants = [.. _tokens.Grants, .. _signers.Grants];
+            if (!grants.SequenceEqual(_grants.Grants))
+                _grants = new GrantSet(grants);
             if (_tokens.IsEmpty && _signers.IsEmpty)
             {
                 troubles.Add($"{_folder} holds no token, so all requests that need one are refused. Create one: "
@@ -122,7 +132,7 @@ internal sealed partial class TrustedTokens : IDisposable
     {
         if (List(end, troubles) is not { } found)
             return;
-        foreach (T revoked in table.Update(found))
+        foreach (T revoked in table.Update(found, _revocations))
         {
             LogRevoked(_logger, revoked.Description);
             revoked.Revoke();
@@ -147,4 +157,6 @@ internal sealed class TrustedToken(TokenFile file) : TrustedEntry
     public Principal Caller { get; } = new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true);
 
     public override string Description => Caller.Description;
+
+    public override CallerGrant Grant { get; } = CallerGrant.Of(file.Name, file.Hash, file.Grant);
 }

@@ -109,6 +109,7 @@ internal sealed class KeyringCommands
                 bool isSame = before?.PublicKey == key.PublicKey;
                 Grant grant = _grant.Read(parsed) ?? (isSame ? before!.Grant : null) ?? key.Grant ?? Grant.Default;
                 key.Trust(TrustedPath(key.Name), grant);
+                _keyring.Reinstate(key.Fingerprint);
                 if (before is not null && !isSame)
                 {
                     _context.Terminal.Error.WriteLine(
@@ -126,7 +127,8 @@ internal sealed class KeyringCommands
             string folder = Folder();
             var table = new TextTable("NAME", "FILE", "KEY", "TRUSTED AS");
             JsonArray all = [];
-            foreach (string path in KeyringFolder.Files(folder, KeyFile.PublicEnd).Concat(_keyring.TrustedKeys))
+            IEnumerable<string> trusted = _keyring.WithoutRevoked(_keyring.TrustedKeys);
+            foreach (string path in KeyringFolder.Files(folder, KeyFile.PublicEnd).Concat(trusted))
             {
                 string file = Path.GetRelativePath(folder, path);
                 KeyFile key = KeyFile.Read(path);
@@ -143,7 +145,7 @@ internal sealed class KeyringCommands
                 });
             }
             JsonArray tokens = [];
-            foreach (string path in _keyring.Tokens)
+            foreach (string path in _keyring.WithoutRevoked(_keyring.Tokens))
             {
                 string file = Path.GetRelativePath(folder, path);
                 TokenFile? token = KeyringFolder.ReadToken(path);
@@ -166,7 +168,7 @@ internal sealed class KeyringCommands
     private JsonArray ListSigners(TextTable table)
     {
         JsonArray signers = [];
-        foreach (string path in _keyring.Signers)
+        foreach (string path in _keyring.WithoutRevoked(_keyring.Signers))
         {
             string file = Path.GetRelativePath(_keyring.Root, path);
             string owner = Path.GetFileNameWithoutExtension(path);
@@ -206,7 +208,7 @@ internal sealed class KeyringCommands
                 RefuseUnfinishedRotation(owner);
                 var key = KeyFile.Make(owner);
                 // The new key is trusted before anybody shows it.
-                if (File.Exists(trusted))
+                if (File.Exists(trusted) && !KeyringFolder.IsRevoked(trusted, Revocations.In(_keyring.Trusted)))
                 {
                     KeyFile before = KeyFile.Read(trusted);
                     before.WritePublic(TrustedPath(owner + OldMark));

@@ -53,6 +53,32 @@ internal sealed class KeyringFolder(Terminal terminal)
     public static SignerFile? ReadSigner(string path) =>
         SignerFile.Parse(UserText.Read(path), Path.GetFileNameWithoutExtension(path));
 
+    /// <summary>The fingerprint of the key, token or signer in a file; null if the file is not valid.</summary>
+    public static string? FingerprintOf(string path) => Path.GetExtension(path) switch
+    {
+        TokenFile.End => ReadToken(path)?.Fingerprint,
+        SignerFile.End => ReadSigner(path)?.Fingerprint,
+        _ => ReadIfValid(path)?.Fingerprint,
+    };
+
+    /// <summary>Whether a file is left over from a revocation that was copied from another keyring.</summary>
+    public static bool IsRevoked(string path, Revocations revocations) =>
+        FingerprintOf(path) is { } fingerprint && revocations.Contains(fingerprint);
+
+    /// <summary>Leaves out the files of what is revoked.</summary>
+    public IEnumerable<string> WithoutRevoked(IEnumerable<string> paths)
+    {
+        var revocations = Revocations.In(Trusted);
+        return paths.Where(path => !IsRevoked(path, revocations));
+    }
+
+    /// <summary>Ends the revocation of a key that is trusted again.</summary>
+    public void Reinstate(string fingerprint)
+    {
+        if (Revocations.Remove(Trusted, fingerprint))
+            terminal.Error.WriteLine($"note: this key was revoked. Copy all of {Trusted} to the servers to admit it");
+    }
+
     /// <summary>Refuses a name that cannot be part of a file name.</summary>
     public static void CheckName(string text, string what)
     {

@@ -18,7 +18,9 @@ internal static class RevokeCommand
         };
         return new Command(
             "revoke", "Removes the token, the signer and the trusted CURVE keys of an owner. Servers that use this "
-                + "keyring close their connections within two seconds. Repeat it on every copy of the keyring.")
+                + "keyring close their connections within two seconds. It records the revocation in the folder "
+                + $"'{Keyring.TrustFolder}', so copy that to all other servers. Servers before 0.9.0 ignore the "
+                + "record: repeat the command on their keyrings.")
         {
             name,
         }
@@ -30,7 +32,13 @@ internal static class RevokeCommand
             {
                 string[] files = FilesOf(parsed.GetRequiredValue(name), keyring);
                 foreach (string file in files)
+                {
+                    if (KeyringFolder.FingerprintOf(file) is { } fingerprint)
+                        Revocations.Add(keyring.Trusted, Path.GetFileNameWithoutExtension(file), fingerprint);
+                    else
+                        context.Terminal.Error.WriteLine($"warning: {file} is not valid, so revoke it on each server");
                     File.Delete(file);
+                }
                 string[] names = [.. files.Select(file => Path.GetRelativePath(keyring.Root, file))];
                 context.AnswerFor(parsed).Tell(
                     string.Join('\n', names.Select(file => $"revoked {file}")),
@@ -50,7 +58,8 @@ internal static class RevokeCommand
         // A copy under another name would keep the key trusted.
         var revoked = Array.FindAll(keys, file => named.Contains(file)
             || (file.Key is { } key && named.Any(other => other.Key?.PublicKey == key.PublicKey)));
-        if (revoked.Length > 0 && revoked.Length == keys.Length)
+        IEnumerable<string> remaining = keyring.WithoutRevoked(keys.Except(revoked).Select(file => file.Path));
+        if (revoked.Length > 0 && !remaining.Any())
         {
             throw ChorusException.Failed(
                 "last_key", $"{name} has the last trusted CURVE key, which running servers would keep trusting",

@@ -66,15 +66,17 @@ internal static class SetupAdvice
             ];
         }
         string[] folders = [folder, Path.Combine(folder, Keyring.TrustFolder)];
+        var revocations = Revocations.In(folders[1]);
         return
         [
             .. from part in folders.Where(Directory.Exists)
                from file in Directory.EnumerateFiles(part, "*.old.key").Order(StringComparer.Ordinal)
+               where !KeyringFolder.IsRevoked(file, revocations)
                select FindingCatalogue.OldKeyTrusted.Of(
                    $"{file} is still trusted, although its CURVE key has been replaced",
                    "Remove it here and on all servers, once every process has the new CURVE key"),
             .. from file in KeyringFolder.Files(folders[1], KeyFile.PublicEnd)
-               where KeyringFolder.ReadIfValid(file) is { Role: null }
+               where KeyringFolder.ReadIfValid(file) is { Role: null } key && !revocations.Contains(key.Fingerprint)
                select FindingCatalogue.KeyWithoutRole.Of(
                    $"{file} names no role, so its owner may write and change the members",
                    "Choose one: Client access trust FILE -role ROLE"),

@@ -12,7 +12,10 @@ internal sealed record SignerFile(string Name, Grant Grant, string PublicKey)
     /// <summary>End of the names of these files.</summary>
     public const string End = ".signer";
 
-    /// <summary>Describes the owner of a private key.</summary>
+    /// <summary>Identifies the signer in <see cref="Revocations"/>.</summary>
+    public string Fingerprint => Revocations.FingerprintOf(PublicKey);
+
+    /// <summary>Describes the owner of a key.</summary>
     public static SignerFile Of(string name, IReadOnlyList<string> prefixes, ECDsa key) =>
         new(name, new Grant(KeyRole.Reader, prefixes), Convert.ToBase64String(key.ExportSubjectPublicKeyInfo()));
 

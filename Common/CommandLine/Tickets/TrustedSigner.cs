@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Hosting;
 
@@ -11,6 +12,8 @@ internal sealed class TrustedSigner(SignerFile file) : TrustedEntry
     public string Name => file.Name;
 
     public override string Description => $"the signer {Name}";
+
+    public override CallerGrant Grant { get; } = CallerGrant.Of(file.Name, file.PublicKey, file.Grant);
 
     /// <summary>Whether it may give out tickets for a topic.</summary>
     public bool Covers(string topic) => file.Grant.Prefixes.Count == 0

@@ -33,6 +33,9 @@ public sealed class KeyFile
     /// <summary>The public key: 40 characters of Z85.</summary>
     public string PublicKey => Keys.PublicKeyZ85!;
 
+    /// <summary>Identifies the key in <see cref="Revocations"/>.</summary>
+    internal string Fingerprint => Revocations.FingerprintOf(PublicKey);
+
     /// <summary>Whether the secret half is there, too.</summary>
     public bool IsSecret => Keys.HasSecretKey;
 

@@ -19,6 +19,9 @@ internal sealed record TokenFile(string Name, Grant Grant, string Hash)
     // Lets secret scanners recognize a token.
     private const string Mark = "chorus_";
 
+    /// <summary>Identifies the token in <see cref="Revocations"/>.</summary>
+    public string Fingerprint => Revocations.FingerprintOf(Hash);
+
     /// <summary>Whether a token can have this role. Nodes use CURVE keys.</summary>
     public static bool Allows(KeyRole role) => role is not (KeyRole.Member or KeyRole.Observer);
 

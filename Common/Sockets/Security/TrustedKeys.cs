@@ -16,7 +16,7 @@ internal sealed class TrustedKey(int number, string name, Grant grant)
 
     internal KeyRole Role => grant.Role;
 
-    /// <summary>False as soon as the key is taken out of the folder.</summary>
+    /// <summary>False as soon as the key is revoked, or taken out of the folder.</summary>
     internal bool IsTrusted
     {
         get => _isTrusted;
@@ -32,9 +32,11 @@ internal sealed class TrustedKey(int number, string name, Grant grant)
 internal sealed class TrustedKeys(string folder)
 {
     private readonly Dictionary<string, (string Text, string PublicKey, TrustedKey Key)> _files = [];
+    private readonly Revocations _revocations = new(folder);
     private Dictionary<string, TrustedKey> _byKey = [];
     private volatile TrustedKey[] _byNumber = [];
     private volatile int _removals;
+    private volatile GrantSet _grants = new([]);
 
     internal string Folder => folder;
 
@@ -43,6 +45,12 @@ internal sealed class TrustedKeys(string folder)
 
     /// <summary>Rises whenever a key is no longer trusted.</summary>
     internal int Removals => _removals;
+
+    /// <summary>The keys in force. Any thread.</summary>
+    internal GrantSet Grants => _grants;
+
+    /// <summary>Whether a key is listed as revoked. For the thread that reads the folder.</summary>
+    internal bool IsRevoked(string publicKey) => _revocations.Contains(Revocations.FingerprintOf(publicKey));
 
     /// <summary>Who has a key; null: it is not trusted. For the thread that reads the folder.</summary>
     internal TrustedKey? Find(string publicKey) => _byKey.GetValueOrDefault(publicKey);
@@ -57,6 +65,22 @@ internal sealed class TrustedKeys(string folder)
     /// <summary>Reads what has changed.</summary>
     /// <returns>What is wrong, in sentences; what was read before stays in force then.</returns>
     internal IReadOnlyList<string> Read()
+    {
+        List<string> troubles = [];
+        (int Added, int Removed) before = (_byNumber.Length, _removals);
+        _revocations.Read(troubles);
+        troubles.AddRange(ReadKeys());
+        foreach (string name in _files.Keys.Where(name => IsRevoked(_files[name].PublicKey)).ToArray())
+            Remove(name);
+        if (before == (_byNumber.Length, _removals))
+            return troubles;
+        _byKey = _files.Values.GroupBy(file => file.PublicKey)
+            .ToDictionary(file => file.Key, file => file.First().Key);
+        _grants = new GrantSet(_byKey.Select(key => CallerGrant.Of(key.Value.Name, key.Key, key.Value.Grant)));
+        return troubles;
+    }
+
+    private List<string> ReadKeys()
     {
         List<string> troubles = [];
         Dictionary<string, string?> found;
@@ -78,6 +102,11 @@ internal sealed class TrustedKeys(string folder)
                 continue;
             if (KeyFile.Parse(text, Path.GetFileNameWithoutExtension(name)) is { } key)
             {
+                if (IsRevoked(key.PublicKey))
+                {
+                    Remove(name);
+                    continue;
+                }
                 Add(name, text, key);
                 if (key.Grant is null)
                 {
@@ -91,8 +120,6 @@ internal sealed class TrustedKeys(string folder)
                     ? ", so the one that it held before is still trusted" : " and is skipped"));
             }
         }
-        _byKey = _files.Values.GroupBy(file => file.PublicKey)
-            .ToDictionary(file => file.Key, file => file.First().Key);
         return troubles;
     }
 

@@ -58,6 +58,9 @@ internal sealed class ZapHandler : IDisposable
     /// <summary>Rises whenever a key is no longer trusted.</summary>
     internal int Removals => _trusted.Removals;
 
+    /// <summary>The keys in force. Any thread.</summary>
+    internal GrantSet Grants => _trusted.Grants;
+
     /// <summary>Whose connection a frame came by; null: the key is not trusted any more. Any thread.</summary>
     internal TrustedKey? HolderOf(ZmqMessage frame) => _trusted.Find(frame.UserNumber);
 
@@ -124,6 +127,11 @@ internal sealed class ZapHandler : IDisposable
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
             : $"the CURVE key of {holder.Name} has the role {holder.Grant}";
         string cure = holder is null ? "Trust it with Client access trust FILE" : "Trust it in another role";
+        if (_trusted.IsRevoked(key))
+        {
+            which = $"its CURVE key {key[..KeyLettersShown]}... is revoked in {_trusted.Folder}";
+            cure = "To admit it again, run Client access trust FILE, and copy that whole folder to the servers";
+        }
         int cause = (int)((uint)string.GetHashCode(key, StringComparison.Ordinal) % Causes);
         if (_told.Tell(cause, Environment.TickCount64,
             $"refused {Encoding.UTF8.GetString(request[3])} at the port for {domain}: {which}. {cure}") is { } told)

@@ -93,7 +93,9 @@ public sealed class KeyringCommandTests : IDisposable
         Assert.Contains("the last trusted CURVE key", _program.Error, StringComparison.Ordinal);
         Assert.Equal(0, _program.Run("access", "new", "node0", "-role", "member"));
         Assert.Equal(0, _program.Run("keys", "revoke", "alice"));
-        Assert.Equal(["node0.key"], Directory.GetFiles(trusted).Select(Path.GetFileName));
+        Assert.Equal(
+            ["alice.old.revoked", "alice.revoked", "node0.key"],
+            Directory.GetFiles(trusted).Select(Path.GetFileName).Order());
         Assert.Equal(1, _program.Run("access", "revoke", "alice"));
     }
 

@@ -127,7 +127,7 @@ public sealed class TicketTests : IDisposable
 
         File.Copy($"{trusted}/shop.signer", $"{trusted}/copy.signer");
         Assert.Equal(0, program.Run("access", "revoke", "shop"));
-        Assert.Empty(Directory.GetFiles(trusted));
+        Assert.Empty(Directory.GetFiles(trusted, "*.signer"));
     }
 
     private Ticket Verify(string text) => Ticket.Verify(

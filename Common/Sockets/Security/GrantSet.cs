@@ -1,0 +1,39 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
+
+namespace Chorus.Common.Messaging;
+
+/// <summary>The grants of one kind that a server has in force: its CURVE keys, or its tokens and signers.</summary>
+internal sealed class GrantSet
+{
+    public GrantSet(IEnumerable<CallerGrant> grants)
+    {
+        Grants = [.. grants];
+        IEnumerable<string> lines = Grants.Select(grant => $"{grant.Fingerprint} {grant.Name} {grant.Role}\n");
+        byte[] hash = SHA256.HashData(Encoding.UTF8.GetBytes(string.Concat(lines.Order(StringComparer.Ordinal))));
+        Digest = BinaryPrimitives.ReadUInt32BigEndian(hash);
+    }
+
+    public IReadOnlyList<CallerGrant> Grants { get; }
+
+    /// <summary>
+    /// Equal on servers that admit the same callers. It has 32 bits so that a gauge holds it exactly. Servers of
+    /// different releases are compared by it, so its formula must not change.
+    /// </summary>
+    public uint Digest { get; }
+}
+
+/// <summary>One trusted key, token or signer.</summary>
+/// <param name="Name">Its owner.</param>
+/// <param name="Fingerprint">See <see cref="Revocations.FingerprintOf"/>.</param>
+/// <param name="Role">The role with its prefixes.</param>
+internal sealed record CallerGrant(string Name, string Fingerprint, string Role)
+{
+    /// <summary>Describes the owner of a public key, or of the hash of a token.</summary>
+    public static CallerGrant Of(string name, string credential, Grant grant)
+    {
+        Grant sorted = grant with { Prefixes = [.. grant.Prefixes.Order(StringComparer.Ordinal)] };
+        return new CallerGrant(name, Revocations.FingerprintOf(credential), sorted.ToString());
+    }
+}
