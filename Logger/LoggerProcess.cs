@@ -40,6 +40,7 @@ internal static class LoggerProcess
             // It records whatever clusters it finds, now or later.
             manager.Ready();
             host = host with { DescribeProcess = id => ProcessHealth.Describe(tls, PortsServing(id, options)) };
+            host = host with { TokenGrants = id => keyrings.Of(id).Tokens?.Grants };
             return new LoggerHost(host, daemon.Loggers)
             {
                 Opened = scribe.Add,

@@ -277,6 +277,20 @@ tests:
           {labels: '{alertname="ChorusCertificateExpires",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusCertificateInvalid",severity="critical"}', value: 1}]}
 
+  - name: grants that differ within a cluster fire after ten minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1x20'}
+      - {series: 'chorus_grants_digest{cluster_id="x",member="a",kind="keys"}', values: '7x20'}
+      - {series: 'chorus_grants_digest{cluster_id="x",member="b",kind="keys"}', values: '8x14 7x5'}
+      - {series: 'chorus_grants_digest{cluster_id="x",member="a",kind="tokens"}', values: '5x20'}
+      - {series: 'chorus_grants_digest{cluster_id="y",member="a",kind="keys"}', values: '9x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 12m, exp_samples: [
+          {labels: '{alertname="ChorusGrantsDiffer",severity="notice"}', value: 1}]}
+      - {expr: *firing, eval_time: 18m, exp_samples: []}
+
   - name: the jobs of a queue fail for over an hour, some die, and all are replayed while one replica is cut off
     interval: 1m
     input_series:

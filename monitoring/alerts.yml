@@ -304,6 +304,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections"
           description: A caller uses a wrong CURVE key, or does not speak ZeroMQ. The log of the node names the address.
+      - alert: ChorusGrantsDiffer
+        expr: max by (cluster_id, kind) (chorus_grants_digest) != min by (cluster_id, kind) (chorus_grants_digest)
+        for: 10m
+        labels: {severity: notice}
+        annotations:
+          summary: "The servers of cluster {{ $labels.cluster_id }} trust different {{ $labels.kind }}"
+          description: A revoked caller may still be admitted. Client doctor names the servers and the callers.
       # One alert for each severity covers the findings that have no alert above. The alerts for disks read metrics
       # that only replicas have, so these rules also cover the disks of servers without chorus_info: the Loggers.
       - alert: ChorusCriticalFinding

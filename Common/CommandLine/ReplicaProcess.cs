@@ -59,6 +59,7 @@ public static class ReplicaProcess
             {
                 AddToStatus = host.AddToStatus + Describe,
                 DescribeProcess = () => ProcessHealth.Describe(tls, ports),
+                TokenGrants = () => tokens?.Grants,
             };
             return new ReplicaHost(described, openLogged, daemon.Loggers)
             {

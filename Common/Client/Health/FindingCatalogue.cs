@@ -550,6 +550,11 @@ internal static class FindingCatalogue
         "key_without_role", Severity.Notice, FindingSource.Doctor, "A key has no role.",
         "A trusted key in the keyring on this machine names no role, so its owner may do everything."));
 
+    public static readonly FindingKind GrantsDiffer = Add(new(
+        "grants_differ", Severity.Notice, FindingSource.Doctor, "The servers admit different callers.",
+        "A replica or a Logger has other keys, tokens or signers in force than the keyring on this machine, or than "
+            + "the other servers. A revoked caller may still be admitted there."));
+
     public static readonly FindingKind NameNotResolved = Add(new(
         "name_not_resolved", Severity.Notice, FindingSource.Doctor, "A host name does not resolve.",
         "A name that a member advertises does not resolve on this machine."));

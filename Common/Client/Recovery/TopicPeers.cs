@@ -53,7 +53,8 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
         return description.HasTopics;
     }
 
-    private byte[]? Exchange(string address, TransferMessageType type, byte[] body, long timeoutMicros)
+    /// <summary>Sends any request that has one response; null if it is refused, or none comes.</summary>
+    public byte[]? Exchange(string address, TransferMessageType type, byte[] body, long timeoutMicros)
     {
         byte[] header = new byte[TransferHeader.SizeBytes];
         new TransferHeader { Type = type, ClusterId = clusterId, Stream = ++_id }.Encode(header);

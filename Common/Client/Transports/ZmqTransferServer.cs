@@ -138,6 +138,7 @@ public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
                 continue;
             if (!_receivers.TryAdmit(_identity.Span, traffic, out ClientConnection? known))
                 continue;
+            known.Caller = holder?.Principal();
             connection = known;
             header = _header.Span;
             body = two ? _body.Span : default;

@@ -2,6 +2,7 @@ using System.ComponentModel;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using Chorus.Common.Chaos;
+using Chorus.Common.Health;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -213,11 +214,14 @@ public sealed class ReplicaHost(
         var view = new LogView();
         var reports = new ObserverReports();
         TransferSource source = SourceOf(storage, view, reports, port);
+        ServerGrants Grants() => new(sockets.Context.Gate?.Grants, options.TokenGrants?.Invoke());
+        source.ListGrants = () => Grants().List();
         using TransferThread transfer = Serve(sockets.Transfer, source, port);
         using var disk = new DiskThread("disk", wakeup.Signal, disks);
         _proofs ??= sockets.Context.Keys is { } keys ? new SessionProofs(keys.ReadServerSecret()) : null;
         ReplicaOptions own =
             OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
+        own = own with { AddToStatus = own.AddToStatus + (status => status.AddDetails(Grants().Digests())) };
         own = MemoryLimits.Fit(own, options);
         // A sole voter would acknowledge writes behind damage that nobody can repair.
         bool hasPeers = snapshots.Start?.Header.Configuration.Configuration.Voters.Count > 1;

@@ -106,6 +106,9 @@ public sealed record ReplicaHostOptions
     /// <inheritdoc cref="ReplicaOptions.AddToStatus"/>
     internal Action<Protocol.Status>? AddToStatus { get; init; }
 
+    /// <summary>The tokens and signers in force; null without <c>-auth</c>. Any thread.</summary>
+    internal Func<GrantSet?>? TokenGrants { get; init; }
+
     /// <inheritdoc cref="ReplicaOptions.DescribeProcess"/>
     internal Func<Health.ProcessFacts>? DescribeProcess { get; init; }
 

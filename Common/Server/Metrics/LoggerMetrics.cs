@@ -38,6 +38,7 @@ public static class LoggerMetrics
         ulong lag = following.CommitIndex > log.LastIndex ? following.CommitIndex - log.LastIndex : 0;
         set.Add("chorus_record_commit_index", following.CommitIndex, observer);
         set.Add("chorus_record_lag_entries", lag, observer);
+        GrantMetrics.AddTo(set, log.ClusterId, log.Id, following.Details);
         foreach ((string name, ulong value) in following.Counters)
             set.Add(name, value, observer);
     }

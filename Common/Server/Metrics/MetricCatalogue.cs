@@ -16,6 +16,8 @@ public static class MetricCatalogue
         new("chorus_ready", MetricKind.Gauge, "", "1 if /readyz would return 200."),
         new("chorus_finding", MetricKind.Gauge, "code,severity",
             "Findings of the server with this code; absent while there are none. A leader adds those of its members."),
+        new("chorus_grants_digest", MetricKind.Gauge, "cluster_id,member,kind",
+            "A hash of the keys, or of the tokens and signers, in force; equal where the same callers are admitted."),
         new("chorus_has_leader", MetricKind.Gauge, "", "1 if the node has a leader."),
         new("chorus_is_leader", MetricKind.Gauge, "", "1 if the node is the leader."),
         new("chorus_is_voter", MetricKind.Gauge, "", "1 if the node is a voter."),

@@ -53,6 +53,7 @@ public static class ReplicaMetrics
         set.Add("chorus_state_bytes", status.StateBytes);
         set.Add("chorus_memory_quota_bytes", status.ClusterQuotaBytes);
         set.Add("chorus_uptime_seconds", status.UptimeS);
+        GrantMetrics.AddTo(set, status.ClusterId, status.Id, status.Details);
         if (leads)
             AddMembers(set, status);
         if (ShardSummaries.Of(status) is { } shards)

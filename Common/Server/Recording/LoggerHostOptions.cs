@@ -52,6 +52,9 @@ public sealed record LoggerHostOptions
     /// <summary>Says what only the program knows about the health of the recording with a name. Any thread.</summary>
     internal Func<string, Health.ProcessFacts>? DescribeProcess { get; init; }
 
+    /// <summary>The tokens and signers in force for a name in <c>-id</c>. Any thread.</summary>
+    internal Func<string, GrantSet?>? TokenGrants { get; init; }
+
     /// <summary>
     /// Settings of each record. A payload as long as a frame may be must fit: what the cluster has committed cannot be
     /// refused.

@@ -160,6 +160,7 @@ internal sealed class RecordedCluster : IDisposable
         {
             Id = _options.Id,
             IsLogger = true,
+            ListGrants = () => Grants().List(),
             View = _view,
             Storage = _directory.Storage,
             Reports = _reports,
@@ -310,13 +311,17 @@ internal sealed class RecordedCluster : IDisposable
                 remote.Dispose, CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
     }
 
+    private ServerGrants Grants() => new(_context.Gate?.Grants, _host.TokenGrants?.Invoke(_options.Id));
+
     private void Examine(LogDescription description)
     {
         if (description.Following is not { } following || _following.Newest is not { } report)
             return;
         following.Version = ProgramVersion.Text;
         ProcessFacts process = _host.DescribeProcess?.Invoke(_options.Id) ?? new();
-        following.Details = new ServerDetails { Ports = { process.Ports } }.ToByteString();
+        ServerDetails details = Grants().Digests();
+        details.Ports.Add(process.Ports);
+        following.Details = details.ToByteString();
         following.Findings = LoggerFindings.Encode(
             description, report, process, _topics?.Disks.Oldest, _shortage is { HasDeleted: true });
     }

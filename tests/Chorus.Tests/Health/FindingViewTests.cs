@@ -23,8 +23,9 @@ public sealed class FindingViewTests : IDisposable
         "streams_refused", "streams_near_limit", "logger_impaired",
     ];
 
-    // These depend on the flags or on the keyring of Client, and have tests of their own below.
-    private static readonly string[] OfTheCaller = ["server_down", "old_key_trusted", "key_without_role"];
+    // These depend on the flags or on the keyring of Client, and have tests of their own.
+    private static readonly string[] OfTheCaller =
+        ["server_down", "old_key_trusted", "key_without_role", "grants_differ"];
 
     private readonly HealthScene _scene = new();
 

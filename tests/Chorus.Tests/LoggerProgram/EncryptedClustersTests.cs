@@ -1,4 +1,5 @@
 using System.Net;
+using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
@@ -50,6 +51,7 @@ public sealed class EncryptedClustersTests : IDisposable
             await CheckOverviewAsync(own, other);
             CheckKafka(own, other);
             CheckZeroMq(own, other);
+            await CheckGrantsAsync(own);
         }
 
         shop.Keys.Make(Keyring.ServerName);
@@ -105,6 +107,40 @@ public sealed class EncryptedClustersTests : IDisposable
             FindingCodec.DecodeDetails(following!.Details).Ports.Select(port => port.Address));
     }
 
+    // The operator's copy of the keyring has changes that the servers lack. Only the Logger runs with -auth.
+    private async Task CheckGrantsAsync(Site own)
+    {
+        await using var probe = new ClusterProbe(() => [own.Replica.ClientAddress], own.Keys.Open("alice"));
+        ClusterStatus status = null!;
+        await Waiting.UntilAsync(
+            async () => (status = await probe.AskAsync()).Loggers.SingleOrDefault()?.Description is not null,
+            "the Logger's status");
+        string copy = own.Keys.Path + "-copy";
+        string trusted = Directory.CreateDirectory(Path.Combine(copy, Keyring.TrustFolder)).FullName;
+        foreach (string file in Directory.GetFiles(own.Keys.Path, "*", SearchOption.AllDirectories))
+            File.Copy(file, Path.Combine(copy, Path.GetRelativePath(own.Keys.Path, file)));
+        string[] Advice(string caller) =>
+            [.. GrantAdvice.Of(status, Keyring.Open(copy, caller), default).Select(finding => finding.Message)];
+        Assert.Empty(Advice("alice"));
+        Assert.Matches("chorus_grants_digest.*tokens", await ReadAsync(own, "metrics"));
+
+        File.Delete(Path.Combine(trusted, "bob.token"));
+        KeyFile.Make("carol").WritePublic(Path.Combine(trusted, "carol.key"), KeyRole.Reader);
+
+        string[] expected =
+        [
+            $"{own.Name}0 has other CURVE keys in force than {trusted}; it lacks carol",
+            $"{own.Name}-log has other CURVE keys in force than {trusted}; it lacks carol",
+            $"{own.Name}-log has other tokens and signers in force than {trusted}; it also admits bob",
+        ];
+        Waiting.Poll(() => Advice("alice").SequenceEqual(expected), "an administrator learns the names");
+        Assert.Equal(expected.Select(message => message.Split(';')[0]), Advice("reader"));
+        Directory.Delete(trusted, recursive: true);
+        Assert.Empty(Advice("reader"));
+        status.Answered.Single().Status!.AddDetails(new ServerDetails { KeysDigest = 1 });
+        Assert.Single(Advice("reader"));
+    }
+
     private static void CheckKafka(Site own, Site other)
     {
         using KafkaWire known = new($"{own.Kafka}"), foreign = new($"{own.Kafka}");
@@ -149,6 +185,7 @@ public sealed class EncryptedClustersTests : IDisposable
             Keys.Make($"{name}0", KeyRole.Member);
             Keys.Make($"{name}-log", KeyRole.Observer);
             Keys.Make("alice", KeyRole.Client);
+            Keys.Make("reader", KeyRole.Reader);
             TokenFile.Create("bob", new Grant(KeyRole.Reader, []), out string token)
                 .Write(Path.Combine(Keys.TrustedPath, "bob" + TokenFile.End));
             Token = token;

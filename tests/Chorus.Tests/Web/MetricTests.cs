@@ -164,6 +164,7 @@ public sealed partial class MetricTests
     private static MetricSet OfReplica()
     {
         var status = new Status { Id = "a", Role = "leader", Leader = "a", CommitIndex = 7, LastIndex = 9 };
+        status.Details = new ServerDetails { KeysDigest = 1 }.ToByteString();
         status.Shards = new ShardSummary { Group = "a" }.ToByteString();
         var queue = new ConsumerLag { Jobs = new(), Progress = new() };
         var compacted = new TopicUsage { UncompactedBytes = 1 };

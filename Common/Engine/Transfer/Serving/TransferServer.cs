@@ -159,6 +159,9 @@ public sealed class TransferServer : IDisposable
             case TransferMessageType.Close:
                 Find(connection, message.Stream)?.Close();
                 break;
+            case TransferMessageType.Describe when body.SequenceEqual(TransferSource.GrantsQuestion):
+                ListGrants(connection, message);
+                break;
             case TransferMessageType.Describe:
                 Describe(connection, message);
                 break;
@@ -264,6 +267,18 @@ public sealed class TransferServer : IDisposable
             First = extent.First,
             Limit = extent.Limit.Index,
         }, _source.Describe(extent).ToByteArray());
+    }
+
+    private void ListGrants(ClientConnection connection, in TransferHeader asked)
+    {
+        if (connection.Caller?.Has(Rights.Administer) == true && _source.ListGrants is { } list)
+        {
+            Send(connection, asked with { Type = TransferMessageType.Description }, list().ToByteArray());
+            return;
+        }
+        var refusal = Refusal.NotServed(
+            $"{_source.Id} lists its callers only for administrators", "Use a CURVE key with the role client");
+        Refuse(connection, asked, refusal, isTold: false);
     }
 
     private void AnswerTopic(ClientConnection connection, in TransferHeader asked, ReadOnlySpan<byte> body)

@@ -46,6 +46,12 @@ public sealed record TransferSource
     /// <summary>Adds a Logger's findings to a description that is otherwise complete. Any thread.</summary>
     internal Action<LogDescription>? Examine { get; init; }
 
+    /// <summary>The body of a Describe that asks for <see cref="ListGrants"/> instead of the description.</summary>
+    internal static ReadOnlySpan<byte> GrantsQuestion => "grants"u8;
+
+    /// <summary>Lists the callers that the node admits. Any thread.</summary>
+    internal Func<GrantList>? ListGrants { get; set; }
+
     /// <summary>What the node says of its log and of itself. Any thread.</summary>
     /// <param name="extent">What may be read.</param>
     public LogDescription Describe(LogExtent extent)
