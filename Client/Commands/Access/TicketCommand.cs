@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
 using Chorus.Common.Hosting;
-using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Commands;
 
@@ -15,7 +14,7 @@ internal sealed class TicketCommand(CommandContext context, KeyringFolder keyrin
     private readonly Argument<string> _topic = new("TOPIC") { Description = "name of the topic" };
 
     private readonly FlagOption<string?> _pem = Flag.Path(
-        "pem", "FILE", "the private key that 'access signer' has printed (default: SIGNER.pem)").WithoutVariable();
+        "pem", "FILE", "the private key from 'access signer' (default: SIGNER.pem)").WithoutVariable();
 
     private readonly FlagOption<IReadOnlyList<string>> _keys =
         Flag.List("key", "KEY", "allow the messages with this key; may be repeated", text => text).WithoutVariable();
@@ -49,35 +48,13 @@ internal sealed class TicketCommand(CommandContext context, KeyringFolder keyrin
         if (keys.Count + prefixes.Count == 0)
             throw ChorusException.Usage("a ticket needs -key or -prefix", "Name a user's keys, as in -prefix user/7/");
         using var key = ECDsa.Create();
-        Import(key, Path.Combine(context.Terminal.Folder, parsed.GetValue(_pem) ?? $"{signer}.pem"));
+        SignerPem.ImportPrivate(key, Path.Combine(context.Terminal.Folder, parsed.GetValue(_pem) ?? $"{signer}.pem"));
         DateTimeOffset expiry = DateTimeOffset.UtcNow.AddSeconds(parsed.GetValue(_lifetime));
         string ticket = Ticket.Sign(key, signer, topic, keys, prefixes, expiry);
         Verify(ticket, signer, key);
         context.AnswerFor(parsed).Tell(
             ticket, () => new JsonObject { ["ticket"] = ticket, ["exp"] = expiry.ToUnixTimeSeconds() });
         return ExitCodes.Ok;
-    }
-
-    private static void Import(ECDsa key, string path)
-    {
-        const string Cure = "Save the output of Client access signer, and name that file with -pem";
-        if (!File.Exists(path))
-            throw ChorusException.Usage($"there is no file {path}", Cure);
-        if (!TryImport(key, UserText.Read(path)))
-            throw ChorusException.Usage($"{path} holds no unencrypted private key for ES256", Cure);
-    }
-
-    private static bool TryImport(ECDsa key, string pem)
-    {
-        try
-        {
-            key.ImportFromPem(pem);
-            return SignerFile.IsSuitable(key) && key.ExportParameters(includePrivateParameters: true).D is not null;
-        }
-        catch (Exception error) when (error is ArgumentException or CryptographicException or NotSupportedException)
-        {
-            return false;
-        }
     }
 
     // The machine of an application may have the private key without a keyring.
