@@ -15,9 +15,11 @@ namespace Chorus.Client.Shards;
 /// <param name="terminal">Gets warnings.</param>
 /// <param name="network">The groups.</param>
 /// <param name="listed">The sources of <c>-recov</c>; a group that has none of them is copied from its members.</param>
+/// <param name="keepMicros">The value of <c>-keepfor</c>.</param>
 /// <param name="stop">Ends it early.</param>
 internal sealed class StoreBackup(
-    Terminal terminal, IShardNetwork network, IReadOnlyList<SurveyedSource> listed, CancellationToken stop)
+    Terminal terminal, IShardNetwork network, IReadOnlyList<SurveyedSource> listed, long? keepMicros,
+    CancellationToken stop)
 {
     private const string Caveat = "Each group is as it was at its own moment; this is not one moment of the store.";
 
@@ -57,6 +59,9 @@ internal sealed class StoreBackup(
                 {
                     folder.Write(groups.Select(group => (group.Name, group.Index)));
                     answer.Tell(Text(groups, directory), () => Node(groups));
+                    // Until now the manifest named the indexes of an earlier run, which had to stay restorable.
+                    foreach (Copied copied in groups)
+                        BackupCommand.Prune(terminal, copied.Options, copied.LastMicros, stop);
                     return ExitCodes.Ok;
                 }
                 if (round == RoundsMax)
@@ -105,15 +110,18 @@ internal sealed class StoreBackup(
             {
                 Sources = SourcesOf(group, listed),
                 Directory = path,
+                KeepMicros = keepMicros,
                 Cluster = new Guid(group.ClusterId.Span),
             };
             BackupResult result = new BackupRun(options, stop).Run(zeroMq);
+            BackupCommand.Warn(terminal, result.Warning);
             if (result.IsEqual is false)
                 throw BackupCommand.Divergence(result);
             ShardPart part = ShardPart.Of(result.State.Store) ?? throw ChorusException.Failed(
                 "not_there", "the sources have not reached the index at which it joined", "Try again");
             return new Copied(
-                group.Name, result.Last, part, BackupCommand.Text(result, path), BackupCommand.Node(result));
+                group.Name, result.Last, part, BackupCommand.Text(result, path), BackupCommand.Node(result), options,
+                result.State.Last.TimeMicros);
         }
         catch (ChorusException error)
         {
@@ -154,5 +162,7 @@ internal sealed class StoreBackup(
         }
     }
 
-    private sealed record Copied(string Name, LogIndex Index, ShardPart Part, string Text, JsonObject Node);
+    private sealed record Copied(
+        string Name, LogIndex Index, ShardPart Part, string Text, JsonObject Node, BackupOptions Options,
+        long LastMicros);
 }

@@ -30,18 +30,24 @@ internal static class BackupCommand
             "group", "NAME", "only this group of a sharded store (default: all, each in a subfolder)")
             .WithoutVariable();
         FlagOption<bool> custom = CustomFlag();
+        // CHORUS_KEEPFOR is meant for the servers, and must not delete backups.
+        FlagOption<long?> keep = Flag.Value<long?>(
+            "keepfor", "TIME", "how far back a restore must be possible, such as 30d; older files are deleted",
+            ParseKeepMicros, null, "all").WithoutVariable();
         return new Command(
             "backup", "Copies the data of a running cluster into a directory: a snapshot and the log after it. If "
                 + "the directory holds an earlier backup, only newer records are copied. Then it rebuilds the "
                 + "state from the backup and compares it with the replicas': exit code 4 if it differs, 5 if the "
                 + "backup is damaged.")
-            .WithFlags([directory, sources, group, custom, .. context.ClusterFlags])
+            .WithFlags([directory, keep, sources, group, custom, .. context.ClusterFlags])
             .WithExamples(
                 new("Client backup -out /backup/kv", "a full backup; run it again to add newer records"),
+                new("Client backup -out /backup/kv -keepfor 30d", "keep the restore points of the last 30 days"),
                 new("Client backup -out /backup/kv -recov :14003", "copy from a logger, without load on the replicas"))
             .Does((parsed, stop) => RunAsync(
                 context, parsed, Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(directory)!),
-                parsed.GetValue(sources)!, parsed.GetValue(group), parsed.GetValue(custom), stop));
+                parsed.GetValue(sources)!, parsed.GetValue(group), parsed.GetValue(custom), parsed.GetValue(keep),
+                stop));
     }
 
     /// <summary>The flag for the rare data of which the tools cannot tell.</summary>
@@ -59,9 +65,34 @@ internal static class BackupCommand
         $"the state of the backup has digest {result.Digest}, the replicas' has {result.Comparison.Digest}",
         "Keep the backup and the replicas' data for analysis, and report it; do not rely on this backup");
 
+    /// <summary>Applies <c>-keepfor</c> after a successful run, whose last record has the given time.</summary>
+    public static void Prune(Terminal terminal, BackupOptions options, long lastMicros, CancellationToken stop)
+    {
+        foreach (string warning in BackupPruning.Run(options, lastMicros, new SystemClock().UnixMicros, stop))
+            Warn(terminal, warning);
+    }
+
+    /// <summary>Prints a warning, if there is one.</summary>
+    public static void Warn(Terminal terminal, string? warning)
+    {
+        if (warning is not null)
+            terminal.Error.WriteLine(KeyText.Printable($"warning: {warning}"));
+    }
+
+    // A unit is required: whoever writes 30 for days must not be left with 30 seconds.
+    private static long? ParseKeepMicros(string text)
+    {
+        if (text == "all")
+            return null;
+        return TimeText.Duration(text) is { TotalSeconds: >= 1 } time
+            ? time.Ticks / TimeSpan.TicksPerMicrosecond
+            : throw ChorusException.Usage(
+                $"-keepfor: '{text}' is not a duration of 1s or more", "Write it with a unit, as in 12h or 30d");
+    }
+
     private static async Task<int> RunAsync(
         CommandContext context, ParseResult parsed, string directory, IReadOnlyList<HostEndpoint> sources,
-        string? group, bool isCustom, CancellationToken stop)
+        string? group, bool isCustom, long? keepMicros, CancellationToken stop)
     {
         Answer answer = context.AnswerFor(parsed);
         IReadOnlyList<SurveyedSource> listed = Survey(sources, stop);
@@ -72,7 +103,7 @@ internal static class BackupCommand
             layout = null;
         if (layout is not null && group is null)
         {
-            return await new StoreBackup(context.Terminal, cluster!.Groups!, listed, stop)
+            return await new StoreBackup(context.Terminal, cluster!.Groups!, listed, keepMicros, stop)
                 .RunAsync(answer, layout, directory).ConfigureAwait(false);
         }
         if (StoreBackupFolder.Exists(directory))
@@ -94,20 +125,25 @@ internal static class BackupCommand
             Directory = directory,
             Cluster = named is null ? null : new Guid(named.ClusterId.Span),
             IsCustom = isCustom,
+            KeepMicros = keepMicros,
             IsClusterUp = named is null && sources.Count == 0,
         };
         using var zeroMq = new ZmqContext();
         BackupResult result = new BackupRun(options, stop).Run(zeroMq);
         answer.Tell(Text(result, directory), () => Node(result));
+        Warn(context.Terminal, result.Warning);
         if (result.IsEqual is false)
             return answer.Fail(Divergence(result));
         // No server may have answered, or init may have run since.
         ShardPart? part = ShardPart.Of(result.State.Store);
-        return (group is null ? part is not { Table.ServesAll: false } : part?.Name == group)
-            ? ExitCodes.Ok
-            : answer.Fail(ChorusException.Failed(
+        if (group is null ? part is { Table.ServesAll: false } : part?.Name != group)
+        {
+            return answer.Fail(ChorusException.Failed(
                 "other_group", $"this backup holds {part?.ToString() ?? "a cluster that is not sharded"}",
                 "For the whole store, name a working group with -servers. For one group, name it with -group"));
+        }
+        Prune(context.Terminal, options, result.State.Last.TimeMicros, stop);
+        return ExitCodes.Ok;
     }
 
     private static IReadOnlyList<SurveyedSource> Survey(IReadOnlyList<HostEndpoint> sources, CancellationToken stop)

@@ -14,6 +14,7 @@ namespace Chorus.Common.Backup;
 /// Backs a cluster up while it works: the newest snapshot that a member has, and the log behind it; the next time only
 /// what has come since. Then it makes the state of what is on the disk, and compares it with the replicas'. The
 /// messages of topics are copied as far as the snapshot describes them; later ones are in the log.
+/// When the log has grown long, <see cref="SnapshotRenewal"/> adds a newer snapshot.
 /// </summary>
 /// <remarks>
 /// A backup is a directory of the same files as a replica's or a logger's, locked while it is written: tools that read
@@ -41,9 +42,8 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         BackupResult? earlier = null;
         for (int round = 1; ; round++)
         {
-            SourceChoice sources = SourceChoice.Of(
-                pump.Survey([.. options.Sources.Select(source => source.ToString())]), options.IsClusterUp);
-            BackupResult result = CopyLog(pump, sources);
+            SourceChoice sources = Survey(pump);
+            BackupResult result = CopyLog(pump, sources, mayRenew: round == 1);
             ExtentInfo[] missing = CopyMessages(pump, sources, result, out long bytes);
             earlier = result with
             {
@@ -51,6 +51,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
                 From = earlier?.From ?? result.From,
                 Bytes = result.Bytes + bytes + (earlier?.Bytes ?? 0),
                 IsIncremental = earlier?.IsIncremental ?? result.IsIncremental,
+                Warning = earlier?.Warning ?? result.Warning,
             };
             if (missing.Length == 0)
                 return earlier;
@@ -66,6 +67,9 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         }
     }
 
+    private SourceChoice Survey(Pump pump) => SourceChoice.Of(
+        pump.Survey([.. options.Sources.Select(source => source.ToString())]), options.IsClusterUp);
+
     // Returns the extents that the state needs and the backup lacks.
     private ExtentInfo[] CopyMessages(Pump pump, SourceChoice sources, BackupResult result, out long bytes)
     {
@@ -80,7 +84,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         return missing;
     }
 
-    private BackupResult CopyLog(Pump pump, SourceChoice sources)
+    private BackupResult CopyLog(Pump pump, SourceChoice sources, bool mayRenew)
     {
         if (options.Cluster is { } wanted && wanted != sources.ClusterId)
         {
@@ -94,7 +98,19 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
                 : sources.ClientAddresses,
             sources.ClusterId));
         Comparison comparison = digests.Choose(sources.Limit, null, stop);
-        Fetched fetched = Fetch(pump, sources, digests.StateBase ?? sources.StateBase, comparison);
+        string stateBase = digests.StateBase ?? sources.StateBase;
+        Fetched fetched = Fetch(pump, sources, stateBase, comparison, mayRenew);
+        if (fetched.HasPassedComparison)
+        {
+            SourceChoice later = Survey(pump);
+            comparison = digests.Choose(later.Limit, null, stop);
+            Fetched rest = Fetch(pump, later, stateBase, comparison, mayRenew: false);
+            fetched = fetched with
+            {
+                Snapshot = LogIndex.Max(fetched.Snapshot, rest.Snapshot),
+                Bytes = fetched.Bytes + rest.Bytes,
+            };
+        }
         ReplayedState state = StateReplay.Run(options.Directory, null, withUncommitted: false, options.IsCustom, stop);
         return new BackupResult
         {
@@ -105,13 +121,20 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
             Bytes = fetched.Bytes,
             IsIncremental = fetched.IsIncremental,
             State = state,
+            Warning = fetched.Warning,
             Comparison = state.IsCustom ? Comparison.None(comparison.Index, CustomState.NotApplied) : comparison,
         };
     }
 
-    private sealed record Fetched(LogIndex Snapshot, LogIndex From, long Bytes, bool IsIncremental);
+    private sealed record Fetched(LogIndex Snapshot, LogIndex From, long Bytes, bool IsIncremental)
+    {
+        // The log was extended to a new snapshot, so the replicas must be asked for a later digest.
+        public bool HasPassedComparison { get; init; }
 
-    private Fetched Fetch(Pump pump, SourceChoice sources, string stateBase, Comparison comparison)
+        public string? Warning { get; init; }
+    }
+
+    private Fetched Fetch(Pump pump, SourceChoice sources, string stateBase, Comparison comparison, bool mayRenew)
     {
         using NodeDirectory directory = OpenDirectory(sources.ClusterId);
         bool isNew = directory.ClusterId == Guid.Empty;
@@ -150,17 +173,34 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
         }
         using RecordLogFile open = log;
         RecordHeader previous = log.Last;
-        if (comparison.Index > previous.Index)
+        bytes += ExtendLog(pump, sources, log, comparison.Index);
+        UnfinishedBackup.Clear(directory.Storage);
+        var result = new Fetched(fetched?.Index ?? LogIndex.Zero, previous.Index.Next, bytes, isIncremental);
+        if (!mayRenew || !isIncremental || fetched is not null || !SnapshotRenewal.IsDue(options, newest, log))
+            return result;
+
+        var renewal = new SnapshotRenewal(options, directory, pump, sources, stop);
+        fetched = renewal.Run(newest, log.Last.Index, index => bytes += ExtendLog(pump, sources, log, index));
+        return result with
         {
-            var target = new LogTarget(log);
-            pump.Run(
-                new StripedFetch(pump.Transport, _clock, PlanOf(sources, previous, comparison.Index)), target, null,
-                () => { });
-            bytes += target.Bytes;
+            Snapshot = fetched?.Index ?? LogIndex.Zero,
+            Bytes = bytes + renewal.Bytes,
+            HasPassedComparison = log.Last.Index > comparison.Index,
+            Warning = renewal.Warning,
+        };
+    }
+
+    // Returns the bytes that were received.
+    private long ExtendLog(Pump pump, SourceChoice sources, RecordLogFile log, LogIndex last)
+    {
+        var target = new LogTarget(log);
+        if (last > log.Last.Index)
+        {
+            var fetch = new StripedFetch(pump.Transport, _clock, PlanOf(sources, log.Last, last));
+            pump.Run(fetch, target, null, () => { });
         }
         log.Complete();
-        UnfinishedBackup.Clear(directory.Storage);
-        return new Fetched(fetched?.Index ?? LogIndex.Zero, previous.Index.Next, bytes, isIncremental);
+        return target.Bytes;
     }
 
     private NodeDirectory OpenDirectory(Guid clusterId)
@@ -183,7 +223,13 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     {
         if (newest is not null)
             KeepEarlierRecord(directory, newest.Index);
-        return new(options.Directory, directory.Storage, directory.ClusterId, newest?.Header.Last);
+        var opening = new LogOpening
+        {
+            ClusterId = directory.ClusterId,
+            Snapshot = newest?.Header.Last,
+            Covered = newest is null ? null : new CoveredLog(newest.Header.Last, newest.Header.Configuration.Index),
+        };
+        return new(options.Directory, directory.Storage, opening);
     }
 
     // A log that ends before the newest snapshot is discarded when it is opened, and with it the states of earlier
@@ -256,6 +302,24 @@ public sealed record BackupOptions
 
     /// <summary>Whether the cluster is known to have a custom state machine.</summary>
     internal bool IsCustom { get; init; }
+
+    /// <summary>How far back restores must reach; null: to the first run. See <see cref="BackupPruning"/>.</summary>
+    internal long? KeepMicros { get; init; }
+
+    /// <summary>The size of the log after a snapshot up to which another snapshot is not worth its cost.</summary>
+    internal long RenewalBytesMin { get; init; } = 64L << 20;
+
+    /// <summary>Lets tests interrupt a run, or change the cluster, between two steps.</summary>
+    internal Action<BackupStep>? Reached { get; init; }
+}
+
+/// <summary>The steps of <see cref="SnapshotRenewal"/> and <see cref="BackupPruning"/>.</summary>
+internal enum BackupStep
+{
+    SnapshotReceived,
+    LogExtended,
+    MessagesCompleted,
+    Deleted,
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>
@@ -285,6 +349,9 @@ public sealed record BackupResult
 
     /// <summary>With what its digest was compared.</summary>
     public required Comparison Comparison { get; init; }
+
+    /// <summary>Says why a snapshot that was due is missing; otherwise null.</summary>
+    internal string? Warning { get; init; }
 
     /// <summary>Digest of the state, 16 hexadecimal digits.</summary>
     public string Digest => State.Store.Digest.ToString("x16", System.Globalization.CultureInfo.InvariantCulture);

@@ -82,8 +82,7 @@ internal sealed class ReplayedMessages(
         {
             foreach (ExtentInfo extent in Needed)
                 Copy(extent, writer);
-            if (state.Extents.Sum(extent => (long)extent.Bytes) > Needed.Sum(extent => extent.Bytes))
-                replay(new Sink(state, writer));
+            WriteFromLog(writer);
             writer.Sync();
         }
         HashSet<ExtentKey> missing = [.. Missing.Select(ExtentKey.Of)];
@@ -97,6 +96,13 @@ internal sealed class ReplayedMessages(
                 $"Check the disks, stop any process that uses {directory.Location}, remove that directory, and retry");
         }
         HeldFile.Save(folder, HeldFile.Encode(clusterId, held.ToDictionary(one => one.Key, one => one.Bytes)));
+    }
+
+    /// <summary>Writes the messages of the state that came after its snapshot. The caller syncs them.</summary>
+    public void WriteFromLog(ExtentWriter writer)
+    {
+        if (state.Extents.Sum(extent => (long)extent.Bytes) > Needed.Sum(extent => extent.Bytes))
+            replay(new Sink(state, writer));
     }
 
     private bool IsKept(ExtentInfo extent) => state.Find(ExtentKey.Of(extent)) is not null;

@@ -41,6 +41,9 @@ public sealed class SnapshotDownload(
     /// <summary>The source that is asked to take a snapshot if it has none that is new enough; null: none.</summary>
     internal string? DemandsOf { get; init; }
 
+    /// <summary>Gets the verified snapshot before it is named, and throws to prevent that.</summary>
+    internal Action<SnapshotInfo>? BeforeNaming { get; init; }
+
     /// <summary>Copies.</summary>
     /// <param name="pump">Waits for messages.</param>
     /// <param name="sources">Transfer addresses, in the order in which they are asked.</param>
@@ -115,6 +118,7 @@ public sealed class SnapshotDownload(
                 "List sources of one cluster only");
         }
         Messages?.RunFor(SnapshotNames.Fetched);
+        BeforeNaming?.Invoke(found);
         string name = SnapshotNames.Of(found.Index);
         storage.Rename(SnapshotNames.Fetched, name);
         storage.SyncDirectory();

@@ -33,12 +33,19 @@ public sealed class RecordLogFile : IDisposable
     /// <param name="snapshot">What the newest snapshot beside it goes up to; null: there is none.</param>
     /// <exception cref="LogCorruptionException">What stands there is damaged.</exception>
     public RecordLogFile(string path, IStorage storage, Guid clusterId, RecordHeader? snapshot = null)
+        : this(path, storage, new LogOpening { ClusterId = clusterId, Snapshot = snapshot })
+    {
+    }
+
+    /// <summary>The same with all options, such as segments that need not be read.</summary>
+    internal RecordLogFile(string path, IStorage storage, LogOpening opening)
     {
         (_path, _storage) = (path, storage);
         _disk = new DiskThread("disk", () => _diskDone.Set());
         try
         {
-            _log = RecordLog.Open(storage, _disk, Options, clusterId, default, snapshot);
+            _log = RecordLog.TryOpen(storage, _disk, Options, opening, out DamagedLog? damaged)
+                ?? throw damaged!.Holes[0].Damage;
         }
         catch
         {
@@ -51,6 +58,9 @@ public sealed class RecordLogFile : IDisposable
 
     /// <summary>The last record; before the first one what the next must continue.</summary>
     public RecordHeader Last => _log.LastIndex == _log.Base.Index ? _log.Base : _log.HeaderAt(_log.LastIndex);
+
+    /// <summary>The size of the records after an index.</summary>
+    internal long BytesAfter(LogIndex index) => _log.BytesBetween(index.Next, _log.LastIndex.Next);
 
     /// <summary>Appends verified records that continue those before; waits while the disk has too much to do.</summary>
     /// <exception cref="ChorusException">The disk is full or fails.</exception>

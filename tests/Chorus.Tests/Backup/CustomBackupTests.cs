@@ -21,9 +21,10 @@ public sealed class CustomBackupTests : IDisposable
     }
 
     [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_state_that_depends_on_indexes_is_restored_and_recovered(bool hasSnapshot)
+    [InlineData(false, false)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    public async Task A_state_that_depends_on_indexes_is_restored_and_recovered(bool hasSnapshot, bool renews)
     {
         long sum = 0;
         await RunNodeAsync("a", hasSnapshot, async sums =>
@@ -31,6 +32,19 @@ public sealed class CustomBackupTests : IDisposable
             do
                 sum = (await sums.SendAsync(new string('x', 1_000))).Value;
             while (hasSnapshot && Directory.GetFiles(Folder("a"), "snapshot-*").Length == 0);
+            if (renews)
+            {
+                Run("backup", "-out", Folder("backup"), "-servers", $"{_ports[0]}");
+                await Waiting.UntilAsync(
+                    async () =>
+                    {
+                        await sums.SendAsync("more");
+                        Run("backup", "-out", Folder("backup"), "-servers", $"{_ports[0]}", "-keepfor", "1s");
+                        Assert.Equal("", _client.Error);
+                        return Directory.GetFiles(Folder("backup"), "snapshot-*").Length > 1;
+                    },
+                    "the backup gets newer snapshots");
+            }
             sum = (await sums.SendAsync("last")).Value;
             Run("backup", "-out", Folder("backup"), "-servers", $"{_ports[0]}");
         });
