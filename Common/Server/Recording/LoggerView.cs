@@ -84,8 +84,14 @@ public sealed class LoggerView
         if (record is not null || !HasSeveralStores)
             return Archives(record);
         // It does not wait for a bucket or a cluster, whose outage would then stop the readers of all others.
-        if (_clusters.Any(cluster => cluster.Failure is null && !Archives(cluster.Options.Id).Any(one => one.IsOpen)))
-            throw TopicException.Unavailable("the Logger has not opened the archives of all its clusters yet");
+        string? unopened = _clusters.Where(cluster => cluster.Failure is null).Select(cluster => cluster.Options.Id)
+            .FirstOrDefault(id => !Archives(id).Any(one => one.IsOpen));
+        if (unopened is not null)
+        {
+            throw TopicException.Unavailable(
+                $"the Logger has not opened the archive of {unopened} yet, which may have a topic of this name. If "
+                    + "that lasts, see the Logger's log, or give -http an address for each cluster");
+        }
         RecordedLog[] holders = [.. Records.Where(one => one.Topics?.Has(name) == true)];
         if (AreOfSeveralClusters(holders))
             throw new AmbiguousTopicException(name);

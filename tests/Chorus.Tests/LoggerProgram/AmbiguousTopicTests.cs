@@ -93,6 +93,7 @@ public sealed class AmbiguousTopicTests : IDisposable
 
         using HttpResponseMessage response = await _http.GetAsync(Orders);
         Assert.Equal(HttpStatusCode.ServiceUnavailable, response.StatusCode);
+        Assert.Contains("the archive of log1", await response.Content.ReadAsStringAsync());
     }
 
     private RunningLogger Record(params HostEndpoint[] joins)
