@@ -7,7 +7,6 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Chorus.Common.Replica;
 using Chorus.Common.Store;
-using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
