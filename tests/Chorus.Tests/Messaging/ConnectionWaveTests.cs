@@ -37,7 +37,7 @@ public sealed class ConnectionWaveTests : IDisposable
     }
 
     [Fact]
-    public async Task No_wave_at_any_port_causes_an_election_nor_does_the_one_after_a_fail_over()
+    public async Task No_wave_at_a_ZeroMQ_port_for_callers_causes_an_election_even_after_a_fail_over()
     {
         Status first = await _client.UntilStatusAsync(
             _replicas["a"].Client,
