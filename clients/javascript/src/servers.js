@@ -7,6 +7,10 @@ const ATTEMPT_MS = 15_000;
 // A new client knows nothing about the server that it has drawn, and soon tries another one.
 const FIRST_ATTEMPT_MS = 2_000;
 
+// A call that is aborted after this long leaves its server. Otherwise callers whose own timeouts are shorter than an
+// attempt would stay at a hung server for ever.
+const SLOW_MS = 100;
+
 // The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
 const TIMEOUT_MS_MAX = 300_000;
 
@@ -115,6 +119,7 @@ export class Servers {
     const { url } = this;
     const { signal } = request;
     signal?.throwIfAborted();
+    const start = performance.now();
     const attempt = new AbortController();
     const abort = () => attempt.abort();
     signal?.addEventListener("abort", abort);
@@ -123,6 +128,7 @@ export class Servers {
       const response = await this.open(url, request, attempt.signal);
       return { json: await response.json(), headers: response.headers };
     } catch (error) {
+      if (signal?.aborted && performance.now() - start >= SLOW_MS) this.noteFailure(url, error);
       signal?.throwIfAborted();
       throw this.noteFailure(url, error);
     } finally {

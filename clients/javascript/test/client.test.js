@@ -325,6 +325,20 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
   await Promise.all(cases);
 });
 
+test("calls whose signals time out before an attempt does leave a hung server", async () => {
+  const urls = new Set();
+  async function hang(url, { signal }) {
+    urls.add(url);
+    await once(signal, "abort");
+    throw signal.reason;
+  }
+  const client = connect({ fetch: hang }, `${URL}/a,${URL}/b`);
+  for (let calls = 0; calls < 5 && urls.size < 2; calls++) {
+    await assert.rejects(client.get("a", { signal: AbortSignal.timeout(200) }), { name: "TimeoutError" });
+  }
+  assert.equal(urls.size, 2);
+});
+
 test("a lone publish waits for no timer, and the next not for a request that hangs", async (t) => {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const { client, bodies } = spying("/messages", () => new Promise(() => {}));

@@ -1,7 +1,9 @@
+import asyncio
 import json
 import os
 import random
 import ssl
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
@@ -17,6 +19,10 @@ ATTEMPT_SECONDS = 15.0
 
 # A new client knows nothing about the server that it has drawn, and soon tries another one.
 FIRST_ATTEMPT_SECONDS = 2.0
+
+# A call that is cancelled after this long leaves its server. Otherwise callers whose own timeouts are shorter than an
+# attempt would stay at a hung server for ever.
+SLOW_SECONDS = 0.1
 
 # The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
 TIMEOUT_SECONDS_MAX = 300
@@ -111,8 +117,14 @@ class Servers:
 
     async def send_once(self, request: Request, timeout: float = ATTEMPT_SECONDS) -> Reply:
         url = self.urls[self._current]
-        with self.noting_failures(url), closing(await self.open(url, request, timeout)) as response:
-            return Reply(json.loads(await body_of(response)), response.header("X-Chorus-More"))
+        start = time.monotonic()
+        try:
+            with self.noting_failures(url), closing(await self.open(url, request, timeout)) as response:
+                return Reply(json.loads(await body_of(response)), response.header("X-Chorus-More"))
+        except asyncio.CancelledError:
+            if time.monotonic() - start >= SLOW_SECONDS:
+                self._leave(url)
+            raise
 
     async def open(self, url: str, request: Request, timeout: float) -> Response:
         """Returns a successful response, which the caller must close. Use it within `noting_failures`."""

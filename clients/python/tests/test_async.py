@@ -135,6 +135,23 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
             with self.assertRaisesRegex(ChorusError, "not responded in time"):
                 await chorus.get("a")
 
+    async def test_calls_that_are_cancelled_before_an_attempt_times_out_leave_a_hung_server(self):
+        urls = asyncio.Queue()
+
+        async def hang(servers, url, *_):
+            urls.put_nowait(url)
+            await asyncio.Event().wait()
+
+        patch.object(Servers, "open", hang).start()
+        chorus, tried = AsyncChorus([f"{URL}/a", f"{URL}/b"]), set()
+        for _ in range(2):
+            call = asyncio.create_task(chorus.get("a"))
+            tried.add(await urls.get())
+            await asyncio.sleep(0.15)
+            call.cancel()
+            await asyncio.wait([call])
+        self.assertEqual(len(tried), 2)
+
     async def test_one_client_serves_several_loops(self):
         for value in "ab":
             await asyncio.to_thread(asyncio.run, self.chorus.publish(self.name, value))
