@@ -1,5 +1,6 @@
 """Lets concurrent calls share a request. docs/design/http-clients.md explains when that is safe."""
 
+import asyncio
 import os
 import threading
 from collections.abc import Awaitable, Callable, Sequence
@@ -44,6 +45,8 @@ class Batch:
         self.thread = threading.get_ident()
         self.items: list[Item] = []
         self.callers: list[Mailbox] = []
+        self.cancelled_callers = 0
+        self.cancel: Callable[[], object] = lambda: None
         self._steps = 0
         self._bytes = 0
         self._names: set[str] = set()
@@ -83,8 +86,16 @@ class Batcher:
                 batch = self._open[target] = Batch(runtime.mailbox())
             batch.add(item, caller)
         if batch.callers[0] is caller:
-            await runtime.detach(self._dispatch(servers, path, target, batch))
-        outcome = await self._await_outcome(target, batch, caller)
+            batch.cancel = await runtime.detach(self._dispatch(servers, path, target, batch))
+        try:
+            outcome = await self._await_outcome(target, batch, caller)
+        except asyncio.CancelledError:
+            batch.cancelled_callers += 1
+            # Its retries would store the messages long after their callers have given up, or have published anew.
+            if batch.cancelled_callers == len(batch.callers):
+                self._close(target, batch)
+                batch.cancel()
+            raise
         if outcome is ALONE:
             [outcome] = await self._send(servers, path, [item])
         if isinstance(outcome, Exception):

@@ -75,8 +75,8 @@ class Runtime(Protocol):
 
     async def sleep(self, seconds: float) -> None: ...
 
-    async def detach(self, work: Work) -> None:
-        """Runs work that other callers depend on, so that it goes on if this caller's task is cancelled."""
+    async def detach(self, work: Work) -> Callable[[], object]:
+        """Runs work so that it goes on if this caller's task is cancelled. Returns a function that cancels it."""
 
     def scope(self) -> object:
         """Callers with the same scope can use each other's mailboxes."""

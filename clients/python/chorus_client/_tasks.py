@@ -116,8 +116,8 @@ class TaskRuntime:
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
-    async def detach(self, work: Work) -> None:
-        self._detached.start(work)
+    async def detach(self, work: Work) -> Callable[[], object]:
+        return self._detached.start(work)
 
     def scope(self) -> object:
         return asyncio.get_running_loop()

@@ -106,8 +106,9 @@ class ThreadRuntime:
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 - this runtime blocks
 
-    async def detach(self, work: Work) -> None:
+    async def detach(self, work: Work) -> Callable[[], object]:
         await work
+        return lambda: None
 
     def scope(self) -> object:
         return None

@@ -152,6 +152,21 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
             await asyncio.wait([call])
         self.assertEqual(len(tried), 2)
 
+    async def test_a_batch_is_not_repeated_once_all_its_callers_are_cancelled(self):
+        senders = asyncio.Queue()
+
+        async def refuse(*_):
+            senders.put_nowait(asyncio.current_task())
+            raise ConnectionRefusedError
+
+        with patch.object(Servers, "open", refuse):
+            calls = self.publish_all("ab")
+            sender = await senders.get()
+            calls.cancel()
+            await asyncio.gather(calls, return_exceptions=True)
+        await asyncio.wait([sender])
+        self.assertEqual((await self.chorus.publish(self.name, "c")).offset, 0)
+
     async def test_one_client_serves_several_loops(self):
         for value in "ab":
             await asyncio.to_thread(asyncio.run, self.chorus.publish(self.name, value))
