@@ -1,9 +1,11 @@
+import asyncio
 import inspect
 import itertools
 import os
 import threading
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 from ._errors import ChorusError, RejectJob, is_outage, is_temporary, log
@@ -31,6 +33,9 @@ CONFLICTS_MAX = 20
 
 RENEWAL_TIMEOUT_MIN = 1
 RENEWAL_TIMEOUT_MAX = 10
+
+# For how many seconds giving a job back may hold up a loop that is ending.
+LAST_RELEASE_TIMEOUT = 5
 
 
 class Job(Message):
@@ -105,6 +110,12 @@ class Attempt:
             if error.code == "no_consumer":
                 raise
             log.warning("%s could not be given back: %s", self._name, error)
+        except asyncio.CancelledError:
+            # The end of asyncio.run cancels all tasks at once. A lease that lapses would count as a crash.
+            release = self._request_of("release", {"refund": True, "delay": 0})
+            with suppress(ChorusError):
+                await self._queue.servers.send_once(release, LAST_RELEASE_TIMEOUT)
+            raise
         finally:
             self._ended.put(True)
 
@@ -161,7 +172,10 @@ class Attempt:
                 self._queue.fatal_errors.append(TypeError(NOT_PLAIN))
                 raise TypeError(NOT_PLAIN)
             return finish(effects)
-        except BaseException as error:  # noqa: BLE001 - even sys.exit() only fails the job
+        except BaseException as error:
+            # Even sys.exit() only fails the job. But on the caller's loop, Ctrl-C can strike within a handler.
+            if self._runtime.is_async and isinstance(error, KeyboardInterrupt):
+                raise
             return error
         finally:
             self._queue.running_calls.remove(job)

@@ -79,9 +79,10 @@ class Worker:
                         self._suspects.add(fields["receipt"])
                     self._queue.background.start(self._attempt(fields), self._ended_attempts)
                     self._running += 1
-        except Exception as error:  # noqa: BLE001 - run() raises it
+            await self._await_attempts(0)
+        except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - run() raises it
             self._queue.fatal_errors.append(error)
-        await self._await_attempts(0)
+            await self._await_attempts(0)
         self._has_ended = True
 
     async def _await_attempts(self, running_max: int) -> None:

@@ -167,6 +167,25 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         await asyncio.wait([sender])
         self.assertEqual((await self.chorus.publish(self.name, "c")).offset, 0)
 
+    async def test_ctrl_c_in_a_handler_ends_the_loop_which_gives_the_running_jobs_back(self):
+        attempts, stop = [], asyncio.Event()
+
+        async def interrupted(job, effects):
+            if job.value == "b":
+                raise KeyboardInterrupt
+            await asyncio.Event().wait()
+
+        async def note(job, effects):
+            attempts.append(job.attempt)
+            if len(attempts) == 2:
+                stop.set()
+
+        await self.publish_all("ab")
+        work = self.chorus.work(self.name, "c", interrupted, concurrency=2)
+        await asyncio.to_thread(self.assertRaises, KeyboardInterrupt, asyncio.run, work)
+        await self.chorus.work(self.name, "c", note, stop=stop)
+        self.assertEqual(attempts, [1, 1])
+
     async def test_one_client_serves_several_loops(self):
         for value in "ab":
             await asyncio.to_thread(asyncio.run, self.chorus.publish(self.name, value))
