@@ -42,7 +42,6 @@ class Batch:
     def __init__(self, turn: Mailbox) -> None:
         self.turn = turn
         self.is_open = True
-        self.thread = threading.get_ident()
         self.items: list[Item] = []
         self.callers: list[Mailbox] = []
         self.cancelled_callers = 0
@@ -75,20 +74,28 @@ class Batcher:
 
     async def add(self, servers: Servers, path: str, item: Item) -> Any:
         """Returns the result of the item."""
+        # Signal handlers interrupt the main thread, which must not fail or hold up the calls of other threads.
+        is_alone = not servers.runtime.is_async and threading.current_thread() is threading.main_thread()
+        outcome = ALONE if is_alone else await self._join(servers, path, item)
+        if outcome is ALONE:
+            [outcome] = await self._send(servers, path, [item])
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
+
+    async def _join(self, servers: Servers, path: str, item: Item) -> object:
         runtime = servers.runtime
         target = (servers, runtime.scope(), path)
         caller = runtime.mailbox()
         with self._lock:
             batch = self._open.get(target)
-            # A signal handler must not wait for the thread that it has interrupted.
-            is_nested = batch is not None and not runtime.is_async and batch.thread == threading.get_ident()
-            if batch is None or is_nested or not batch.fits(item):
+            if batch is None or not batch.fits(item):
                 batch = self._open[target] = Batch(runtime.mailbox())
             batch.add(item, caller)
         if batch.callers[0] is caller:
             batch.cancel = await runtime.detach(self._dispatch(servers, path, target, batch))
         try:
-            outcome = await self._await_outcome(target, batch, caller)
+            return await self._await_outcome(target, batch, caller)
         except asyncio.CancelledError:
             batch.cancelled_callers += 1
             # Its retries would store the messages long after their callers have given up, or have published anew.
@@ -96,11 +103,6 @@ class Batcher:
                 self._close(target, batch)
                 batch.cancel()
             raise
-        if outcome is ALONE:
-            [outcome] = await self._send(servers, path, [item])
-        if isinstance(outcome, Exception):
-            raise outcome
-        return outcome
 
     def _reset(self) -> None:
         self._lock = threading.RLock()

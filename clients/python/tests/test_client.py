@@ -345,6 +345,30 @@ class ClientTests(unittest.TestCase):
             offsets = list(pool.map(publish, range(100)))
         self.assertEqual([offsets[int(value)] for value in self.values()], list(range(95)))
 
+    def test_an_interruption_of_the_main_thread_fails_no_publish_of_another(self):
+        send_once, under_way, interrupted = Servers.send_once, threading.Event(), threading.Event()
+
+        async def interrupt_main(servers, *arguments):
+            if threading.current_thread() is threading.main_thread():
+                interrupted.set()
+                raise KeyboardInterrupt
+            under_way.set()
+            interrupted.wait()
+            return await send_once(servers, *arguments)
+
+        def publish_later():
+            interrupted.wait(0.1)
+            self.chorus.publish(self.name, "b")
+
+        self.use(patch.object(Servers, "send_once", interrupt_main))
+        self.use(patch("chorus_client._batcher.LINGER_SECONDS", 0.5))
+        with ThreadPoolExecutor() as pool:
+            pool.submit(self.chorus.publish, self.name, "a")
+            under_way.wait()
+            pool.submit(publish_later)
+            self.assertRaises(KeyboardInterrupt, self.chorus.publish, self.name, "main")
+        self.assertEqual(sorted(self.values()), ["a", "b"])
+
     def test_a_list_has_a_start_and_a_limit_and_a_topic_its_retention(self):
         for key in "abcd":
             self.chorus.set(self.name + key, [date(2030, 1, 2)])
