@@ -1,4 +1,5 @@
 import asyncio
+import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from datetime import datetime
@@ -182,6 +183,8 @@ class AsyncChorus:
 
 
 async def follow(stream: Stream[T], stop: asyncio.Event | None) -> AsyncGenerator[T, None]:
+    if isinstance(stop, threading.Event):
+        raise TypeError("stop must be an asyncio.Event, because waiting for a threading.Event would block the loop")
     with closing(stream):
         while stop is None:
             yield await stream.next()

@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import os
+import threading
 import unittest
 import uuid
 from unittest.mock import patch
@@ -185,6 +186,10 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         await asyncio.to_thread(self.assertRaises, KeyboardInterrupt, asyncio.run, work)
         await self.chorus.work(self.name, "c", note, stop=stop)
         self.assertEqual(attempts, [1, 1])
+
+    async def test_a_stop_that_would_block_the_loop_is_refused(self):
+        with self.assertRaisesRegex(TypeError, "asyncio.Event"):
+            await anext(self.chorus.subscribe(self.name, stop=threading.Event()))
 
     async def test_one_client_serves_several_loops(self):
         for value in "ab":
