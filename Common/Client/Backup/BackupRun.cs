@@ -221,12 +221,20 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 
     private RecordLogFile OpenLog(NodeDirectory directory, SnapshotInfo? newest)
     {
+        var folder = LogFolder.Open(options.Directory);
+        // Damage makes the log seem to end early, which must not be taken for a gap.
+        if (folder.Damages is [var damage, ..])
+            throw damage;
+        LogIndex end = folder.Extent.Limit.Index;
         if (newest is not null)
-            KeepEarlierRecord(directory, newest.Index);
+            KeepEarlierRecord(directory, end, newest.Index);
+        // A log that is told of a snapshot cures damage before it by deleting all records up to there. That suits a
+        // replica, but here those records are restore points.
+        bool spansSnapshot = newest is not null && folder.Extent.First <= newest.Index && newest.Index <= end;
         var opening = new LogOpening
         {
             ClusterId = directory.ClusterId,
-            Snapshot = newest?.Header.Last,
+            Snapshot = spansSnapshot ? null : newest?.Header.Last,
             Covered = newest is null ? null : new CoveredLog(newest.Header.Last, newest.Header.Configuration.Index),
         };
         return new(options.Directory, directory.Storage, opening);
@@ -235,9 +243,8 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
     // A log that ends before the newest snapshot is discarded when it is opened, and with it the states of earlier
     // runs. Its last segment moves last, so the next run completes a move that was interrupted. A run that ended
     // at its snapshot has left no log.
-    private void KeepEarlierRecord(NodeDirectory directory, LogIndex snapshot)
+    private static void KeepEarlierRecord(NodeDirectory directory, LogIndex end, LogIndex snapshot)
     {
-        LogIndex end = LogFolder.Open(options.Directory).Extent.Limit.Index;
         string[] snapshots =
             [.. SnapshotStore.Indexes(directory.Storage).Where(index => index < snapshot).Select(SnapshotNames.Of)];
         if (end >= snapshot || (end == LogIndex.Zero && snapshots.Length == 0))

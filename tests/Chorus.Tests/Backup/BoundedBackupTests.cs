@@ -137,6 +137,22 @@ public sealed class BoundedBackupTests : IDisposable
     }
 
     [Fact]
+    public async Task Damage_before_the_newest_snapshot_fails_the_run_and_deletes_no_restore_point()
+    {
+        await NightsAsync(3);
+        string[] segments = Segments();
+        // The first segment is always read, because it has the configuration.
+        byte[] bytes = File.ReadAllBytes(segments[0]);
+        bytes[bytes.AsSpan().IndexOf("mmmmmmmm"u8)] ^= 1;
+        File.WriteAllBytes(segments[0], bytes);
+
+        Assert.Throws<LogCorruptionException>(() => BackUp(Options));
+
+        Assert.Equal(segments, Segments());
+        Assert.Empty(RecordArchive.Earlier(BackupPath));
+    }
+
+    [Fact]
     public async Task One_clock_that_is_ahead_deletes_nothing()
     {
         await NightsAsync(4);
@@ -207,6 +223,12 @@ public sealed class BoundedBackupTests : IDisposable
     }
 
     private string Folder(string name) => Path.Combine(_folder.Path, name);
+
+    private string[] Segments() =>
+    [
+        .. Directory.GetFiles(BackupPath).Where(path => SegmentHeader.TryParseName(Path.GetFileName(path), out _))
+            .Order(StringComparer.Ordinal),
+    ];
 
     private ChorusClient Connect() => new(Waiting.PatientOptions(Replica.ClientAddress));
 
