@@ -43,8 +43,21 @@ internal sealed class BackupPruning
         using var directory = NodeDirectory.Open(options.Directory, BackupRun.NodeName, isObserver: true);
         var pruning = new BackupPruning(options, directory, stop);
         // One clock that is ahead, here or in the cluster, must not make recent restore points look old.
-        pruning.KeepFrom(Math.Min(lastMicros, nowMicros) - keepMicros);
+        if (pruning.FindHorizon(Math.Min(lastMicros, nowMicros), keepMicros) is { } horizonMicros)
+            pruning.KeepFrom(horizonMicros);
         return pruning._warnings;
+    }
+
+    // Records before a jump of the log's time may be younger than they look: by the length of a pause, or by an
+    // unknown amount after a skipped lag. The backup's log has noted both in its hard state. Null: keep everything.
+    private long? FindHorizon(long timeMicros, long keepMicros)
+    {
+        using var hardState = HardStateFile.Open(_directory.Storage, out _);
+        if (LagSkip.Suspends(hardState.LagSkippedAtMicros, keepMicros, timeMicros))
+            return null;
+        long horizonMicros = timeMicros - keepMicros;
+        return horizonMicros - hardState.Jumps.All.Where(jump => jump.ToMicros >= horizonMicros)
+            .Sum(jump => jump.ToMicros - jump.FromMicros);
     }
 
     private void KeepFrom(long horizonMicros)

@@ -152,6 +152,32 @@ public sealed class BoundedBackupTests : IDisposable
         Assert.Empty(RecordArchive.Earlier(BackupPath));
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task Restore_points_before_a_jump_of_the_time_count_their_age_from_it(bool isLagSkip)
+    {
+        await NightsAsync(3);
+        BackupOptions options = Options with { KeepMicros = TimeSpan.MicrosecondsPerDay };
+        long before = _runs[^1].State.Last.TimeMicros;
+        long after = before + (2 * TimeSpan.MicrosecondsPerDay);
+        using (var hardState = HardStateFile.Open(new PosixStorage(BackupPath), out _))
+        {
+            if (isLagSkip)
+                hardState.LagSkippedAtMicros = after;
+            else
+                hardState.Jumps = PauseJumps.None.With([new TimeJump(before, after)]);
+            hardState.Save(hardState.Recovered);
+        }
+
+        BackupPruning.Run(options, after, after, default);
+        Assert.Equal(2, Directory.GetFiles(BackupPath, "snapshot*").Length);
+
+        long later = after + TimeSpan.MicrosecondsPerDay + 1;
+        BackupPruning.Run(options, later, later, default);
+        Assert.Single(Directory.GetFiles(BackupPath, "snapshot*"));
+    }
+
     [Fact]
     public async Task One_clock_that_is_ahead_deletes_nothing()
     {
