@@ -26,6 +26,9 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     /// <summary>How often a source has said that it has never had a topic.</summary>
     public long NoTopicsTotal { get; private set; }
 
+    /// <summary>Whether such a source gets the request all the same. Safe for shards, which came with 0.3.0.</summary>
+    public bool AsksEmptySources { get; set; }
+
     /// <summary>Whether a source has responded to the last request.</summary>
     public bool IsResponding(string address) => !_failed.ContainsKey(address);
 
@@ -35,9 +38,10 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     {
         if (_failed.TryGetValue(address, out var failed) && clock.MonotonicMicros < failed.UntilMicros)
             return null;
-        if (!_withTopics.Contains(address) && !HasTopics(address))
+        if (_withTopics.Contains(address) || HasTopics(address))
+            _withTopics.Add(address);
+        else if (!AsksEmptySources || !IsResponding(address))
             return null;
-        _withTopics.Add(address);
         return Exchange(
             address, TransferMessageType.Topic, request.ToByteArray(),
             request.Read is null ? TimeoutMicros : PieceTimeoutMicros);

@@ -212,6 +212,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 LogIndex recorded = _view.Extent!.Limit.Index;
                 ulong version = _archive.Version;
                 long startMicros = _clock.MonotonicMicros;
+                // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
+                peers.AsksEmptySources = _archive.LastId == 0 && Reads.Shards.Others.Count > 0;
                 long noTopics = peers.NoTopicsTotal;
                 bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
                 if (peers.NoTopicsTotal > noTopics)
