@@ -31,6 +31,12 @@ import { publishTogether, writeOnce } from "./writes.js";
  */
 
 /**
+ * `duplicate` says whether the cluster had already applied the transaction with this `idempotencyKey`. The type
+ * includes `void` because programs that were written for 0.8.0 use the call as a `Promise<void>`.
+ * @typedef {{duplicate: boolean} & void} TransactionResult
+ */
+
+/**
  * @typedef {object} TopicOptions
  * @property {number} [partitions] The default is 1.
  * @property {string} [age] Older messages are removed. The default is "7d", and "none" means no limit.
@@ -181,17 +187,17 @@ export class Chorus {
    * Applies all steps that a function adds, or none. If a condition fails, the error has the code "condition_failed".
    * @param {(transaction: Transaction) => unknown} build
    * @param {Repeatable} options
-   * @returns {Promise<{duplicate: boolean}>} Whether the cluster had already applied it with this `idempotencyKey`.
+   * @returns {Promise<TransactionResult>}
    */
   async transaction(build, { idempotencyKey, signal, ...rest } = {}) {
     refuseUnknown(rest);
     const steps = await Transaction.collect(build);
     const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
-    if (isEmpty) return { duplicate: false };
+    if (isEmpty) return /** @type {TransactionResult} */ ({ duplicate: false });
     const request = { path: "/txn", body: JSON.stringify(steps), signal };
     const { duplicate } = await writeOnce(this.#servers, request, idempotencyKey);
     // With a key that this call has made up, the first copy was its own.
-    return { duplicate: idempotencyKey !== undefined && duplicate };
+    return /** @type {TransactionResult} */ ({ duplicate: idempotencyKey !== undefined && duplicate });
   }
 
   /**

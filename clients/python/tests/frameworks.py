@@ -194,5 +194,7 @@ def test_typescript_finds_the_types_in_both_kinds_of_module():
             // @ts-expect-error
             makeJob(1).json<{ id: number }>().total;
             const released: Promise<void> = new Chorus("/").set("a", 1);
+            const ignored: Promise<void> = new Chorus("/").transaction(() => {});
+            const repeat: Promise<boolean> = new Chorus("/").transaction(() => {}).then((result) => result.duplicate);
             new Chorus("/").subscribe("t", { from: new Date() });""")
     assert succeeds("tsc", "--strict", "--noEmit", "--module", "node16", "typed.cts", "typed.mts")
