@@ -18,6 +18,7 @@ internal sealed partial class LoggerKeyrings : IDisposable
     public LoggerKeyrings(LoggerOptions options, ILoggerFactory loggers)
     {
         _ids = [.. options.Host.Clusters.Select(cluster => cluster.Id)];
+        CheckOrder(options);
         Keyring[] keyrings = [.. options.Keyrings.Select(choice => Keyring.Open(choice.Folder, choice.KeyName))];
         foreach (string folder in MergedFolders(options))
             LogMerged(loggers.CreateLogger("keys"), folder);
@@ -46,6 +47,25 @@ internal sealed partial class LoggerKeyrings : IDisposable
     {
         foreach (ServerAccess access in All)
             access.Tokens?.Dispose();
+    }
+
+    // The usual advice for a missing key is to create it. If the list is only in the wrong order, the Logger would then
+    // start, and serve each cluster's history to the callers of another.
+    private static void CheckOrder(LoggerOptions options)
+    {
+        foreach (var choice in options.Keyrings)
+        {
+            bool HasKey(string folder) => File.Exists(Path.Combine(folder, choice.KeyName + KeyFile.SecretEnd));
+
+            string? holder = options.Keyrings.Select(other => other.Folder).FirstOrDefault(HasKey);
+            if (holder is null || HasKey(choice.Folder))
+                continue;
+            throw new KeyringException(
+                $"there is no CURVE key for '{choice.KeyName}' in {choice.Folder}, but there is one in {holder}",
+                "List -keyring in the order of -id, because each keyring opens its recording to its callers. If the "
+                    + $"order is right, create the key (Client access new {choice.KeyName} -role observer "
+                    + $"-keyring {choice.Folder})");
+        }
     }
 
     // server.old.key is there during every rotation.

@@ -1,7 +1,9 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Logger;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.LoggerProgram;
 
@@ -34,6 +36,21 @@ public sealed class KeyringListTests : IDisposable
     [InlineData("x,y", "c,d,e", "-as has 3 values, -id has 2")]
     public void A_list_that_does_not_fit_is_refused(string keyring, string? name, string expected) => Assert.Contains(
         expected, Assert.Throws<ChorusException>(() => KeyringChoice.Parse(keyring, name, ["a", "b"])).Message);
+
+    [Fact]
+    public void A_key_in_the_keyring_of_another_recording_points_to_the_order_of_the_list()
+    {
+        using var folder = new TemporaryDirectory();
+        var shop = new KeyFolder(Path.Combine(folder.Path, "shop"));
+        var payroll = new KeyFolder(Path.Combine(folder.Path, "payroll"));
+        shop.Make("a");
+        payroll.Make("b");
+
+        KeyringException error = Assert.Throws<KeyringException>(
+            () => new LoggerKeyrings(Options($"{payroll.Path},{shop.Path}", "a", "b"), NullLoggerFactory.Instance));
+
+        Assert.Contains($"there is one in {shop.Path}", error.Message);
+    }
 
     [Fact]
     public void A_folder_with_a_comma_in_its_name_is_one_keyring()
