@@ -160,9 +160,12 @@ async function* readEvents(servers, url, request, signal) {
       throw new ChorusError({ code: "not_a_stream", detail: `${url} responds with ${type}, not with events`, cure });
     }
     const reader = /** @type {ReadableStream} */ (response.body).getReader();
+    // After a garbage collection, Node's fetch may no longer pass an abort on to the body, which would stay open.
+    connection.signal.addEventListener("abort", () => reader.cancel().catch(() => {}));
     const parser = new EventParser();
     while (true) {
       const piece = await unlessSilent(reader.read());
+      connection.signal.throwIfAborted();
       if (piece.done) throw new Error("the stream has ended");
       for (const event of parser.feed(piece.value)) {
         if (FINAL_EVENTS.includes(event.event)) throw new ChorusError(JSON.parse(event.data ?? ""));

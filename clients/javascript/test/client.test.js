@@ -381,6 +381,16 @@ test("a watch repeats no half of a transaction, and resumes no half of a reset",
   assert.deepEqual([changes.map((change) => change.key).join(""), starts], ["abab", ["", "log", "fff"]]);
 });
 
+test("a subscription closes its stream although fetch has forgotten the signal", async () => {
+  let cancels = 0;
+  const body = new ReadableStream({
+    start: (stream) => stream.enqueue(new TextEncoder().encode('id: 1\ndata: {"value":"a"}\n\n')),
+    cancel: () => cancels++,
+  });
+  await collect(connect({ fetch: async () => new Response(body) }).subscribe("t"), 1);
+  assert.equal(cancels, 1);
+});
+
 test("effects can be recorded", () => {
   const job = makeJob({ id: 7 }, { headers: { via: "web" }, attempt: 2 });
   const effects = new RecordedEffects().set("a", job.json()).delete("b").ifAbsent("a").cancelTimer("later", "x");
