@@ -10,7 +10,7 @@ public sealed class SweepTests
     [InlineData(RunKind.Cluster, 44, Situation.FileHung, Situation.WriteRefusedAtQuota, Situation.SegmentsSkipped)]
     [InlineData(RunKind.Health, 4)]
     [InlineData(RunKind.Slow, 8)]
-    [InlineData(RunKind.Scripted, 20, Situation.SubscriberSkippedCutRecords, Situation.LoggerBeginsAfterSnapshot)]
+    [InlineData(RunKind.Scripted, 40, Situation.SubscriberSkippedCutRecords, Situation.LoggerBeginsAfterSnapshot)]
     [InlineData(RunKind.Topics, 14, Situation.BatchAcknowledged, Situation.BatchesCopiedOut)]
     [InlineData(RunKind.Compaction, 8, Situation.TableRestored)]
     [InlineData(RunKind.Timers, 12, Situation.TimerHeld)]
