@@ -79,7 +79,7 @@ internal static class BackupCommand
             terminal.Error.WriteLine(KeyText.Printable($"warning: {warning}"));
     }
 
-    // A unit is required: whoever writes 30 for days must not be left with 30 seconds.
+    // A unit is required: a user who writes 30 for days must not be left with 30 seconds.
     private static long? ParseKeepMicros(string text)
     {
         if (text == "all")
