@@ -15,7 +15,7 @@ components:
   # The last one, for it changes what stands before. Make the keys as deploy/kubernetes/keys says, or take insecure instead.
   - keys
 replicas:
-  # Change the number here, not with kubectl scale. Before you lower it, remove the members: docs/deployment.md.
+  # Change the number here, not with kubectl scale. Before you lower it, remove the members: docs/kubernetes.md.
   - name: chorus
     count: 3
 images:

@@ -61,11 +61,14 @@ fail() {
 
 step() { echo "== $SECONDS s: $*"; }
 
-# page PATTERN: runs the block of the deployment page that has such a line.
+# page PATTERN: runs the first block of the deployment pages that has such a line.
 page() {
-  local commands
-  commands=$(block docs/deployment.md "$1")
-  [ -n "$commands" ] || fail "the deployment page has no block with '$1'"
+  local commands document
+  for document in systemd launch-tool kubernetes; do
+    commands=$(block "docs/$document.md" "$1")
+    [ -z "$commands" ] || break
+  done
+  [ -n "$commands" ] || fail "the deployment pages have no block with '$1'"
   lines <<<"$commands" || fail "the block with '$1' failed"
 }
 
