@@ -11,9 +11,8 @@ public sealed class PageTests
     [InlineData("docs/custom-state-machines.md", "tests/Chorus.ExampleTests/CountersTests.cs")]
     public void The_page_shows_the_whole_of_a_program(string page, string file)
     {
-        string shown = string.Join(
-            '\n', Repository.Lines(file).Select(line => line.Length == 0 ? line : $"    {line}"));
-        bool isShown = Repository.Read(page).Contains($"\n\n{shown}\n\n", StringComparison.Ordinal);
+        string shown = string.Join('\n', Repository.Lines(file));
+        bool isShown = Repository.Read(page).Contains($"```csharp\n{shown}\n```", StringComparison.Ordinal);
         Assert.True(isShown, $"copy {file} into {page}");
     }
 }
