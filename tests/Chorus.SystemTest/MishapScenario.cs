@@ -6,6 +6,9 @@ namespace Chorus.SystemTest;
 /// Ordinary mishaps must lose no message: all machines sleep for a night, the first node starts without its volume,
 /// and all clocks step too far to be followed.
 /// </summary>
+/// <remarks>
+/// The first date after the sleep must be right, and the other two mishaps must be reported.
+/// </remarks>
 internal sealed class MishapScenario(Run run, Programs programs, Cluster cluster)
 {
     private const string Topic = "events";

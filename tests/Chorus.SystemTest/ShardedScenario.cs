@@ -7,6 +7,9 @@ namespace Chorus.SystemTest;
 /// The course of a sharded run: a cluster becomes the home under load, groups join and leave while replicas fail, and
 /// the whole store is backed up and restored.
 /// </summary>
+/// <remarks>
+/// Each slot must be served once, counters must be exact, and watchers and the Logger must see every change.
+/// </remarks>
 internal sealed class ShardedScenario(Run run, World world)
 {
     // Enough that a join or a leave takes some seconds.

@@ -9,6 +9,10 @@ namespace Chorus.SystemTest;
 /// cluster must have the old digest, and all messages, also for readers that meet a frozen bucket or no Logger.
 /// A compacted topic goes through all of it.
 /// </summary>
+/// <remarks>
+/// The history is read by each protocol. The compacted topic is also pruned, restored to the middle of a pass, and
+/// erased.
+/// </remarks>
 internal sealed class BucketScenario(Run run, World world)
 {
     public const string Topic = "history";

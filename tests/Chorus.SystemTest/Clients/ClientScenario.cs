@@ -6,6 +6,11 @@ namespace Chorus.SystemTest;
 /// The same shop on the clients for JavaScript and Python, which scripts/system-test has installed from their
 /// packages. Each order must be billed once, while leaders and workers are killed and responses are lost.
 /// </summary>
+/// <remarks>
+/// Each shop takes 2,000 orders over TLS, while its handlers throw and hang. Each order must have one job, one bill
+/// and one confirmation, which travel in batches, and one reminder unless that was cancelled. A worker that bills
+/// outside its effects must fail this check.
+/// </remarks>
 internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster)
 {
     private const int Orders = 2_000;

@@ -9,6 +9,12 @@ namespace Chorus.SystemTest;
 /// <see cref="KafkaCrowds"/> add faults with clients of their own. A run without a time or named faults has only the
 /// quick ones.
 /// </summary>
+/// <remarks>
+/// The groups use both protocols, and a changing mix of them. A fail-over must start no rebalance, and committed
+/// offsets must never go back. Other clients keep running while their topic is created again or grows, an old
+/// leader wakes, a backup is restored, and a producer is evicted. Crowds leave responses unread, idle on 4,096
+/// partitions, flood a topic with groups, or commit each message.
+/// </remarks>
 internal sealed class KafkaScenario(Run run, World world)
 {
     private readonly Cluster[] _clusters = [.. world.Groups.Take(2)];

@@ -7,6 +7,13 @@ namespace Chorus.SystemTest;
 /// Replicas leave large batches in the segments of their logs. Every message must survive cuts, damage, kills and
 /// snapshots, and reach each kind of copy.
 /// </summary>
+/// <remarks>
+/// The producers of .NET and Kafka publish large batches between small ones, also compressed and in transactions.
+/// Linked segments and their lists are damaged and lost, a follower installs a snapshot, and a member is replaced.
+/// Each replica must serve every message by itself, as must a cluster that is made from a backup, a Logger, a
+/// bucket or a replica's directory. With unshare, the folder of the topics also moves to another file system, and
+/// two topics fill a disk. That disk must still take keys, and a deleted topic must give back its space.
+/// </remarks>
 internal sealed class LargeBatchScenario(
     Run run, Programs programs, Cluster cluster, KeyValueStore store, MixedStreams streams)
 {

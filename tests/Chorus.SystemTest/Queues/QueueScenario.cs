@@ -7,6 +7,10 @@ namespace Chorus.SystemTest;
 /// Workers of all three kinds share a consumer, while they and the leaders are killed and frozen. Each job must have
 /// its effects once, or be a dead letter once.
 /// </summary>
+/// <remarks>
+/// The workers run in .NET, in the shell and over HTTP, with limited keys. Some jobs fail or crash their worker.
+/// One worker blocks its whole thread pool, and must lose no lease.
+/// </remarks>
 internal sealed class QueueScenario(Run run, Programs programs, Cluster cluster)
 {
     private const int BatchJobs = 20;

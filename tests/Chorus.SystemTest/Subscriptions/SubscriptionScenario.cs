@@ -7,6 +7,10 @@ namespace Chorus.SystemTest;
 /// Subscribers must get exactly their messages while they move between the replicas and a Logger, leaders are killed,
 /// one of them stops reading, and the Logger is killed and cut off.
 /// </summary>
+/// <remarks>
+/// They use streams and long polls, with patterns or tickets. When the majority is lost, the Logger must tell its
+/// streams that it is cut off.
+/// </remarks>
 internal sealed class SubscriptionScenario(Run run, Programs programs, Cluster cluster)
 {
     private readonly LateLogger _logger = new(run, programs, [cluster]);

@@ -7,6 +7,9 @@ namespace Chorus.SystemTest;
 /// Every acknowledged timer must fire exactly once and never early, while leaders fail, all nodes restart, a member is
 /// new, a topic is full and a clock is wrong. Then the cluster is restored from a backup, and from a bucket.
 /// </summary>
+/// <remarks>
+/// Timers are also replaced and cancelled, and no cancelled one may fire.
+/// </remarks>
 internal sealed class TimerScenario(Run run, Programs programs, Cluster cluster)
 {
     private const string Distant = "distant";

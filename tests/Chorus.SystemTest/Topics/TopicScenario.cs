@@ -7,6 +7,11 @@ namespace Chorus.SystemTest;
 /// The order pipeline under faults, beside a compacted topic and a small one whose history only the Logger keeps. Then
 /// backup and restore. The orders and the small topic are compressed; the invoices are not.
 /// </summary>
+/// <remarks>
+/// The processes of the pipeline are killed, all members are replaced, and message files are damaged or hang. Each
+/// acknowledged order must be in its topic once and in order, and be billed once. The compacted topic also loses
+/// its blocks, and meets slow disks. Its passes must go on, and every replica must serve the table of a model.
+/// </remarks>
 internal sealed class TopicScenario(Run run, World world)
 {
     private const string Small = "readings";
