@@ -21,13 +21,14 @@ code, pre { font: 13px/1.5 ui-monospace, "DejaVu Sans Mono", monospace; backgrou
 code { padding: .1rem .3rem; } pre { padding: .7rem 1rem; overflow-x: auto; }
 """
 GENERATED = "*This page is generated from measurements; do not edit it.*"
+INDEX_LINK = "[Index of the manual](../README.md)"
 
 
 class Page:
     """Collects headings, paragraphs, tables and charts. In text, words between backquotes are code."""
 
     def __init__(self, title):
-        self.markdown, self.files = [f"# {title}", GENERATED], {}
+        self.markdown, self.files = [f"# {title}", INDEX_LINK, GENERATED], {}
 
     def heading(self, text):
         self.markdown.append(f"## {text}")
@@ -90,7 +91,7 @@ def write_html(folder):
             return f"<pre>{html.escape(textwrap.dedent(block))}</pre>"
         return f"<p>{inline(block)}</p>"
 
-    blocks = [block for block in read("README.md").strip().split("\n\n") if block != GENERATED]
+    blocks = [block for block in read("README.md").strip().split("\n\n") if block not in (INDEX_LINK, GENERATED)]
     path = Path(folder, "index.html")
     path.write_text(f'<!doctype html>\n<html lang="en">\n<head>\n<meta charset="utf-8">\n<title>{html.escape(blocks[0][2:])}</title>\n'
                     f"<style>{STYLE}</style>\n</head>\n<body>\n" + "\n".join(map(element, blocks)) + "\n</body>\n</html>\n", encoding="utf-8")

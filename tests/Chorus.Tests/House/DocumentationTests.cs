@@ -63,12 +63,22 @@ public sealed partial class DocumentationTests
             && !Repository.Read("docs/design/README.md").Contains(
                 $"({Path.GetFileName(file)})", StringComparison.Ordinal)));
 
-    private static HashSet<string> AnchorsOf(string path) =>
-        [.. from line in File.ReadLines(path) where line.StartsWith('#') select Anchor(line.TrimStart('#').Trim())];
+    // The design notes have an index of their own.
+    [Fact]
+    public void Every_page_of_the_manual_is_in_its_index() => Repository.Expect(
+        $"Give the page a row in {PageNavigation.IndexPage}.",
+        from page in PageNavigation.Pages
+        where !Repository.IsIn(page, "docs/design") || page == "docs/design/README.md"
+        let cellEnd = $"]({page["docs/".Length..]}) |"
+        where !Repository.Read(PageNavigation.IndexPage).Contains(cellEnd, StringComparison.Ordinal)
+        select page);
 
-    // As code hosts make them: lower case, spaces to hyphens, everything else that is not a word character dropped.
-    private static string Anchor(string heading) =>
-        Regex.Replace(heading.ToLowerInvariant(), @"[^\w\- ]", "").Replace(' ', '-');
+    private static HashSet<string> AnchorsOf(string path) =>
+    [
+        .. from line in File.ReadLines(path)
+           where line.StartsWith('#')
+           select PageNavigation.Anchor(line.TrimStart('#').Trim()),
+    ];
 
     [GeneratedRegex(@"\w+")]
     private static partial Regex WordPattern();

@@ -42,8 +42,7 @@ internal static partial class FlagReference
                select same.Key,
         ];
         var page = new StringBuilder("# Commands and flags\n\n");
-        page.AppendJoin(", ", Programs.Select(program => $"[{program.Name}](#{program.Name.ToLowerInvariant()})"));
-        page.Append(". [Flags and variables](client.md#flags-and-variables) explains the syntax.\n\n");
+        page.Append("[Flags and variables](client.md#flags-and-variables) explains the syntax.\n\n");
         page.Append("## Shared flags\n\n");
         AppendTable(page, "flag", shared);
         foreach (Help help in all)

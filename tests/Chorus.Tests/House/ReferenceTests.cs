@@ -2,7 +2,7 @@ using Chorus.Common.Metrics;
 
 namespace Chorus.Tests.House;
 
-/// <summary>The generated pages of the manual say what the programs say. These tests also write them.</summary>
+/// <summary>The generated parts of the manual are current. These tests also write them.</summary>
 public sealed class ReferenceTests
 {
     private const string WriteVariable = "CHORUS_WRITE_REFERENCE";
@@ -30,11 +30,26 @@ public sealed class ReferenceTests
     public void The_page_of_findings_is_current() =>
         Check("docs/findings.md", "`FindingCatalogue`", FindingReference.Text());
 
+    [Fact]
+    public void Every_page_links_to_the_index_and_a_long_one_lists_its_contents() => Repository.Expect(
+        $"The lines below the title are out of date. Run: {WriteCommand}",
+        PageNavigation.Pages.Where(page => !WriteOrCompare(page, Repository.Read(page))));
+
     private static void Check(string page, string source, string text)
     {
         string current = $"This page is generated from {source}; do not edit it.\n\n{text.TrimEnd()}\n";
-        if (Environment.GetEnvironmentVariable(WriteVariable) == "1")
-            File.WriteAllText(Path.Combine(Repository.Root, page), current);
-        Assert.True(Repository.Read(page) == current, $"{page} is out of date. Run: {WriteCommand}");
+        Assert.True(WriteOrCompare(page, current), $"{page} is out of date. Run: {WriteCommand}");
+    }
+
+    // Returns whether the page now has this text, with its navigation.
+    private static bool WriteOrCompare(string page, string text)
+    {
+        string current = PageNavigation.Update(page, text);
+        if (Repository.Exists(page) && Repository.Read(page) == current)
+            return true;
+        if (Environment.GetEnvironmentVariable(WriteVariable) != "1")
+            return false;
+        File.WriteAllText(Path.Combine(Repository.Root, page), current);
+        return true;
     }
 }
