@@ -22,7 +22,8 @@ internal sealed class SubscribeCommand(CommandContext context)
         TopicCommandParts.PositionOf("-from"), null, null).WithoutVariable();
 
     private readonly FlagOption<int?> _last = Flag.Value<int?>(
-        "last", "N", "begin with the newest N messages that the replicas have of each topic",
+        "last", "N", "begin with the newest N messages that the replicas have of each topic; with -match, with the "
+            + "newest N that fit, which may come from a Logger",
         text => Flag.ParseNumber("-last", text, 1, int.MaxValue), null, null).WithoutVariable();
 
     private readonly FlagOption<long> _count = Flag.Value(
@@ -61,6 +62,7 @@ internal sealed class SubscribeCommand(CommandContext context)
                 new("Client subscribe orders refunds -last 10", "ten of each, then new ones"),
                 new("Client subscribe orders -from start -stop-at-end -o json", "all that are kept"),
                 new("Client subscribe sensors -match 'eu/*/heat' -match 'alarm/*'", "only some keys"),
+                new("Client subscribe inbox -match 'user/7/*' -last 20", "their last twenty, then new ones"),
                 new("Client subscribe orders -consumer billing", "continue where billing has stopped"),
             ],
             RunAsync);
@@ -74,11 +76,6 @@ internal sealed class SubscribeCommand(CommandContext context)
             throw ChorusException.Usage(
                 "-match cannot be used with -consumer, which would commit the other messages unread",
                 "Use -from in place of -consumer, or give these messages a topic of their own");
-        }
-        if (parsed.GetValue(_last) is not null)
-        {
-            throw ChorusException.Usage(
-                "-match cannot be used with -last, which counts all messages", "Begin at a time, as in -from 10m");
         }
         try
         {

@@ -99,6 +99,9 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
     // Partitions have no common offsets, so the newest messages of several are chosen by their times.
     private async Task<TopicPosition> FindLastAsync(TopicReading reading, int count)
     {
+        if (Filter is not null)
+            return TopicPosition.Last(count);
+        // Without a filter the flag counts offsets, and asks no Logger. Scripts for earlier releases rely on both.
         TopicInfo found = await reading.FindAsync(!StopsAtEnd, topics.Stop).ConfigureAwait(false);
         long[] ends = [.. found.Partitions.Select(partition => (long)partition.End)];
         long[] offsets = [.. found.Partitions.Select(one => Math.Max((long)one.First, (long)one.End - count))];

@@ -43,6 +43,9 @@ internal sealed class PartitionReader(
     /// <summary>Whether it keeps several such pages under way, because no other partition fills the link.</summary>
     public bool ReadsAhead { get; init; }
 
+    /// <summary>Lets sources leave out the messages of a backlog that its caller would drop.</summary>
+    public FetchHints? Hints { get; init; }
+
     /// <summary>The offset of the next fetch.</summary>
     public ulong Next => fetch.Offset;
 
@@ -83,7 +86,8 @@ internal sealed class PartitionReader(
         _failingSinceMs = null;
         fetch.Offset = read.Next;
         Until = read.Extend(Until);
-        _beginsAnywhere &= messages.Count == 0;
+        if (read is { Outcome: ReadOutcome.Messages, Page.CoversMessages: true })
+            _beginsAnywhere = false;
         return messages;
     }
 
@@ -106,10 +110,37 @@ internal sealed class PartitionReader(
         }
     }
 
-    // The offsets of a compacted topic have holes, and so say nothing. A message takes at least two bytes.
-    private static int EstimateCount(ReadResult read) => read.Page is { HasMessages: true, Head.Compacted: false } page
-        ? (int)Math.Min(read.Next - Math.Max(read.Offset, page.Batches[0].Offset), (ulong)page.Bytes / 2)
-        : 0;
+    /// <summary>Answers a fetch of a <see cref="BackwardSearch"/>, and waits out an outage as any read does.</summary>
+    /// <exception cref="ChorusClientException">The search cannot continue.</exception>
+    public async ValueTask<ReadResult> ReadForSearchAsync(TopicFetch range, CancellationToken cancellation)
+    {
+        range.TopicId = fetch.TopicId;
+        _noticeAtMs = sources.NowMs + WaitNoticeMs;
+        while (true)
+        {
+            ReadResult read = await _partition.ReadAsync(range, cancellation).ConfigureAwait(false);
+            read = read.Expecting(range.Hints?.EndOffset);
+            if (read.Outcome is not (ReadOutcome.Wait or ReadOutcome.TopicGone))
+            {
+                _failingSinceMs = null;
+                return read;
+            }
+            if (MayPass(read))
+            {
+                // After any gap, the search asks for the oldest offset. It takes a gap there for the beginning.
+                if (range.Offset == fetch.Offset)
+                    ReportGap(read);
+                return read with { Outcome = ReadOutcome.Gap };
+            }
+            await FailAsync(read, cancellation).ConfigureAwait(false);
+        }
+    }
+
+    // Offsets with holes say nothing about the count. A message takes at least two bytes.
+    private static int EstimateCount(ReadResult read) =>
+        read.Page is { HasMessages: true, Head: { Compacted: false, Narrowed: false } } page
+            ? (int)Math.Min(read.Next - Math.Max(read.Offset, page.Batches[0].Offset), (ulong)page.Bytes / 2)
+            : 0;
 
     // Only a fetch that does not wait counts against the connection's window.
     private async ValueTask<ReadResult> FetchAsync(CancellationToken cancellation)
@@ -121,7 +152,9 @@ internal sealed class PartitionReader(
         }
         if (!_isAtEnd)
         {
-            var prompt = new TopicFetch(fetch) { WaitMs = 0 };
+            // A narrowed page would not tell whether the reader has reached its time, after which a gap counts.
+            bool seeksTime = _beginsAnywhere && fetch.NotBeforeMicros > 0;
+            var prompt = new TopicFetch(fetch) { WaitMs = 0, Hints = seeksTime ? null : Hints };
             if (_fastestMs >= DistantMs)
                 prompt.BytesMax = Math.Max(fetch.BytesMax, DistantPageBytes);
             long startMs = sources.NowMs;
@@ -130,7 +163,7 @@ internal sealed class PartitionReader(
             if (read.Page.HasMessages)
                 _fastestMs = Math.Min(_fastestMs ?? long.MaxValue, elapsedMs);
             bool isFast = read.Page.Bytes >= Math.Max(LargePageBytes, FastBytesPerMs * elapsedMs);
-            if (ReadsAhead && _fastestMs >= DistantMs && isFast)
+            if (ReadsAhead && Hints is null && _fastestMs >= DistantMs && isFast)
                 _ahead.Extend(fetch, read, cancellation);
             if (read.Outcome != ReadOutcome.AtEnd || WaitMs == 0)
                 return read;

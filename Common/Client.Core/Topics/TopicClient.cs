@@ -279,6 +279,8 @@ public sealed class TopicClient
     internal async Task<TopicResult[]> MoveAsync(
         TopicStep step, TopicPosition to, int? partition, CancellationToken cancellation)
     {
+        if (to.LastCount is not null)
+            throw new ArgumentException("TopicPosition.Last is only for reading. Name an offset or a time");
         var reading = new TopicReading(Requests, Name, new ReadOptions { StopAtEnd = true });
         TopicInfo topic = await reading.FindAsync(mayWait: false, cancellation).ConfigureAwait(false);
         bool reachesLoggers = step.Kind == Kind.Reset && to.IsBeginning && !topic.Compacted

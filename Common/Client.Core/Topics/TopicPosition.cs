@@ -23,6 +23,19 @@ public sealed record TopicPosition
 
     internal IReadOnlyList<long>? Offsets { get; private init; }
 
+    internal int? LastCount { get; private init; }
+
+    /// <summary>
+    /// Before the newest messages that fit the keys and patterns of the reader, counted over all partitions that it
+    /// reads. Only <see cref="TopicClient.ReadAsync"/> takes this position.
+    /// </summary>
+    /// <param name="count">How many; at least 1. If fewer are kept, the reader gets those.</param>
+    public static TopicPosition Last(int count)
+    {
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(count);
+        return new TopicPosition { LastCount = count };
+    }
+
     /// <summary>An offset, in each partition that is read. It is a gap if the message is no longer kept.</summary>
     public static TopicPosition At(long offset)
     {
@@ -85,8 +98,8 @@ public sealed record ReadOptions : DeliveryOptions
 
     /// <summary>
     /// Patterns for the whole key, in which <c>*</c> matches any bytes and <c>\</c> escapes. If this or
-    /// <see cref="Keys"/> is set, a message must fit one of their 1 to 64 entries, which have up to 4 KiB together. The
-    /// client still fetches all messages, and filters them itself.
+    /// <see cref="Keys"/> is set, a message must fit one of their 1 to 64 entries, which have up to 4 KiB together.
+    /// Servers since 0.9.0 filter a backlog by the text before the first <c>*</c>; the client filters the rest.
     /// </summary>
     public IReadOnlyList<string>? Match { get; init; }
 

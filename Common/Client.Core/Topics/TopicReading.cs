@@ -6,6 +6,9 @@ namespace Chorus.Common.Client;
 /// <summary>Reads a topic from a position.</summary>
 internal sealed class TopicReading(TopicRequests requests, string name, DeliveryOptions options)
 {
+    private const int SearchedPartitionsAtOnce = 16;
+    private const uint SearchPageBytes = 256 << 10;
+
     private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(200);
 
     private readonly TopicSources _sources = new(requests.Client, name);
@@ -18,6 +21,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
 
     /// <summary>Whether an outage at the start is reported and waited out, instead of thrown.</summary>
     public bool WaitsAtStart => options is { WaitsForCluster: true, StopAtEnd: false, OnUnavailable: not null };
+
+    private FetchHints? Hints => field ??= KeyHints.Of(Filter?.Patterns ?? []);
 
     /// <summary>Describes the topic, and waits for it unless reading stops at the end; then it throws.</summary>
     public async ValueTask<TopicInfo> FindAsync(bool mayWait, CancellationToken cancellation)
@@ -55,6 +60,7 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         options, from?.IsBeginning ?? (offset == 0 && options is ConsumeOptions { IncludesHistory: true }))
     {
         IsConsumer = from is null,
+        Hints = Hints,
         Until = options.StopAtEnd ? topic.Partitions[partition].End : ulong.MaxValue,
         DistantPageBytes = (uint)(TopicLimits.PageBytesMax / topic.Partitions.Count),
         ReadsAhead = topic.Partitions.Count == 1,
@@ -85,12 +91,13 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
         await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
-        foreach (int number in partition is { } one ? [one] : Enumerable.Range(0, topic.Partitions.Count))
-        {
-            PartitionReader reader = ReaderOf(topic, number, OffsetOf(topic, number, from), from);
-            if (reader.Next < reader.Until)
-                poll.Add(reader);
-        }
+        int[] numbers = partition is { } one ? [one] : [.. Enumerable.Range(0, topic.Partitions.Count)];
+        // All messages of a topic that was awaited are new, however many the first description shows.
+        PartitionReader[] readers = from.LastCount is { } count && !WasMissing
+            ? await FindLastAsync(topic, numbers, count, cancellation).ConfigureAwait(false)
+            : [.. numbers.Select(number => ReaderOf(topic, number, OffsetOf(topic, number, from), from))];
+        foreach (PartitionReader unfinished in readers.Where(each => each.Next < each.Until))
+            poll.Add(unfinished);
         while (poll.Count > 0 && await poll.NextAsync().ConfigureAwait(false) is var (reader, page))
         {
             ulong end = reader.Until;
@@ -124,6 +131,36 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
                     new TopicException(TopicError.Unavailable, $"topic {name} cannot be read: {error.Message}"));
             }
         }
+    }
+
+    // Returns readers that begin before the newest matches.
+    private async ValueTask<PartitionReader[]> FindLastAsync(
+        TopicInfo topic, int[] numbers, int count, CancellationToken cancellation)
+    {
+        List<SearchedPartition> partitions = [];
+        Dictionary<uint, PartitionReader> searchers = [];
+        foreach (int number in numbers)
+        {
+            ulong end = OffsetOf(topic, number, TopicPosition.End);
+            partitions.Add(new SearchedPartition(number, floor: 0, topic.Partitions[number].First, end));
+            searchers[(uint)number] = ReaderOf(topic, number, 0, TopicPosition.Beginning);
+        }
+        var search = new BackwardSearch(
+            [.. partitions], count, fetch => searchers[fetch.Partition].ReadForSearchAsync(fetch, cancellation))
+        {
+            Filter = Filter is null ? null : Filter.Matches,
+            Hints = Hints,
+            PageBytes = SearchPageBytes,
+            PartitionsAtOnce = SearchedPartitionsAtOnce,
+        };
+        LastMatches found = await search.RunAsync().ConfigureAwait(false);
+        var readers = new PartitionReader[numbers.Length];
+        for (int i = 0; i < readers.Length; i++)
+        {
+            readers[i] = ReaderOf(topic, numbers[i], found.Starts[i], TopicPosition.At((long)found.Starts[i]));
+            readers[i].Until = Math.Max(readers[i].Until, found.Ends[i]);
+        }
+        return readers;
     }
 
     private Task PauseAsync(CancellationToken cancellation) => Task.Delay(Pause, requests.Time, cancellation);

@@ -72,7 +72,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
         else
             cancellation.ThrowIfCancellationRequested();
         // A follower that has missed the change of the policy needs no proof of freshness, and may have any old value.
-        if (_isCompacted && read.Page is { HasMessages: true, Head.Compacted: false })
+        if (_isCompacted && read.Page is { CoversMessages: true, Head.Compacted: false })
             read = ReadResult.Silence(fetch).WaitFor(WaitCause.Behind, "the server is cut off from the cluster");
         // Either would delay each page of a backlog.
         if (read.Cause is WaitCause.Silent or WaitCause.Behind)

@@ -30,6 +30,9 @@ internal sealed class CursorReader
     /// <summary>The caller advances it.</summary>
     public TopicCursor Cursor { get; }
 
+    /// <summary>For the fetches of a backlog. With hints, a page may be empty although more follows.</summary>
+    public FetchHints? Hints { get; set; }
+
     /// <summary>The memory of the last fetch, which may have brought the pages of several partitions.</summary>
     public int HeldBytes { get; private set; }
 
@@ -39,12 +42,8 @@ internal sealed class CursorReader
     private TimeProvider Time => _reads.Time;
 
     /// <summary>The cursor after a gap, or also after those that are known in the other partitions.</summary>
-    public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => new(
-        Cursor.TopicId, Cursor.Only,
-        [.. Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at)])
-    {
-        Origin = Cursor.Origin,
-    };
+    public TopicCursor AfterGap(int index, ulong until, bool inAllPartitions) => Cursor.At(
+        Cursor.Offsets.Select((at, i) => i == index ? until : inAllPartitions ? Math.Max(at, _firsts[i]) : at));
 
     /// <summary>Messages or a gap, and their index in the cursor; null if none has come.</summary>
     /// <exception cref="TopicGoneException">The topic is gone.</exception>
@@ -119,11 +118,12 @@ internal sealed class CursorReader
         if (offset >= _ends[index])
             return null;
         TopicFetch fetch = new TopicFetch { TopicId = Cursor.TopicId, BytesMax = pageBytes }.At(PositionAt(index));
+        fetch.Hints = Hints;
         ReadResult read = await _reads.ReadAsync(_name, fetch).WaitAsync(cancellation).ConfigureAwait(false);
         HeldBytes = read.Page.Bytes;
         if (read.Outcome == ReadOutcome.TopicGone)
             throw new TopicGoneException(_name);
-        if (read.Outcome != ReadOutcome.Gap && read.Outcome != ReadOutcome.Wait && !read.Page.HasMessages)
+        if (read is { Outcome: ReadOutcome.AtEnd } or { Outcome: ReadOutcome.Messages, Page.CoversMessages: false })
         {
             _ends[index] = offset;
             return null;

@@ -33,6 +33,11 @@ internal sealed record MessageFilter(KeyFilter? Permitted, KeyFilter? Wanted, by
         return [.. Within(Wanted, Permitted), .. Within(Permitted, Wanted)];
     }
 
+    /// <summary>The hints for its fetches, which name no key outside its ticket; null if it needs all keys.</summary>
+    /// <remarks>Hints cannot say that nothing matches, so the ticket's own keys stand in for an empty list.</remarks>
+    public FetchHints? ToHints() =>
+        KeyHints.Of(NarrowestPatterns() is { Count: > 0 } patterns ? patterns : Permitted!.Patterns);
+
     private static IEnumerable<KeyPattern> Within(KeyFilter inner, KeyFilter outer) =>
         inner.Patterns.Where(pattern => outer.Patterns.Any(other => other.IsExact
             ? pattern.IsExact && other.Matches(pattern.Prefix)

@@ -28,7 +28,23 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
     /// <summary>The fetch must not be changed afterwards, and its pages must not be released.</summary>
     /// <remarks>One that waits asks no Logger, which could hold up its other partitions.</remarks>
     public Task<ReadResult> ReadAsync(string topic, TopicFetch fetch) =>
-        _running.GetOrAdd((topic, fetch), _ => new(() => RunAsync(topic, fetch))).Value;
+        _running.GetOrAdd((topic, fetch), _ => new(() => RunAsync(topic, fetch, fetch))).Value;
+
+    /// <summary>The same with hints that the source follows only where it has an index.</summary>
+    /// <remarks>
+    /// Elsewhere it sends an ordinary page, which suits every reader. So readers with different hints wait for the
+    /// first one's fetch, and send their own only if its page is narrowed. Otherwise a slow disk would read the same
+    /// page for each of them.
+    /// </remarks>
+    public async Task<ReadResult> ReadIndexedAsync(string topic, TopicFetch fetch, FetchHints hints)
+    {
+        var own = new TopicFetch(fetch) { Hints = new FetchHints(hints) { OnlyIndexed = true } };
+        var key = new TopicFetch(fetch) { Hints = new FetchHints { OnlyIndexed = true } };
+        var offered = new Lazy<Task<ReadResult>>(() => RunAsync(topic, own, key));
+        Lazy<Task<ReadResult>> first = _running.GetOrAdd((topic, key), offered);
+        ReadResult read = await first.Value.ConfigureAwait(false);
+        return first == offered || !read.Page.Head.Narrowed ? read : await ReadAsync(topic, own).ConfigureAwait(false);
+    }
 
     /// <summary>Waits for up to half a second, and then says whether a topic exists.</summary>
     public Task<bool> AwaitCreationAsync(string topic) =>
@@ -47,7 +63,7 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
         }
     }
 
-    private async Task<ReadResult> RunAsync(string topic, TopicFetch fetch)
+    private async Task<ReadResult> RunAsync(string topic, TopicFetch fetch, TopicFetch key)
     {
         try
         {
@@ -64,7 +80,7 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
         }
         finally
         {
-            _running.TryRemove((topic, fetch), out _);
+            _running.TryRemove((topic, key), out _);
         }
     }
 }

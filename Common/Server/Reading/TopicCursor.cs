@@ -56,6 +56,9 @@ internal sealed class TopicCursor(ulong topicId, int? only, ulong[] offsets)
     /// <summary>The partition of one of <see cref="Offsets"/>.</summary>
     public int PartitionAt(int index) => only ?? index;
 
+    /// <summary>A cursor for the same partitions, with other offsets.</summary>
+    public TopicCursor At(IEnumerable<ulong> others) => new(topicId, only, [.. others]) { Origin = Origin };
+
     public override string ToString() => only is null
         ? $"{topicId}_{string.Join('.', offsets)}{SuffixOf(Origin)}"
         : $"{topicId}_p{only}.{offsets[0]}{SuffixOf(Origin)}";

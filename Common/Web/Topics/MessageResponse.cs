@@ -18,6 +18,7 @@ internal sealed class MessageResponse(
     private const int PageBytes = 128 << 10;
     private const int SmallPageBytes = BodyBudget.SmallBytes / 2;
     private const int JsonBytesMax = 4 << 20;
+    private const int LimitDefault = 1_000;
 
     // A keep-alive waits this long for the current step of a scan, after which it can carry the position.
     private static readonly TimeSpan ScanGrace = TimeSpan.FromSeconds(2);
@@ -28,11 +29,16 @@ internal sealed class MessageResponse(
     // Present once the topic is open.
     private TableGuard? _table;
     private ArchiveDoubt? _doubt;
+    private LastMatches? _found;
     private bool _isStream;
     private bool _waits;
     private long? _limit;
     private long _count;
     private long _bytes;
+
+    // Whether the messages that are left out do not count towards the limits.
+    private bool _countsOnlyMatches;
+    private bool _hasAdvanced;
 
     // The progress of the last id. Keeping its text would leave one more object for each stream to the collector.
     private ulong? _sentProgress;
@@ -44,7 +50,13 @@ internal sealed class MessageResponse(
 
     public int? Partition { get; init; }
 
-    /// <summary>Leaves messages out. In a backlog they count towards the limits, which thus bound a search.</summary>
+    /// <summary>Begins with the newest matches that follow <see cref="From"/>.</summary>
+    public LastRequest? Last { get; set; }
+
+    /// <summary>How long a page searches before it ends with what it has found.</summary>
+    public TimeSpan SearchTime { get; init; } = TimeSpan.FromSeconds(1);
+
+    /// <summary>Leaves messages out. In a backlog they count towards a limit that the request names.</summary>
     public MessageFilter? Filter { get; init; }
 
     /// <summary>How long its ticket is still valid; null without one.</summary>
@@ -56,21 +68,32 @@ internal sealed class MessageResponse(
     /// <summary>Whether a part of the body is written, so that the status cannot change.</summary>
     public bool HasBegun { get; private set; }
 
+    private TopicPlace[] Places => Last is null ? [From] : [From, Last.Before];
+
     private bool IsHead => HttpMethods.IsHead(context.Request.Method);
 
     private bool IsFull => _count >= _limit || (!_isStream && _bytes >= JsonBytesMax);
 
     private uint NextPageBytes => (uint)(budget.IsHalfUsed ? SmallPageBytes : PageBytes);
 
+    private string PageSeparator => HasBegun ? "," : "{\"messages\":[\n";
+
+    private bool MayLackKeys => pages.IsArchive && _table!.IsCompacted;
+
+    // Whether it is a gap if the oldest messages that the request covers are not kept.
+    private bool NeedsStart => !From.IsOldest || (MayLackKeys && From.IsStart);
+
     private bool HasExpired => Stopwatch.GetElapsedTime(_startedAt) >= Lifetime - TimeSpan.FromMilliseconds(1);
 
     /// <summary>Sends the messages that there are as JSON; if there are none, it waits for the first.</summary>
-    public async Task PageAsync(long limit, TimeSpan wait)
+    public async Task PageAsync(long? limit, TimeSpan wait)
     {
-        _limit = limit;
+        _limit = limit ?? Last?.Count ?? LimitDefault;
+        _countsOnlyMatches = limit is null && Filter is not null;
         _waits = wait > TimeSpan.Zero;
-        TimeSpan Left() =>
-            HasBegun || IsHead ? TimeSpan.Zero : WithinLifetime(wait - Stopwatch.GetElapsedTime(_startedAt));
+        TimeSpan Left() => HasBegun || IsHead || _found?.Earlier is not null
+            ? TimeSpan.Zero
+            : WithinLifetime(wait - Stopwatch.GetElapsedTime(_startedAt));
 
         CursorReader? reader = await TryOpenAsync().ConfigureAwait(false);
         while (reader is null)
@@ -82,26 +105,34 @@ internal sealed class MessageResponse(
         context.Response.ContentType = "application/json; charset=utf-8";
         if (IsHead)
             return;
+        if (_found is not null)
+            await WriteFoundAsync(_found.Messages).ConfigureAwait(false);
         bool hasMore = false;
         try
         {
-            await FillPageAsync(() => CopyAsync(reader, Filter is null ? Left() : default)).ConfigureAwait(false);
+            if (_found is null && _countsOnlyMatches)
+                await SearchForwardsAsync(reader, Filter!).ConfigureAwait(false);
+            else if (_found is null || Left() > TimeSpan.Zero)
+                await FillPageAsync(() => CopyAsync(reader, Filter is null ? Left() : default)).ConfigureAwait(false);
             if (Filter is not null && !reader.HasMore && Left() > TimeSpan.Zero)
             {
                 // The limits have bounded the search of the backlog. From here on, only matches count.
                 _count = 0;
                 _bytes = 0;
+                _hasAdvanced = false;
                 using Subscriber subscriber = Subscribe(reader, Filter);
                 await FillPageAsync(() => DeliverAsync(subscriber, reader, Left())).ConfigureAwait(false);
                 hasMore = subscriber.HasMore;
             }
         }
-        catch (Exception error) when ((HasBegun || _count > 0) && Problem.Of(error) is not null)
+        catch (Exception error) when ((HasBegun || _hasAdvanced) && Problem.Of(error) is not null)
         {
             // The cursor ends before the problem, so the next request meets it.
         }
         _writer.Write(HasBegun ? "" : "{\"messages\":[");
         _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
+        if (_found?.Earlier is { } earlier)
+            _writer.Write($"\"earlier\":\"{TextOf(reader.Cursor.At(earlier))}\",");
         if (reader.Cursor.Only is not null)
             _writer.Write($"\"next_offset\":{reader.Cursor.Offsets[0]},");
         if ((pages.DoubtAbout(topic) ?? _doubt) is { } doubt)
@@ -157,6 +188,90 @@ internal sealed class MessageResponse(
         }
     }
 
+    private async Task SearchForwardsAsync(CursorReader reader, MessageFilter filter)
+    {
+        reader.Hints = filter.ToHints();
+        TopicCursor cursor = reader.Cursor;
+        TopicCursor start = cursor.At(cursor.Offsets);
+        long startedAt = Stopwatch.GetTimestamp();
+        for (int fetches = 1; !IsFull && !HasExpired; fetches++)
+        {
+            if (!await CopyAsync(reader, TimeSpan.Zero).ConfigureAwait(false))
+                return;
+            // However slow the server is, a search gets as far as a page with the default limit would.
+            bool isFarEnough = fetches >= TopicLimits.StepsMax
+                || (!_table!.IsCompacted && cursor.Progress - start.Progress >= LimitDefault);
+            if (isFarEnough && Stopwatch.GetElapsedTime(startedAt) >= SearchTime)
+                return;
+            // One commit must be able to cover the partitions of a response.
+            if (cursor.Offsets.Length > TopicLimits.StepsMax
+                && cursor.Offsets.Where((offset, i) => offset != start.Offsets[i]).Count() >= TopicLimits.StepsMax)
+                return;
+        }
+    }
+
+    // Returns where the response reads on: a stream before the matches, and a page after them. Null if a stream's
+    // ticket has expired meanwhile.
+    private async ValueTask<TopicCursor?> SearchBackwardsAsync(LastRequest last, TopicPlace from, TableGuard table)
+    {
+        (TopicCursor floor, SearchedPartition[] partitions) =
+            await last.FindRangesAsync(pages, topic, table, from, Partition, stop).ConfigureAwait(false);
+        if (IsHead)
+            return floor;
+        long startedAt = Stopwatch.GetTimestamp();
+        long pageBytesMax = budget.IsHalfUsed ? PageBytes : JsonBytesMax;
+        Task<LastMatches> search = new BackwardSearch(partitions, last.Count, ReadForSearchAsync)
+        {
+            Filter = Filter is null ? null : Filter.Matches,
+            Hints = Filter?.ToHints(),
+            PageBytes = NextPageBytes,
+            ResultBytesMax = _isStream ? null : pageBytesMax,
+            NeedsFloor = NeedsStart,
+            HasFixedEnds = !last.Before.IsEnd,
+            IsTimeUp = () => HasExpired || (!_isStream && Stopwatch.GetElapsedTime(startedAt) >= SearchTime),
+            OnHeldBytes = bytes => budget.Hold(context, bytes),
+        }.RunAsync();
+        if (_isStream)
+        {
+            LastMatches places = await KeepAliveDuringAsync(search).ConfigureAwait(false);
+            budget.Hold(context, 0);
+            _hasLeftStart = true;
+            return HasExpired ? null : floor.At(places.Starts);
+        }
+        _found = await search.ConfigureAwait(false);
+        _hasLeftStart = true;
+        return LastRequest.ProblemOf(topic, floor, _found.Gaps) is { } gap
+            ? throw new ProblemException(WithCure(gap))
+            : floor.At(_found.Ends);
+    }
+
+    private async ValueTask<ReadResult> ReadForSearchAsync(TopicFetch fetch)
+    {
+        stop.ThrowIfCancellationRequested();
+        fetch.TopicId = _table!.Topic.Id;
+        ReadResult read = await dispatchers.Reads.ReadAsync(topic, fetch).WaitAsync(stop).ConfigureAwait(false);
+        read = read.Expecting(fetch.Hints?.EndOffset);
+        _table.Note(read);
+        return read.Outcome switch
+        {
+            ReadOutcome.TopicGone => throw new TopicGoneException(topic),
+            ReadOutcome.Wait => throw read.ToException(),
+            _ => read,
+        };
+    }
+
+    // The search has charged the budget for them. A refusal halfway would leave a hole between the two cursors.
+    private async Task WriteFoundAsync(StoredMessage[] messages)
+    {
+        foreach (StoredMessage message in messages)
+        {
+            _writer.Write(PageSeparator);
+            HasBegun = true;
+            await _writer.WriteAsync(JsonOf(message)).ConfigureAwait(false);
+        }
+        budget.Hold(context, 0);
+    }
+
     private async Task FollowAsync(CursorReader reader)
     {
         // A limit also counts the messages that are left out, which a subscriber never sees.
@@ -199,7 +314,7 @@ internal sealed class MessageResponse(
         return exists || mayMissIt ? await TryOpenAsync().ConfigureAwait(false) : null;
     }
 
-    // Null if the topic does not exist yet.
+    // Null if the topic does not exist yet, or the ticket of a stream has expired.
     private async ValueTask<CursorReader?> TryOpenAsync()
     {
         (TopicInfo? info, _doubt) = await pages.FindCurrentAsync(topic, IsPlausible, stop).ConfigureAwait(false);
@@ -208,24 +323,30 @@ internal sealed class MessageResponse(
             NoteAbsence();
             return null;
         }
-        if (_doubt is not null && !CanBeginDespite(_doubt, info))
-            throw _doubt.ToException();
+        if (_doubt is { } doubt && !Places.All(place => CanBeginDespite(doubt, info, place)))
+            throw doubt.ToException();
         TopicPlace from = From with { IsEndConfirmed = _doubt is null && From.IsAheadOf(info, Partition) };
-        TopicCursor cursor = await from.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
         _table = new TableGuard(info, pages.IsArchive);
+        if (Last is not null)
+        {
+            TopicCursor? start = await SearchBackwardsAsync(Last, from, _table).ConfigureAwait(false);
+            return start is null ? null : new CursorReader(dispatchers.Reads, topic, info, start);
+        }
+        TopicCursor cursor = await from.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
         _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
         return new CursorReader(dispatchers.Reads, topic, info, cursor);
     }
 
-    private bool IsPlausible(TopicInfo? info) => !From.IsAheadOf(info, Partition);
+    private bool IsPlausible(TopicInfo? info) => !Places.Any(place => place.IsAheadOf(info, Partition));
 
     private void NoteAbsence()
     {
         if (_doubt is null)
         {
-            if (From.Cursor is not null)
+            if (Places.Any(place => place.Cursor is not null))
                 throw TopicProblems.Gone(topic);
             // All its messages will be new.
+            Last = null;
             if (From.IsEnd)
                 From = TopicPlace.Parse("0");
             return;
@@ -239,11 +360,11 @@ internal sealed class MessageResponse(
 
     // A Logger that is cut off serves its history, and each page says so. But a reader that it put at the end of that
     // history would later get old messages as new ones, and one that it told of a changed topic would start over.
-    private bool CanBeginDespite(ArchiveDoubt doubt, TopicInfo info)
+    private bool CanBeginDespite(ArchiveDoubt doubt, TopicInfo info, TopicPlace place)
     {
-        if (From.IsAheadOf(info, Partition))
-            return !_isStream && From.Cursor is null;
-        return !From.MayBeMissed(doubt) || (doubt.AllowsAnswer && !_waits);
+        if (place.IsAheadOf(info, Partition))
+            return !_isStream && place.Cursor is null;
+        return !place.MayBeMissed(doubt) || (doubt.AllowsAnswer && !_waits);
     }
 
     // Writes the next page or gap; false if none has come.
@@ -262,10 +383,15 @@ internal sealed class MessageResponse(
         {
             if (Filter is null || Filter.Matches(message))
                 await WriteAsync(message, reader.Cursor, index, reader.HeldBytes).ConfigureAwait(false);
-            else
+            else if (!_countsOnlyMatches)
                 Pass(message, reader.Cursor, index, sentBytes: 0);
             if (IsFull)
                 break;
+        }
+        if (_countsOnlyMatches && !IsFull)
+        {
+            reader.Cursor.Offsets[index] = read.Next;
+            _hasAdvanced = true;
         }
         budget.Hold(context, 0);
         return true;
@@ -297,17 +423,19 @@ internal sealed class MessageResponse(
     }
 
     // These keep-alives carry no position, because the scan owns the cursor until it ends.
-    private async ValueTask<MatchedPage?> KeepAliveDuringAsync(Task<MatchedPage?> scan)
+    private async ValueTask<T> KeepAliveDuringAsync<T>(Task<T> scan)
     {
         try
         {
             while (true)
             {
-                TimeSpan wait = TimeSpan.FromTicks(Math.Max(0, _writer.UntilKeepAlive.Ticks));
+                // Clients give up a server that sends no headers.
+                TimeSpan wait = HasBegun ? _writer.UntilKeepAlive : TimeSpan.Zero;
                 await ((Task)scan).WaitAsync(wait + ScanGrace, dispatchers.Options.Time)
                     .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 if (scan.IsCompleted)
                     return await scan.ConfigureAwait(false);
+                HasBegun = true;
                 _writer.Write(":\n\n");
                 await _writer.FlushAsync().ConfigureAwait(false);
             }
@@ -337,8 +465,7 @@ internal sealed class MessageResponse(
 
     private async ValueTask WriteAsync(StoredMessage message, TopicCursor cursor, int index, long pageBytes)
     {
-        // The pages of a Logger do not say whether their topic is compacted.
-        byte[] json = MessageJson.Of(_table!.IsCompacted ? message with { IsCompacted = true } : message, Shorten);
+        byte[] json = JsonOf(message);
         budget.Hold(context, pageBytes + json.Length);
         Pass(message, cursor, index, json.Length);
         if (_isStream)
@@ -348,18 +475,23 @@ internal sealed class MessageResponse(
         }
         else
         {
-            _writer.Write(HasBegun ? "," : "{\"messages\":[\n");
+            _writer.Write(PageSeparator);
         }
         HasBegun = true;
         await _writer.WriteAsync(json).ConfigureAwait(false);
         _writer.Write(_isStream ? "\n" : "");
     }
 
+    // The pages of a Logger do not say whether their topic is compacted.
+    private byte[] JsonOf(StoredMessage message) =>
+        MessageJson.Of(_table!.IsCompacted ? message with { IsCompacted = true } : message, Shorten);
+
     private void Pass(StoredMessage message, TopicCursor cursor, int index, int sentBytes)
     {
         cursor.Offsets[index] = (ulong)message.Offset + 1;
         _bytes += Math.Max(sentBytes, message.Bytes.Length);
         _count++;
+        _hasAdvanced = true;
     }
 
     private string TextOf(TopicCursor cursor)
@@ -371,16 +503,13 @@ internal sealed class MessageResponse(
     private void SkipGap(CursorReader reader, int index, ulong until)
     {
         TopicCursor cursor = reader.Cursor;
-        bool lacksKeys = pages.IsArchive && _table!.IsCompacted;
-        if (!From.IsOldest || _hasLeftStart || (lacksKeys && From.IsStart))
+        if (NeedsStart || _hasLeftStart)
         {
             _table!.Mark(cursor);
             TopicCursor after = reader.AfterGap(index, until, inAllPartitions: false);
             // A stream has an event for each gap.
             TopicCursor afterAll = reader.AfterGap(index, until, inAllPartitions: !_isStream);
-            Problem gap = TopicProblems.Gap(topic, index, cursor, after, afterAll);
-            if (lacksKeys)
-                gap = gap with { Cure = "The topic is compacted, so keys may be missing here. Read it from a replica" };
+            Problem gap = WithCure(TopicProblems.Gap(topic, index, cursor, after, afterAll));
             if (!_isStream)
                 throw new ProblemException(gap);
             _sentProgress = after.Progress;
@@ -388,6 +517,10 @@ internal sealed class MessageResponse(
         }
         cursor.Offsets[index] = until;
     }
+
+    private Problem WithCure(Problem gap) => MayLackKeys
+        ? gap with { Cure = "The topic is compacted, so keys may be missing here. Read it from a replica" }
+        : gap;
 
     // With data, because many libraries ignore an id without it.
     private void WritePosition(string position)
@@ -408,8 +541,9 @@ internal sealed class MessageResponse(
     private void WriteEnd(string name, Problem problem, TopicCursor? cursor)
     {
         WritePositionIfMoved(cursor);
-        // A first event without an id would make an EventSource forget the id with which it has come.
-        string id = HasBegun ? "" : $"id: {From.Resume}\n";
+        // A first event without an id would make an EventSource forget the id with which it has come. A request
+        // for the last messages has come with none, and any id would override that request at the next server.
+        string id = HasBegun || Last is not null ? "" : $"id: {From.Resume}\n";
         _writer.Write($"event: {name}\n{id}data: {problem.ToJson()}\n\n");
     }
 

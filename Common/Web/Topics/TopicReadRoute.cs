@@ -14,14 +14,13 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     /// <summary>The route.</summary>
     public const string Pattern = "/topic/{topic}/messages";
 
-    private const int LimitDefault = 1_000;
     private const int LimitMax = 10_000;
     private const int WaitSecondsMax = 60;
 
     private static readonly string[] Parameters =
     [
-        "from", "partition", "limit", "wait", "stream", "key", "match", "contains", "shorten", TicketGate.Parameter,
-        LastEventId.Parameter,
+        "from", "partition", "limit", "last", "before", "wait", "stream", "key", "match", "contains", "shorten",
+        TicketGate.Parameter, LastEventId.Parameter,
     ];
 
     private readonly TopicDispatchers _dispatchers =
@@ -70,16 +69,18 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         TicketGate.RefuseUnverified(context);
         Ticket? ticket = TicketGate.TicketOf(context);
         bool isStream = PieceWriter.AcceptsEvents(request) || request.IsOn("stream");
-        string from = LastEventId.Of(request) is { } last
-            ? last
+        LastRequest? last = LastRequest.Of(context, isStream);
+        string from = LastEventId.Of(request) is { } id
+            ? id
             : request.Query["from"].FirstOrDefault() is { Length: > 0 } named ? named
-            : isStream ? "end" : "start";
+            : isStream && last is null ? "end" : "start";
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
         var response = new MessageResponse(context, pages, _dispatchers, guard.Budget, topic, stop.Token)
         {
             From = TopicPlace.Parse(from),
+            Last = last,
             Partition = TopicRequest.PartitionOf(context),
             Filter = FilterOf(request, ticket),
             Lifetime = ticket?.ValidUntil - DateTimeOffset.UtcNow,
@@ -90,7 +91,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
             throw new ProblemException(Problem.Forbidden(
                 "the ticket opens none of the keys that the stream asks for", "Get a ticket with one of these keys"));
         }
-        Task RespondAsync() => isStream ? response.StreamAsync(limit) : response.PageAsync(limit ?? LimitDefault, wait);
+        Task RespondAsync() => isStream ? response.StreamAsync(limit) : response.PageAsync(limit, wait);
 
         try
         {

@@ -24,6 +24,7 @@ internal sealed class ModelServer : ITopicPages, IPageSource
     private readonly int _pageMessages;
     private readonly double _slowShare;
     private readonly double _damagedShare;
+    private readonly bool _hasIndex;
     private TaskCompletionSource _change = new();
     private long _activeAtMicros;
     private int _reading;
@@ -37,6 +38,7 @@ internal sealed class ModelServer : ITopicPages, IPageSource
         _pageMessages = _random.Pick([1, 4, 50]);
         _slowShare = world.Id.Has("slow reads", 0.5) ? 0.03 : 0;
         _damagedShare = world.Id.Has("failing reads", 0.3) ? 0.01 : 0;
+        _hasIndex = world.Id.Has("index of keys", 0.5);
         Firsts = new ulong[world.Partitions.Length];
         Ends = new ulong[world.Partitions.Length];
         if (isLogger)
@@ -49,6 +51,7 @@ internal sealed class ModelServer : ITopicPages, IPageSource
             WindowBytesMax = _random.Pick([0, 2_000, 20_000, 1 << 20]),
             StepMessages = _random.Pick([1, 8, 1_000]),
             Turns = _random.Pick([1, 2]),
+            ScansBeforeSort = world.Id.Pick("scans before a sort", [0, 2]),
         };
         Port = new TopicDispatchers(new SharedReads(this, world.Time, stop), options, stop);
     }
@@ -164,7 +167,7 @@ internal sealed class ModelServer : ITopicPages, IPageSource
         else if (_world.HasFaults && fetch.Offset < page.End && _random.Chance(_damagedShare))
             page.State = TopicPage.Types.State.Unavailable;
         else
-            Fill(page, _world.Partitions[fetch.Partition]);
+            Fill(page, _world.Partitions[fetch.Partition], _hasIndex && fetch.Offset % 3 > 0 ? fetch.Hints : null);
         HasFailed |= page.State == TopicPage.Types.State.Unavailable;
         bool isScan = fetch.BytesMax == CheckedSubscriber.PageBytes;
         _world.Situations.NoteIf(isScan, Situation.SubscriberBehindWindow);
@@ -172,8 +175,9 @@ internal sealed class ModelServer : ITopicPages, IPageSource
         return ReadResult.Of(fetch, new FetchedPage(page.ToByteArray()));
     }
 
-    private void Fill(TopicPage page, List<ModelMessage> messages)
+    private void Fill(TopicPage page, List<ModelMessage> messages, FetchHints? hints)
     {
+        page.Narrowed = hints is not null;
         int count = 1 + _random.Next(_pageMessages);
         for (; page.Next < page.End && page.Batches.Count < count; page.Next++)
         {
@@ -183,6 +187,9 @@ internal sealed class ModelServer : ITopicPages, IPageSource
             var message = new TopicMessage { Value = ByteString.CopyFromUtf8(model.Value) };
             if (model.Key is not null)
                 message.Key = ByteString.CopyFromUtf8(model.Key);
+            if (hints is not null && !hints.Keys.Contains(message.Key)
+                && !hints.Prefixes.Any(prefix => message.Key.Span.StartsWith(prefix.Span)))
+                continue;
             ByteString batch = new TopicMessages { Messages = { message } }.ToByteString();
             page.Batches.Add(new TopicBatch { Offset = page.Next, Messages = batch });
         }

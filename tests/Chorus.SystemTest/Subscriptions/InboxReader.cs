@@ -42,18 +42,49 @@ internal sealed class InboxReader(Run run, int user, string[] servers, string? t
         }
     }
 
-    private async Task VisitAsync(string server)
+    /// <summary>Pages from the newest message to the oldest, each time at another server.</summary>
+    public async Task ReadBackwardsAsync()
     {
-        bool polls = user % 4 == 3;
-        string query = $"from={_cursor}&{(polls ? "wait=5" : "stream")}";
+        int[] left = [.. _rounds];
+        int visits = 0;
+        for (string? query = "last=50"; query is not null;)
+        {
+            using HttpResponseMessage response = await GetAsync(servers[visits++ % servers.Length], query);
+            string text = await response.Content.ReadAsStringAsync(run.Stop);
+            if ((int)response.StatusCode == 503)
+            {
+                await run.PauseAsync(100);
+                continue;
+            }
+            Run.Expect(response.IsSuccessStatusCode, $"the page {query} fails with {text}");
+            JsonNode page = JsonNode.Parse(text)!;
+            foreach (JsonNode? message in page["messages"]!.AsArray().Reverse())
+            {
+                (int index, int round) = Identify(message!);
+                left[index]--;
+                Run.Expect(round == left[index], $"backwards, it gets round {round} in place of {left[index]}");
+            }
+            query = page["earlier"] is { } earlier ? $"last=50&before={earlier}" : null;
+            run.Count("pages read backwards");
+        }
+        Run.Expect(left.All(rounds => rounds == 0), $"backwards, it misses {left.Sum()} messages");
+    }
+
+    private async Task<HttpResponseMessage> GetAsync(string server, string query)
+    {
         if (ticket is null)
             query += $"&key=all&match=user/{user}/*";
         using var request = new HttpRequestMessage(
             HttpMethod.Get, $"https://{server}/topic/{Uri.EscapeDataString(Inbox.Topic)}/messages?{query}");
         if (ticket is not null)
             request.Headers.Authorization = new("Bearer", ticket);
-        using HttpResponseMessage response =
-            await Web.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, run.Stop);
+        return await Web.Client.SendAsync(request, HttpCompletionOption.ResponseHeadersRead, run.Stop);
+    }
+
+    private async Task VisitAsync(string server)
+    {
+        bool polls = user % 4 == 3;
+        using HttpResponseMessage response = await GetAsync(server, $"from={_cursor}&{(polls ? "wait=5" : "stream")}");
         // A Logger that starts does not know its topics yet.
         if ((int)response.StatusCode is >= 500 or 404)
             return;
@@ -93,13 +124,18 @@ internal sealed class InboxReader(Run run, int user, string[] servers, string? t
         }
     }
 
-    private void Receive(JsonNode message)
+    private (int KeyIndex, int Round) Identify(JsonNode message)
     {
         string key = (string)message["key"]!;
         int index = Array.IndexOf(_keys, key);
         Run.Expect(index >= 0, $"it gets a message for {key}");
-        int round = int.Parse((string)message["value"]!, CultureInfo.InvariantCulture);
-        Run.Expect(round == _rounds[index], $"it gets round {round} of {key} in place of {_rounds[index]}");
+        return (index, int.Parse((string)message["value"]!, CultureInfo.InvariantCulture));
+    }
+
+    private void Receive(JsonNode message)
+    {
+        (int index, int round) = Identify(message);
+        Run.Expect(round == _rounds[index], $"it gets round {round} of {_keys[index]} in place of {_rounds[index]}");
         _rounds[index]++;
         run.Count(ticket is null ? "messages by patterns" : "messages by tickets");
     }

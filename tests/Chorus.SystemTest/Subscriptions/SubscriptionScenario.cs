@@ -68,6 +68,7 @@ internal sealed class SubscriptionScenario(Run run, Programs programs, Cluster c
         inbox.Finish();
         await publishing;
         await ReachAsync(_readers, inbox.Rounds);
+        await Task.WhenAll(_readers.Select(reader => reader.ReadBackwardsAsync())).WaitAsync(3 * Run.Deadline);
     }
 
     private async Task<string?[]> SignTicketsAsync()

@@ -23,6 +23,14 @@ internal sealed class ReadingPorts(string topic, HttpClient http, string kafka, 
             : ProblemOf(json);
     }
 
+    /// <summary>The page before the one that a query gives.</summary>
+    public string EarlierPage(string query)
+    {
+        using HttpResponseMessage response = Get($"topic/{topic}/messages?{query}");
+        JsonNode json = JsonNode.Parse(response.Content.ReadAsStream())!;
+        return response.IsSuccessStatusCode ? Page($"{query}&before={json["earlier"]}") : ProblemOf(json);
+    }
+
     public string Description()
     {
         using HttpResponseMessage response = Get($"topic/{topic}");
@@ -40,7 +48,9 @@ internal sealed class ReadingPorts(string topic, HttpClient http, string kafka, 
             return ProblemOf(JsonNode.Parse(response.Content.ReadAsStream())!);
         foreach ((int index, var item) in SseParser.Create(response.Content.ReadAsStream()).Enumerate().Index())
         {
-            Assert.True(index > 0 || item.EventId is { Length: > 0 }, $"the first event has no id: {item.Data}");
+            // An id would replace a request for the last messages that has not been answered.
+            bool needsId = item.EventType == "position" || !query.Contains("last=", StringComparison.Ordinal);
+            Assert.True(index > 0 || needsId == item.EventId?.Length > 0, $"the id '{item.EventId}' for {item.Data}");
             JsonNode data = JsonNode.Parse(item.Data)!;
             if (item.EventType == awaitedEvent)
                 return (string?)data["key"] ?? $"at {item.EventId!.Split('_')[^1]}";

@@ -56,8 +56,8 @@ public sealed class PageWindowTests
         window.Evict(ageMs);
 
         Assert.Equal((1_000 * usedPercent) + (kept * pageBytes), budget.UsedBytes);
-        Assert.Equal(kept, window.PagesFrom(0, 7).Length);
-        Assert.Empty(window.PagesFrom(0, 6));
+        Assert.Equal(kept, window.GroupAt(0, 7)?.PagesFrom(7).Length ?? 0);
+        Assert.Null(window.GroupAt(0, 6));
     }
 
     private static KeyFilter Of(string pattern) => KeyFilter.Of([], [pattern]);

@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Tests.Subscriptions;
@@ -76,6 +77,70 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
 
         Assert.Equal("a", await second.NextKeyAsync());
     }
+
+    [Fact]
+    public async Task A_stream_begins_with_the_last_matches_only_until_it_has_an_id()
+    {
+        const string Request = "GET topic/recent/messages?stream&match=a*&last=1";
+        await PublishAsync("recent", "a1", "a2", "b");
+        using var first = new EventStream(await SendAsync(Request));
+        string start = (string)(await first.NextAsync("position"))["cursor"]!;
+        await PublishAsync("recent", "a3", "a4");
+
+        using var second = new EventStream(await SendAsync(Request, null, ("Last-Event-ID", start)));
+
+        foreach (string key in (string[])["a2", "a3", "a4"])
+        {
+            Assert.Equal(key, await first.NextKeyAsync());
+            Assert.Equal(key, await second.NextKeyAsync());
+        }
+        Assert.Equal("a1", (await ReadAsync("recent", $"match=a*&last=5&before={start}")).Keys());
+    }
+
+    [Fact]
+    public async Task A_request_for_the_last_messages_waits_for_a_topic_or_a_first_match()
+    {
+        using var stream = new EventStream(await SendAsync("GET topic/coming/messages?stream&last=1"));
+        await PublishAsync("coming", "b", "c");
+        Assert.Equal("b", await stream.NextKeyAsync());
+
+        Task<JsonNode> poll = ReadAsync("coming", "key=a&last=1&wait=60");
+        Assert.Equal("", (await ReadAsync("coming", "key=a&last=1&wait=0.3")).Keys());
+        await PublishAsync("coming", "a");
+
+        Assert.Equal("a", (await poll).Keys());
+    }
+
+    [Fact]
+    public async Task The_library_reads_the_last_matches_then_new_ones_and_trims_nothing_by_that_position()
+    {
+        await PublishAsync("library", "a1", "a2", "b");
+        await using var store = new KeyValueStore(Waiting.PatientOptions(server.Running.ClientAddress));
+        TopicClient topic = store.Topic("library");
+        using var stop = new CancellationTokenSource(Waiting.Patience);
+        await Assert.ThrowsAsync<ArgumentException>(() => topic.TrimAsync(TopicPosition.Last(1)).AsTask());
+
+        await using IAsyncEnumerator<ReceivedMessage<string>> messages =
+            topic.ReadAsync<string>(TopicPosition.Last(1), new() { Match = ["a*"] }).GetAsyncEnumerator(stop.Token);
+
+        Assert.True(await messages.MoveNextAsync());
+        Assert.Equal("a2", messages.Current.Key);
+        await PublishAsync("library", "b", "a3");
+        Assert.True(await messages.MoveNextAsync());
+        Assert.Equal("a3", messages.Current.Key);
+    }
+
+    [Theory]
+    [InlineData("last=0", "from 1 to 10000")]
+    [InlineData("last=10001", "from 1 to 10000")]
+    [InlineData("last=1&limit=1", "with limit")]
+    [InlineData("before=1_0", "needs last")]
+    [InlineData("last=1&before=1_0&stream", "in a stream")]
+    [InlineData("last=1&before=1_0&wait=1", "with wait")]
+    [InlineData("last=1&before=", "must be a cursor")]
+    [InlineData("last=1&before=undefined", "must be a cursor")]
+    public async Task Last_and_before_are_refused_where_they_make_no_sense(string query, string cause) =>
+        Assert.Contains(cause, (string)(await ReadAsync("t", query, 400))["detail"]!);
 
     [Fact]
     public async Task A_watch_resumes_from_the_parameter_of_a_polyfill()

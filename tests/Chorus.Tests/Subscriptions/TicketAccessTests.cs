@@ -78,6 +78,8 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
         foreach (string query in (string[])["", "match=*", "contains=v", "wait=5", "partition=0&from=0&shorten=9"])
             Assert.Equal("all user/7/a *", (await GetAsync(query).JsonAsync()).Keys());
         Assert.Equal("user/7/a", (await GetAsync("key=user/8/a&match=user/*").JsonAsync()).Keys());
+        Assert.Equal("user/7/a *", (await GetAsync("last=2").JsonAsync()).Keys());
+        Assert.Equal("user/7/a", (await GetAsync("last=1&match=user/*").JsonAsync()).Keys());
         string url = $"{Messages}?ticket={_signer.For(Topic)}";
         JsonNode page = await server.SendAsync(Basic(server["reader"].Token), "GET", url).JsonAsync();
         Assert.Equal("all user/7/a *", page.Keys());

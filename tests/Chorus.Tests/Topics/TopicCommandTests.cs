@@ -25,7 +25,8 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         string[] subscribe = ["subscribe", "sensors", "-stop-at-end", "-match", "eu/*/heat"];
 
         Assert.Equal("eu/de/heat\nalarm/1,2\n", Store.Run([.. subscribe, "-match", "alarm/*", "-count", "2"]));
-        foreach (string[] more in (string[][])[["-consumer", "c"], ["-last", "1"], ["-match", "eu/#"]])
+        Assert.Equal("eu/de/heat\n", Store.Run([.. subscribe, "-match", "us/*", "-last", "1"]));
+        foreach (string[] more in (string[][])[["-consumer", "c"], ["-match", "eu/#"]])
             Assert.Equal(2, Store.TryRun([.. subscribe, .. more]));
     }
 

@@ -35,6 +35,9 @@ internal sealed class FetchedPage
     /// <summary>Whether it has any messages.</summary>
     public bool HasMessages => _batches.Count > 0;
 
+    /// <summary>Whether the source has examined any messages, even if it has left all out for the hints.</summary>
+    public bool CoversMessages => HasMessages || Head.Narrowed;
+
     /// <summary>Its batches.</summary>
     public IReadOnlyList<PageBatch> Batches => _batches;
 

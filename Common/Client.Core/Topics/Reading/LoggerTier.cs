@@ -62,7 +62,7 @@ internal sealed class LoggerTier(ITopicServers servers)
         if (!SilentUntilMs.TryGetValue(logger, out long untilMs) || servers.NowMs >= untilMs)
             return await AskAsync(logger, fetch, cancellation).ConfigureAwait(false);
         if (_probed.TryAdd(logger, true))
-            _ = ProbeAsync(logger, new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset });
+            _ = ProbeAsync(logger, new TopicFetch(fetch) { Offset = TopicLimits.RangeOffset, Hints = null });
         return ReadResult.Silence(fetch);
     }
 

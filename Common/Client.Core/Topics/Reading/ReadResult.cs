@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 /// <summary>What a read has found at an offset.</summary>
 internal enum ReadOutcome
 {
-    /// <summary>The reader advances. There may be no messages, if all were older than the time in the fetch.</summary>
+    /// <summary>The reader advances. There may be no messages, if the fetch's time or hints rule all out.</summary>
     Messages,
 
     /// <summary>The source has nothing newer.</summary>
@@ -160,6 +160,10 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     public bool Satisfies(TopicFetch fetch) =>
         All.Any(one => one.Outcome is not (ReadOutcome.Messages or ReadOutcome.AtEnd) || one.Next < one.End)
         || All.Sum(one => one.Page.HasMessages ? one.Page.Bytes : 0) >= Math.Max(fetch.BytesMin, 1);
+
+    /// <summary>The same, but a wait if the source ends before an offset that the partition has reached.</summary>
+    public ReadResult Expecting(ulong? end) =>
+        Outcome == ReadOutcome.AtEnd && Offset < end ? WaitFor(WaitCause.Behind, "the server is catching up") : this;
 
     /// <summary>A wait at the same place.</summary>
     public ReadResult WaitFor(WaitCause cause, string obstacle) =>

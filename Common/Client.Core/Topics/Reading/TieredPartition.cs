@@ -43,7 +43,7 @@ internal sealed class TieredPartition(IPageSource nearest)
         _logger = null;
         ReadResult kept = await ReadKeptAsync(fetch, cancellation).ConfigureAwait(false);
         // At least another page of this size follows.
-        _hasBacklog = kept.Page.HasMessages && kept.End >= kept.Next + (kept.Next - kept.Offset);
+        _hasBacklog = kept.Page.CoversMessages && kept.End >= kept.Next + (kept.Next - kept.Offset);
         return kept.Outcome == ReadOutcome.Gap
             ? await ReadTrimmedAsync(fetch, kept, cancellation).ConfigureAwait(false)
             : kept;
@@ -70,7 +70,7 @@ internal sealed class TieredPartition(IPageSource nearest)
     /// <returns>Never a gap. With messages, or at the end, its offset is the place that was found.</returns>
     public async ValueTask<ReadResult> SeekAsync(TopicFetch from, ulong end, CancellationToken cancellation)
     {
-        var fetch = new TopicFetch(from) { BytesMax = 1, WaitMs = 0 };
+        var fetch = new TopicFetch(from) { BytesMax = 1, WaitMs = 0, Hints = null };
         while (fetch.Offset < end)
         {
             ReadResult read = await ReadAsync(fetch, cancellation).ConfigureAwait(false);
@@ -183,7 +183,8 @@ internal sealed class TieredPartition(IPageSource nearest)
     {
         if (fetch.NotBeforeMicros <= 0)
             return false;
-        var probe = new TopicFetch(fetch) { Offset = firstKept, BytesMax = 1, WaitMs = 0 };
+        // With hints, a message that the source has left out would pass for an old one.
+        var probe = new TopicFetch(fetch) { Offset = firstKept, BytesMax = 1, WaitMs = 0, Hints = null };
         ReadResult read = await nearest.ReadAsync(probe, cancellation).ConfigureAwait(false);
         return read.Outcome == ReadOutcome.Messages && FirstOffsetIn(read) > firstKept;
     }

@@ -20,6 +20,9 @@ internal sealed record DispatchOptions
     /// <summary>About how many messages of a window a subscriber examines before it needs a turn.</summary>
     public int StepMessages { get; init; } = 2_048;
 
+    /// <summary>How many subscribers compare all keys of a <see cref="PageGroup"/> before one sorts them.</summary>
+    public int ScansBeforeSort { get; init; } = 8;
+
     /// <summary>How many subscribers scan memory at a time, and how many of each topic fetch a page.</summary>
     public int Turns { get; init; } = Math.Clamp(Environment.ProcessorCount / 2, 1, 4);
 }

@@ -7,19 +7,24 @@ namespace Chorus.Common.Reading;
 /// <summary>The pages that a dispatcher has read lately. Needs the lock of that dispatcher.</summary>
 internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
 {
-    private const long AgeMsMax = 120_000;
+    /// <summary>
+    /// A tombstone outlives its age by a minute, so that nobody reads a value whose tombstone is gone. No page may keep
+    /// replaced values for longer than that margin allows.
+    /// </summary>
+    public const long CompactedAgeMsMax = 10_000;
 
-    // A tombstone outlives its age by a minute, so that nobody reads a value whose tombstone is gone. The window must
-    // not keep replaced values for longer than that margin allows.
-    private const long CompactedAgeMsMax = 10_000;
+    private const long AgeMsMax = 120_000;
 
     // Once a quarter of the budget is in use, a page stays only until those whom it has woken have read it.
     private const long CrowdedAgeMsMax = 1_000;
 
     private readonly Lane[] _lanes = [.. topic.Partitions.Select(range => new Lane(range.End))];
     private readonly Queue<WindowPage> _byAge = [];
+    private readonly PageAccount _account = new(options.Budget);
     private bool _isCompacted = topic.Compacted;
-    private long _bytes;
+
+    /// <summary>The memory of its pages and their sorted keys.</summary>
+    public long Bytes => _account.Bytes;
 
     /// <summary>The offset up to which a partition has been dispatched.</summary>
     public ulong EndOf(int partition) => _lanes[partition].End;
@@ -36,19 +41,13 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
         return null;
     }
 
-    /// <summary>The pages for one step from an offset before the end; none if that is behind the window.</summary>
-    public WindowPage[] PagesFrom(int partition, ulong offset)
+    /// <summary>The group of pages that has an offset; null if that is outside the window.</summary>
+    public PageGroup? GroupAt(int partition, ulong offset)
     {
         Lane lane = _lanes[partition];
-        if (offset < lane.First)
-            return [];
-        int from = lane.Pages.CountWhile(offset, static (page, wanted) => page is null || page.Until <= wanted);
-        int until = from;
-        for (int messages = 0; until < lane.Pages.Count && messages < options.StepMessages; until++)
-            messages += lane.Pages[until]!.Keys.Length;
-        var pages = new WindowPage[until - from];
-        lane.Pages.CopyTo(from, pages, 0, pages.Length);
-        return pages;
+        if (offset < lane.First || offset >= lane.End)
+            return null;
+        return lane.Groups[lane.Groups.CountWhile(offset, static (group, wanted) => group.Until <= wanted)];
     }
 
     /// <summary>Raises the horizon of each partition to the highest that a page has shown.</summary>
@@ -70,12 +69,12 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
     public void Add(WindowPage page)
     {
         Lane lane = _lanes[page.Partition];
-        lane.Pages.Add(page);
+        if (lane.Groups is not [.., { IsFull: false } newest] || newest.Until != page.From)
+            lane.Groups.Add(new PageGroup(_account, options));
+        lane.Groups[^1].Add(page);
         lane.End = page.Until;
         lane.Horizon = Math.Max(lane.Horizon, page.Horizon);
         _byAge.Enqueue(page);
-        _bytes += page.Bytes;
-        options.Budget.Take(page.Bytes);
     }
 
     /// <summary>Continues a partition after a gap.</summary>
@@ -101,7 +100,7 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
     private bool MayKeep(long ageMs)
     {
         MemoryBudget budget = options.Budget;
-        if (_bytes > options.WindowBytesMax || budget.UsedBytes > budget.BytesMax)
+        if (Bytes > options.WindowBytesMax || budget.UsedBytes > budget.BytesMax)
             return false;
         if (budget.UsedBytes > budget.BytesMax / 4)
             return ageMs < CrowdedAgeMsMax;
@@ -111,18 +110,17 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
     private void RemoveOldest()
     {
         WindowPage page = _byAge.Dequeue();
-        _lanes[page.Partition].RemoveOldest();
-        _bytes -= page.Bytes;
-        options.Budget.Release(page.Bytes);
+        Lane lane = _lanes[page.Partition];
+        lane.HideBefore(page.Until);
+        lane.Groups[0].RemoveOldest();
+        if (lane.Groups[0].IsEmpty)
+            lane.Groups.RemoveAt(0);
     }
 
     // One partition. Its pages cover [First, End) without a gap.
     private sealed class Lane(ulong start)
     {
-        private int _removed;
-
-        // Removed pages leave nulls at the front, so that the others need not move each time.
-        public List<WindowPage?> Pages { get; } = [];
+        public List<PageGroup> Groups { get; } = [];
 
         public ulong First { get; private set; } = start;
 
@@ -131,15 +129,5 @@ internal sealed class PageWindow(TopicInfo topic, DispatchOptions options)
         public ulong Horizon { get; set; }
 
         public void HideBefore(ulong offset) => First = Math.Max(First, offset);
-
-        public void RemoveOldest()
-        {
-            HideBefore(Pages[_removed]!.Until);
-            Pages[_removed++] = null;
-            if (2 * _removed < Pages.Count)
-                return;
-            Pages.RemoveRange(0, _removed);
-            _removed = 0;
-        }
     }
 }

@@ -9,6 +9,16 @@ internal sealed class ScanTurns(DispatchOptions options)
     private readonly Queue<TaskCompletionSource> _waiting = [];
     private int _taken;
 
+    /// <summary>How many wait for a turn.</summary>
+    public int Waiting
+    {
+        get
+        {
+            lock (_waiting)
+                return _waiting.Count;
+        }
+    }
+
     /// <summary>Waits for a turn, which the caller must <see cref="Release"/> unless the wait is cancelled.</summary>
     public async Task TakeAsync(CancellationToken cancellation)
     {

@@ -1,60 +1,76 @@
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Reading;
 
 /// <summary>
 /// The pages that subscribers behind the window have just fetched. Those that resume after the same outage scan nearly
-/// the same range, and their turns keep them in step, so each page is read and decoded about once. Needs the lock of
-/// its dispatcher.
+/// the same range, so each page is read and decoded about once. Needs the lock of its dispatcher.
 /// </summary>
-internal sealed class ScannedPages(DispatchOptions options)
+internal sealed class ScannedPages(TopicInfo topic, PageWindow window, DispatchOptions options)
 {
-    private const int CountMax = 128;
-    private const long AgeMsMax = 3_000;
+    private const int CountMax = 4_096;
 
-    private readonly List<WindowPage> _pages = [];
-    private long _bytes;
+    private readonly PageAccount _account = new(options.Budget);
+    private readonly Queue<Entry> _byAge = [];
 
-    private bool IsOverfull => _pages.Count > CountMax || _bytes > options.WindowBytesMax / 4
+    // For each partition, in the order of their ends. They may overlap.
+    private readonly List<Entry>[] _byEnd = [.. topic.Partitions.Select(_ => new List<Entry>())];
+    private readonly ulong[] _firsts = new ulong[topic.Partitions.Count];
+
+    // After a restart the window is empty, and these pages take its room.
+    private long BytesMax => Math.Max(options.WindowBytesMax / 4, options.WindowBytesMax - window.Bytes);
+
+    private bool IsOverfull => _byAge.Count > CountMax || _account.Bytes > BytesMax
         || options.Budget.UsedBytes > options.Budget.BytesMax / 2;
 
-    /// <summary>The page that has an offset; null if none has.</summary>
-    public WindowPage? Find(int partition, ulong offset) =>
-        _pages.FindLast(page => page.Partition == partition && page.From <= offset && offset < page.Until);
+    /// <summary>A group whose only page has an offset; null if none is found.</summary>
+    public PageGroup? GroupAt(int partition, ulong offset)
+    {
+        List<Entry> entries = _byEnd[partition];
+        int index = entries.CountWhile(offset, static (entry, wanted) => entry.Page.Until <= wanted);
+        bool isFound = offset >= _firsts[partition] && index < entries.Count && entries[index].Page.From <= offset;
+        return isFound ? entries[index].Group : null;
+    }
 
     public void Add(WindowPage page)
     {
-        _pages.Add(page);
-        _bytes += page.Bytes;
-        options.Budget.Take(page.Bytes);
-        while (_pages.Count > 0 && IsOverfull)
-            RemoveAt(0);
+        var added = new Entry(page, new PageGroup(_account, options));
+        added.Group.Add(page);
+        List<Entry> entries = _byEnd[page.Partition];
+        // A shorter page within the new one would hide that from those who look for an earlier offset.
+        entries.RemoveAll(entry => entry.Page.From >= page.From && entry.Page.Until <= page.Until);
+        entries.Insert(entries.CountWhile(page.Until, static (entry, until) => entry.Page.Until <= until), added);
+        _byAge.Enqueue(added);
+        Evict(page.ReadAtMs);
     }
 
     /// <inheritdoc cref="PageWindow.Note"/>
-    public void Note(TopicInfo newer) => RemoveAll(page => page.From < newer.Partitions[page.Partition].First);
+    public void Note(TopicInfo newer)
+    {
+        for (int partition = 0; partition < _firsts.Length; partition++)
+            _firsts[partition] = Math.Max(_firsts[partition], newer.Partitions[partition].First);
+    }
 
     public void Evict(long nowMs)
     {
-        while (_pages.Count > 0 && nowMs - _pages[0].ReadAtMs >= AgeMsMax)
-            RemoveAt(0);
+        while (_byAge.TryPeek(out Entry? oldest)
+            && (IsOverfull || nowMs - oldest.Page.ReadAtMs >= PageWindow.CompactedAgeMsMax))
+            RemoveOldest();
     }
 
-    public void Clear() => RemoveAll(_ => true);
-
-    private void RemoveAll(Predicate<WindowPage> condition)
+    public void Clear()
     {
-        for (int i = _pages.Count - 1; i >= 0; i--)
-        {
-            if (condition(_pages[i]))
-                RemoveAt(i);
-        }
+        while (_byAge.Count > 0)
+            RemoveOldest();
     }
 
-    private void RemoveAt(int index)
+    private void RemoveOldest()
     {
-        _bytes -= _pages[index].Bytes;
-        options.Budget.Release(_pages[index].Bytes);
-        _pages.RemoveAt(index);
+        Entry oldest = _byAge.Dequeue();
+        _byEnd[oldest.Page.Partition].Remove(oldest);
+        oldest.Group.RemoveOldest();
     }
+
+    private sealed record Entry(WindowPage Page, PageGroup Group);
 }

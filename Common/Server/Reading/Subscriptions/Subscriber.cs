@@ -128,36 +128,31 @@ internal sealed class Subscriber(
     // Null if the next page must be fetched.
     private MatchedPage? TryReadMemory(int index, uint pageBytes)
     {
-        WindowPage[] pages = dispatcher.PagesFrom(Cursor.PartitionAt(index), Cursor.Offsets[index]);
-        return pages.Length == 0 ? null : Examine(index, pages, pageBytes);
+        var step = new MatchStep(filter, Cursor.Offsets[index], pageBytes);
+        while (!step.IsFull && step.Comparisons < port.Options.StepMessages
+            && dispatcher.GroupAt(Cursor.PartitionAt(index), step.Next) is { } group)
+            step.Read(group, seat.Patterns);
+        return step.Next == Cursor.Offsets[index] ? null : Finish(index, step);
     }
 
-    private MatchedPage Examine(int index, WindowPage[] pages, uint pageBytes)
+    private MatchedPage Examine(int index, WindowPage page, uint pageBytes)
     {
-        ulong next = Cursor.Offsets[index];
-        List<StoredMessage> matches = [];
-        int heldBytes = 0;
-        foreach (WindowPage page in pages)
-        {
-            int before = matches.Count;
-            for (int i = 0; i < page.Keys.Length; i++)
-            {
-                if (filter.Matches(page.Messages[i], page.Keys[i]) && (ulong)page.Messages[i].Offset >= next)
-                    matches.Add(page.Messages[i]);
-            }
-            next = page.Until;
-            Horizons?[page.Partition] = Math.Max(Horizons[page.Partition], page.Horizon);
-            _examinedWithoutTurn = Math.Min(_examinedWithoutTurn + page.Keys.Length, port.Options.StepMessages);
-            heldBytes += matches.Count > before ? page.Bytes : 0;
-            if (heldBytes >= pageBytes)
-                break;
-        }
-        return new MatchedPage(index, matches, next, heldBytes);
+        var step = new MatchStep(filter, Cursor.Offsets[index], pageBytes);
+        step.Scan(page);
+        return Finish(index, step);
+    }
+
+    private MatchedPage Finish(int index, MatchStep step)
+    {
+        int partition = Cursor.PartitionAt(index);
+        Horizons?[partition] = Math.Max(Horizons[partition], step.Horizon);
+        _examinedWithoutTurn = Math.Min(_examinedWithoutTurn + step.Comparisons, port.Options.StepMessages);
+        return new MatchedPage(index, step.Matches, step.Next, step.HeldBytes);
     }
 
     private async ValueTask<MatchedPage> ScanAsync(int index, uint pageBytes, CancellationToken cancellation)
     {
-        if (dispatcher.PagesFrom(Cursor.PartitionAt(index), Cursor.Offsets[index]).Length > 0)
+        if (dispatcher.GroupAt(Cursor.PartitionAt(index), Cursor.Offsets[index]) is not null)
         {
             await port.Turns.TakeAsync(cancellation).ConfigureAwait(false);
             try
@@ -198,8 +193,11 @@ internal sealed class Subscriber(
             Offset = Cursor.Offsets[index],
             BytesMax = pageBytes,
         };
-        ReadResult read =
-            await port.Reads.ReadAsync(dispatcher.Topic, fetch).WaitAsync(cancellation).ConfigureAwait(false);
+        FetchHints? hints = dispatcher.PrefersSharedScan((int)fetch.Partition, fetch.Offset) ? null : filter.ToHints();
+        Task<ReadResult> reading = hints is null
+            ? port.Reads.ReadAsync(dispatcher.Topic, fetch)
+            : port.Reads.ReadIndexedAsync(dispatcher.Topic, fetch, hints);
+        ReadResult read = await reading.WaitAsync(cancellation).ConfigureAwait(false);
         if (read.Outcome == ReadOutcome.Gap)
             return new MatchedPage(index, [], read.Next, IsGap: true);
         if (read.Outcome == ReadOutcome.TopicGone)
@@ -210,7 +208,9 @@ internal sealed class Subscriber(
         if (read.Outcome != ReadOutcome.Messages)
             throw read.ToException();
         var page = new WindowPage(read, Time.NowMs());
-        dispatcher.Share(page);
-        return Examine(index, [page], pageBytes);
+        // A narrowed page lacks the messages of the other subscribers.
+        if (!read.Page.Head.Narrowed)
+            dispatcher.Share(page);
+        return Examine(index, page, pageBytes);
     }
 }

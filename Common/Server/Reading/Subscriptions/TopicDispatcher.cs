@@ -17,6 +17,9 @@ internal sealed class TopicDispatcher
 {
     private const uint PageBytes = 128 << 10;
 
+    private const int CrowdSubscribersMin = 4;
+    private const int CrowdMessagesMax = 128_000;
+
     // Long polls leave after each response, and streams when their link breaks. Both return to the window.
     private const long LingerMs = 30_000;
 
@@ -42,7 +45,7 @@ internal sealed class TopicDispatcher
         var end = new TopicCursor(topic.Id, null, [.. topic.Partitions.Select(range => range.End)]);
         _reader = new CursorReader(reads, name, topic, end);
         _window = new PageWindow(topic, options);
-        _scanned = new ScannedPages(options);
+        _scanned = new ScannedPages(topic, _window, options);
         FetchTurns = new ScanTurns(options);
         _seats.Add(first);
     }
@@ -113,14 +116,23 @@ internal sealed class TopicDispatcher
             return _window.FindUnread(cursor, start);
     }
 
-    /// <summary>The pages for one step from an offset before the end; none if it must be fetched.</summary>
-    public WindowPage[] PagesFrom(int partition, ulong offset)
+    /// <summary>The group of pages that has an offset; null if that is not in memory.</summary>
+    public PageGroup? GroupAt(int partition, ulong offset)
     {
         lock (_lock)
-        {
-            WindowPage[] pages = _window.PagesFrom(partition, offset);
-            return pages.Length == 0 && _scanned.Find(partition, offset) is { } scanned ? [scanned] : pages;
-        }
+            return _window.GroupAt(partition, offset) ?? _scanned.GroupAt(partition, offset);
+    }
+
+    /// <summary>
+    /// Whether many subscribers wait to fetch, and the backlog from an offset is short. One scan for all of them then
+    /// costs less than a lookup in the source's index for each.
+    /// </summary>
+    public bool PrefersSharedScan(int partition, ulong offset)
+    {
+        if (FetchTurns.Waiting < CrowdSubscribersMin)
+            return false;
+        lock (_lock)
+            return _window.EndOf(partition) <= offset + (ulong)(CrowdMessagesMax / _reader.Cursor.Offsets.Length);
     }
 
     /// <summary>Offers a page that a subscriber has fetched to the others.</summary>

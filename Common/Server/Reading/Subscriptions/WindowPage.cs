@@ -1,4 +1,5 @@
 using Chorus.Common.Client;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Reading;
@@ -40,4 +41,8 @@ internal sealed class WindowPage
 
     /// <summary>The memory that it holds.</summary>
     public int Bytes { get; }
+
+    /// <summary>The number of its messages before an offset.</summary>
+    public int CountBefore(ulong offset) =>
+        Messages.CountWhile(offset, static (message, wanted) => (ulong)message.Offset < wanted);
 }

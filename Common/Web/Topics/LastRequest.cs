@@ -1,0 +1,91 @@
+using Chorus.Common.Client;
+using Chorus.Common.Protocol;
+using Chorus.Common.Reading;
+using Microsoft.AspNetCore.Http;
+
+namespace Chorus.Web;
+
+/// <summary>The parameters <c>last</c> and <c>before</c>.</summary>
+/// <param name="Count">How many matches are wanted.</param>
+/// <param name="Before">A cursor, or the end of the topic.</param>
+internal sealed record LastRequest(int Count, TopicPlace Before)
+{
+    private const int CountMax = 10_000;
+
+    /// <summary>Null if the request reads only forwards.</summary>
+    /// <exception cref="ProblemException">The parameters are not valid, or do not fit the others.</exception>
+    public static LastRequest? Of(HttpContext context, bool isStream)
+    {
+        IQueryCollection query = context.Request.Query;
+        string? before = query["before"].FirstOrDefault();
+        if (TopicRequest.IntegerOf(context, "last", 1, CountMax) is not { } count)
+            return before is null ? null : throw Invalid("before needs last", "Add last=20");
+        if (query.ContainsKey("limit"))
+            throw Invalid("last cannot be used with limit", "Leave limit out");
+        if (before is not null && (isStream || query.ContainsKey("wait")))
+        {
+            throw Invalid(
+                "before cannot be used in a stream or with wait", "Read earlier messages with a separate request");
+        }
+        if (before is not null && TopicCursor.Parse(before) is null)
+        {
+            throw Invalid(
+                "before must be a cursor", "Send a page's field earlier unchanged; the oldest page has none");
+        }
+        // A stream that reconnects has had the last messages, and must not skip what it has missed since.
+        return LastEventId.Of(context.Request) is null ? new((int)count, TopicPlace.Parse(before ?? "end")) : null;
+    }
+
+    /// <summary>The gaps of a search as the problem of a page; null if it has met none.</summary>
+    /// <param name="topic">The name of the topic.</param>
+    /// <param name="floor">The oldest offsets that the request has allowed.</param>
+    /// <param name="gaps">One entry for each of those.</param>
+    public static Problem? ProblemOf(string topic, TopicCursor floor, OffsetRange?[] gaps)
+    {
+        int index = Array.FindIndex(gaps, gap => gap is not null);
+        if (index < 0)
+            return null;
+        TopicCursor before = floor.At(floor.Offsets.Select((offset, i) => gaps[i]?.From ?? offset));
+        TopicCursor after = floor.At(floor.Offsets.Select((offset, i) => i == index ? gaps[i]!.Until : offset));
+        TopicCursor afterAll = floor.At(floor.Offsets.Select((offset, i) => gaps[i]?.Until ?? offset));
+        return TopicProblems.Gap(topic, index, before, after, afterAll);
+    }
+
+    /// <summary>Finds the offsets between which the search runs.</summary>
+    /// <exception cref="ProblemException">One of the cursors does not fit the topic or this server.</exception>
+    public async ValueTask<(TopicCursor Floor, SearchedPartition[] Partitions)> FindRangesAsync(
+        ITopicPages pages, string name, TableGuard table, TopicPlace from, int? partition,
+        CancellationToken cancellation)
+    {
+        TopicInfo topic = table.Topic;
+        TopicCursor ends = await Before.FindAsync(pages, name, topic, partition ?? from.Cursor?.Only, cancellation)
+            .ConfigureAwait(false);
+        table.Admit(ends, Before.Cursor?.Origin ?? CursorOrigin.Any);
+        // Only a Logger or a bucket may know the exact start, and most searches end long before it.
+        TopicCursor floor = from.IsStart && !topic.Compacted
+            ? ends.At(ends.Offsets.Select((_, i) => topic.Partitions[ends.PartitionAt(i)].First))
+            : await from.FindAsync(pages, name, topic, ends.Only, cancellation).ConfigureAwait(false);
+        table.Admit(floor, from.Cursor?.Origin ?? CursorOrigin.Any);
+        var partitions = new SearchedPartition[ends.Offsets.Length];
+        for (int i = 0; i < partitions.Length; i++)
+        {
+            int number = ends.PartitionAt(i);
+            ulong firstKept = await FirstKeptAsync(pages, name, topic, number, cancellation).ConfigureAwait(false);
+            partitions[i] = new SearchedPartition(number, floor.Offsets[i], firstKept, ends.Offsets[i]);
+        }
+        return (floor, partitions);
+    }
+
+    // With -history, the description of a topic does not say what the replicas have trimmed.
+    private static async ValueTask<ulong> FirstKeptAsync(
+        ITopicPages pages, string name, TopicInfo topic, int partition, CancellationToken cancellation)
+    {
+        if (!pages.ServesHistory)
+            return topic.Partitions[partition].First;
+        TopicFetch probe = new TopicFetch { TopicId = topic.Id }.At(((uint)partition, TopicLimits.RangeOffset));
+        ReadResult range = await pages.Open(name).Nearest.ReadAsync(probe, cancellation).ConfigureAwait(false);
+        return range.Page.Head.First;
+    }
+
+    private static ProblemException Invalid(string cause, string cure) => new(Problem.BadRequest(cause, cure));
+}
