@@ -63,7 +63,7 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             : new OldPage(PageState.Unavailable, Download: listing);
     }
 
-    public OldPage Fill(ulong files, TopicFetch fetch, ulong until, PageBuilder page)
+    public OldPage Fill(ulong files, TopicFetch fetch, ulong until, PageBuilder page, KeyIndex? index = null)
     {
         if (Stored is not { IsListed: true } stored)
             return new OldPage(PageState.Unavailable);
@@ -84,6 +84,8 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             page.Next = Math.Max(first.Object.End, stored.EndBefore(files, partition, fetch.NotBeforeMicros));
             return new OldPage(PageState.Ok);
         }
+        if (HintedKeys.AreIn(fetch))
+            return Search(stored.From(place, HintedSearch.ExtentsMax), fetch, until, page, index);
         // A search for a time asks for one batch, and then continues elsewhere.
         bool continues = fetch.BytesMax != 1;
         int filled = 0;
@@ -92,9 +94,12 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             filled++;
         OldPage result = page.Next > fetch.Offset ? new OldPage(PageState.Ok) : Request(first);
         if (continues)
-            ReadAhead(extents.Where(extent => extent.Object.End > page.Next && extent.Object.Extent.First < until));
+            ReadAhead(Ahead(extents, fetch, until, page));
         return result;
     }
+
+    public SearchedExtent? Find(ExtentKey key) =>
+        Stored?.From(key, 1) is [var found] && found.Object.Extent == key ? Describe(found.Object, page: null) : null;
 
     /// <summary>Finds out whether damaged objects have been replaced or deleted. It does not wait.</summary>
     public void RecheckDamage()
@@ -107,6 +112,34 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
     {
         Cache.Dispose();
         _gaps.Dispose();
+    }
+
+    // The extents that the reader will come to next.
+    private static IEnumerable<StoredExtent> Ahead(
+        List<StoredExtent> extents, TopicFetch fetch, ulong until, PageBuilder page)
+    {
+        ulong end = Math.Min(until, HintedKeys.EndOffsetOf(fetch));
+        return extents.Where(extent => extent.Object.End > page.Next && extent.Object.Extent.First < end);
+    }
+
+    private SearchedExtent Describe(ExtentObject extent, PageBuilder? page) =>
+        new(extent.Content, () => Cache.Pin(extent, page));
+
+    // The search stops at an extent that it must read and that is not here. The fetch that begins there downloads it.
+    private OldPage Search(List<StoredExtent> extents, TopicFetch fetch, ulong until, PageBuilder page, KeyIndex? index)
+    {
+        // The object may have been pruned just now.
+        if (extents is not [var first, ..] || first.Object.Extent.First > fetch.Offset)
+            return new OldPage(PageState.Unavailable, Download: Task.CompletedTask);
+        IEnumerable<SearchedExtent> searched = extents
+            .TakeWhile(extent => extent == first || extent.Object.Extent.First < until)
+            .Select(extent => Describe(extent.Object, page));
+        if (!new HintedSearch(index, new HintedKeys(fetch), page).TryFill(searched))
+            Cache.TryFill(first.Object, page, continues: true);
+        OldPage result = page.Next > fetch.Offset ? new OldPage(PageState.Ok) : Request(first);
+        ReadAhead(Ahead(extents, fetch, until, page).Take(AheadMax)
+            .Where(extent => index?.Find(extent.Object.Extent) is null));
+        return result;
     }
 
     private OldPage ConfirmGap(StoredMessages stored, ExtentKey place, ulong until)

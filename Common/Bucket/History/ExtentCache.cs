@@ -61,14 +61,8 @@ internal sealed class ExtentCache(
     /// <param name="continues">Whether the reader will ask for the rest of the extent, which then stays here.</param>
     public bool TryFill(ExtentObject extent, PageBuilder page, bool continues)
     {
-        Entry? entry;
-        lock (_lock)
-        {
-            if (!_entries.TryGetValue(extent.Extent, out entry) || !entry.IsReady || entry.Extent != extent)
-                return false;
-            entry.UsedMicros = clock.MonotonicMicros;
-            entry.Readers++;
-        }
+        if (Enter(extent) is not { } entry)
+            return false;
         bool isSound = false;
         try
         {
@@ -77,15 +71,19 @@ internal sealed class ExtentCache(
         }
         finally
         {
-            lock (_lock)
-            {
-                entry.Readers--;
-                entry.WasRead = !continues || page.Next >= extent.End;
-                if (!isSound && _entries.GetValueOrDefault(extent.Extent) == entry)
-                    Evict(entry);
-            }
-            DeleteEvicted();
+            Leave(entry, wasRead: !continues || page.Next >= extent.End, isSound);
         }
+    }
+
+    /// <summary>Keeps the file of an extent until the pin is released; null if the extent is not here.</summary>
+    /// <param name="extent">The extent.</param>
+    /// <param name="page">The page that is filled from it; null for the builder of the index.</param>
+    public FolderPin? Pin(ExtentObject extent, PageBuilder? page)
+    {
+        if (Enter(extent) is not { } entry)
+            return null;
+        return new FolderPin(
+            entry.Folder!.Storage, () => Leave(entry, page is null ? null : page.Next >= extent.End, isSound: true));
     }
 
     /// <summary>Starts the download of an extent that a reader waits for, if there is room.</summary>
@@ -142,6 +140,30 @@ internal sealed class ExtentCache(
             running = [.. _running.Select(entry => entry.Download)];
         }
         Task.WaitAll(running);
+    }
+
+    private Entry? Enter(ExtentObject extent)
+    {
+        lock (_lock)
+        {
+            if (!_entries.TryGetValue(extent.Extent, out Entry? entry) || !entry.IsReady || entry.Extent != extent)
+                return null;
+            entry.UsedMicros = clock.MonotonicMicros;
+            entry.Readers++;
+            return entry;
+        }
+    }
+
+    private void Leave(Entry entry, bool? wasRead, bool isSound)
+    {
+        lock (_lock)
+        {
+            entry.Readers--;
+            entry.WasRead = wasRead ?? entry.WasRead;
+            if (!isSound && _entries.GetValueOrDefault(entry.Extent.Extent) == entry)
+                Evict(entry);
+        }
+        DeleteEvicted();
     }
 
     private Task? NextChanceOf(ExtentKey key)

@@ -64,6 +64,10 @@ internal static class MessageBatch
         return batch[length..];
     }
 
+    /// <summary>What a message takes in its batch.</summary>
+    public static int LengthOf(ReadOnlySpan<byte> message) =>
+        1 + WireWriter.VarintLength((ulong)message.Length) + message.Length;
+
     /// <summary>The key of the first message of a valid batch; false if it has none.</summary>
     public static bool TryGetFirstKey(ReadOnlySpan<byte> batch, out ReadOnlySpan<byte> key)
     {
@@ -177,7 +181,4 @@ internal static class MessageBatch
         at += content.Length;
         return true;
     }
-
-    private static int LengthOf(ReadOnlySpan<byte> field) =>
-        1 + WireWriter.VarintLength((ulong)field.Length) + field.Length;
 }

@@ -11,6 +11,7 @@ internal sealed class HostedTopics : IDisposable
 {
     private readonly DiskThread _thread;
     private readonly DiskThread _compressor;
+    private readonly DiskThread _indexer;
     private readonly ZmqTransferClient _fetch;
 
     /// <summary>Starts the threads.</summary>
@@ -26,11 +27,13 @@ internal sealed class HostedTopics : IDisposable
     {
         (_thread, _fetch) = (new DiskThread("topics", wakeup.Signal, disks), fetch);
         _compressor = new DiskThread("compress", wakeup.Signal);
+        _indexer = new DiskThread("key index", wakeup.Signal);
         var port = new TopicPort
         {
             Storage = directory is null ? memory : new TopicFolder(directory),
             Executor = _thread,
             Compressor = _compressor,
+            Index = (directory is null ? memory : KeyIndex.FolderIn(directory), _indexer),
             WakeLoop = wakeup.Signal,
             Fetch = fetch,
             MakeState = makeState,
@@ -45,6 +48,7 @@ internal sealed class HostedTopics : IDisposable
     /// <inheritdoc/>
     public void Dispose()
     {
+        _indexer.Dispose();
         _compressor.Dispose();
         _thread.Dispose();
         Port.Files.Dispose();

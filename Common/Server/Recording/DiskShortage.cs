@@ -8,7 +8,8 @@ namespace Chorus.Common.Hosting;
 /// <summary>Says how much an unattended Logger without a bucket deletes so that it can go on. Thread-safe.</summary>
 internal sealed class DiskShortage(string name, IStorage storage, ILogger logger)
 {
-    private const long ReserveBytes = 512 << 20;
+    /// <summary>The free space below which it deletes.</summary>
+    public const long ReserveBytes = 512 << 20;
 
     // Another program may be filling the disk, which must not cost the whole history.
     private const long KeptBytesMin = 1 << 30;
@@ -20,8 +21,14 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
     /// <summary>Whether it has deleted anything since an operator removed the mark, also before a restart.</summary>
     public bool HasDeleted => _isMarkOwed || storage.Exists(LoggerStatus.DeletionMark);
 
-    // The size of a snapshot that did not fit is not known, so each failed attempt frees some more.
-    private long LackingBytes => (ReserveBytes * (1 + _baseFailures)) - storage.FreeBytes;
+    /// <summary>The space that the index of keys gives up first.</summary>
+    public Func<long> ReclaimableBytes { private get; set; } = () => 0;
+
+    /// <summary>The free space beyond the reserve.</summary>
+    /// <remarks>The size of a snapshot that did not fit is not known, so each failed attempt frees some more.</remarks>
+    public long SpareBytes => storage.FreeBytes - (ReserveBytes * (1 + _baseFailures));
+
+    private long LackingBytes => -ReclaimableBytes() - Math.Min(0, SpareBytes);
 
     /// <summary>Says how often the snapshot for the present gap has not fitted.</summary>
     public void Observe(int baseFailures) => _baseFailures = baseFailures;

@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
@@ -5,7 +6,8 @@ namespace Chorus.Common.Hosting;
 /// <summary>Carries out what operators ask of a Logger's archive. Thread-safe; no call waits for a disk.</summary>
 /// <param name="archive">The files.</param>
 /// <param name="remote">The bucket; null if there is none.</param>
-internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
+/// <param name="keys">Keeps the index of keys; null if there is none.</param>
+internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote, IndexKeeper? keys = null)
 {
     /// <summary>Begins an action, or says how far it is.</summary>
     public ArchiveActionResult Run(string name, TopicFetch request)
@@ -66,6 +68,8 @@ internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote)
         archive.Erased.UnionWith(erased.Select(topic => topic.Files));
         result.Count = (ulong)erased
             .DistinctBy(topic => topic.Name == name ? Companions.NameOf(name, topic.Files) : topic.Name).Count();
+        if (keys?.HasErased(archive.Erased) == false)
+            result.Pending = "it is deleting the keys in topics/index";
         if (archive.ErasedCount < archive.Erased.Count)
             result.Pending = "it is deleting its files";
         result.Remains.Add(archive.HasLimit

@@ -46,4 +46,9 @@ internal static partial class ArchiveLog
     [LoggerMessage(4419, LogLevel.Information,
         "{Name} has found the messages {First} to {Last} of a gap at another member, and keeps them in {Path}")]
     public static partial void ArchiveFillsGap(this ILogger logger, string name, ulong first, ulong last, string path);
+
+    [LoggerMessage(4496, LogLevel.Warning,
+        "{Name} cannot update the index of keys, so reads by key may be slow: {Cause}. Check the folder topics/index "
+            + "and its disk; the folder may be deleted")]
+    public static partial void ArchiveKeyIndexFails(this ILogger logger, string name, string cause);
 }

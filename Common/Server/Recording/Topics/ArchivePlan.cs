@@ -40,6 +40,9 @@ internal sealed class ArchivePage
     /// <summary>A serialized <see cref="TopicPage"/>, valid until its reader runs the next plan.</summary>
     public ReadOnlyMemory<byte> Payload { get; set; }
 
+    /// <summary>See <see cref="PageBuilder.SearchCostBytes"/>.</summary>
+    public long SearchCostBytes { get; set; }
+
     /// <summary>See <see cref="OldPage.Download"/>.</summary>
     public Task? Download { get; set; }
 

@@ -13,7 +13,8 @@ namespace Chorus.Common.Hosting;
 /// may run in another lane.
 /// </param>
 /// <param name="old">Has messages that the archive lacks; null: nothing has.</param>
-internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMessages? old)
+/// <param name="index">The index of keys; null: reads by key always scan.</param>
+internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMessages? old, KeyIndex? index)
 {
     private readonly PageBuilder _page = new();
 
@@ -34,6 +35,7 @@ internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMe
         }
         _page.Finish(header);
         result.Payload = _page.Payload;
+        result.SearchCostBytes = _page.SearchCostBytes;
         return result;
     }
 
@@ -86,7 +88,10 @@ internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMe
     private void Fill(ArchivePlan plan, TopicPage header, ArchivePage result)
     {
         ulong offset = plan.Fetch.Offset;
-        foreach (PlannedExtent extent in plan.Extents.Skip(SkipOlderFiles(plan)))
+        IEnumerable<PlannedExtent> extents = plan.Extents.Skip(SkipOlderFiles(plan));
+        if (HintedKeys.AreIn(plan.Fetch) && TrySearch(plan, extents))
+            return;
+        foreach (PlannedExtent extent in extents)
         {
             if (extent.Content.Key.First > _page.Next)
                 break;
@@ -104,6 +109,14 @@ internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMe
             header.State = PageState.Trimmed;
             header.First = plan.GapEnd;
         }
+    }
+
+    private bool TrySearch(ArchivePlan plan, IEnumerable<PlannedExtent> extents)
+    {
+        Func<FolderPin?> pin = () => new FolderPin(storage);
+        IEnumerable<SearchedExtent> searched = extents.Select(
+            extent => new SearchedExtent(extent.Content, pin) { IsOpen = extent.Content.End == plan.Header.End });
+        return new HintedSearch(index, new HintedKeys(plan.Fetch), _page).TryFill(searched);
     }
 
     // Moves the page to the last file that begins before the time of the fetch, and returns the index of that file.
@@ -125,7 +138,8 @@ internal sealed class ArchiveReader(IStorage storage, ExtentReader files, IOldMe
         TopicFetch fetch = plan.Fetch;
         bool isTrimmed = header.State == PageState.Trimmed;
         _page.Begin(fetch);
-        OldPage found = source.Fill(plan.Start!.Value.Files, fetch, isTrimmed ? header.First : fetch.Offset, _page);
+        ulong until = isTrimmed ? header.First : fetch.Offset;
+        OldPage found = source.Fill(plan.Start!.Value.Files, fetch, until, _page, index);
         if (found.State != PageState.Trimmed)
         {
             header.State = found.State;

@@ -24,6 +24,9 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Runs the plans of all ports.</summary>
     public ArchiveLanes Lanes => _lanes ?? LazyInitializer.EnsureInitialized(ref _lanes, () => new(NewReader));
 
+    /// <summary>The index of keys; null: reads by key always scan.</summary>
+    public KeyIndex? Index { get; init; }
+
     /// <summary>The shards of its store, as far as the Logger has heard of them.</summary>
     public KnownShards Shards { get; set; } = KnownShards.None;
 
@@ -85,7 +88,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         || (id == 0 && (Freshness().State != ArchiveState.Current || Shards.Others.Count > 0));
 
     /// <summary>Makes a reader for one thread.</summary>
-    public ArchiveReader NewReader() => new(archive.Storage, _files, old);
+    public ArchiveReader NewReader() => new(archive.Storage, _files, old, Index);
 
     /// <summary>Finds the files for a fetch. It waits neither for a disk nor for messages.</summary>
     public ArchivePlan Plan(string name, TopicFetch fetch)
@@ -171,19 +174,21 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         }
     }
 
-    private static bool IsSearch(TopicFetch fetch) => fetch.SearchTimeMs != 0 || fetch.NotBeforeMicros > 0;
+    private static bool IsSearch(TopicFetch fetch) =>
+        fetch.SearchTimeMs != 0 || fetch.NotBeforeMicros > 0 || HintedKeys.AreIn(fetch);
 
     private static List<PlannedExtent> PlanExtents(ArchivedPartition partition, TopicFetch fetch)
     {
         List<PlannedExtent> planned = [];
+        bool isSearch = IsSearch(fetch);
         long roomBytes = fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : (long)fetch.BytesMax;
         foreach (ArchivedExtent one in partition.Extents.Skip(partition.IndexOf(fetch.Offset)).Take(PlannedExtentsMax))
         {
             planned.Add(new PlannedExtent(one, one.Content, one.HighestTimeMs, one.Repairs));
             // The page may begin at the very end of the first file.
-            if (planned.Count > 1 && !IsSearch(fetch))
+            if (planned.Count > 1 && !isSearch)
                 roomBytes -= one.Bytes;
-            if (roomBytes <= 0)
+            if (roomBytes <= 0 || one.Content.End >= HintedKeys.EndOffsetOf(fetch))
                 break;
         }
         return planned;

@@ -18,6 +18,7 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
 
     // Further fetches of the same frame are refused, and clients send them again.
     private const int FrameBytesMax = 4 << 20;
+    private const int FrameSearchBytesMax = 64 << 20;
     private const int RequestsTag = (Requests.Requests_FieldNumber << 3) | 2;
 
     // The fetches that may wait for the lanes; one frame may exceed this. Further ones are refused in the same way.
@@ -73,8 +74,9 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
         {
             reader.Frame.ResetWrittenCount();
             reader.Frame.Write(otherResponses);
+            long searchedBytes = 0;
             foreach (AdmittedFetch fetch in fetches)
-                AppendPage(fetch, reader);
+                AppendPage(fetch, reader, ref searchedBytes);
             Interlocked.Add(ref _waitingFetches, -fetches.Count);
             reply(reader.Frame.WrittenSpan);
         });
@@ -83,16 +85,22 @@ internal sealed class ArchiveRequests(ArchiveReads reads, AccessLog access, Arch
         return isPosted;
     }
 
-    private void AppendPage(AdmittedFetch fetch, ArchiveReader reader)
+    private void AppendPage(AdmittedFetch fetch, ArchiveReader reader, ref long searchedBytes)
     {
         if (reader.Frame.WrittenCount >= FrameBytesMax)
         {
             Postpone(reader.Frame, fetch, "the responses to this frame exceed 4 MiB");
             return;
         }
+        if (searchedBytes >= FrameSearchBytesMax)
+        {
+            Postpone(reader.Frame, fetch, "the fetches of this frame have searched 64 MiB");
+            return;
+        }
         try
         {
             ArchivePage page = reads.Read(fetch.Topic, fetch.Plan ?? reads.Plan(fetch.Topic, fetch.Fetch), reader);
+            searchedBytes += page.SearchCostBytes;
             WireWriter.AppendResponse(reader.Frame, fetch.Id, Code.Ok, page.Payload.Span, "", "", "", 0);
         }
         catch (Exception error)

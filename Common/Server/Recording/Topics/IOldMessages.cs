@@ -28,7 +28,11 @@ internal interface IOldMessages
     /// <param name="fetch">What is wanted.</param>
     /// <param name="until">The offset from which the archive has the messages again.</param>
     /// <param name="page">Empty, and at the offset of the fetch.</param>
-    OldPage Fill(ulong files, TopicFetch fetch, ulong until, PageBuilder page);
+    /// <param name="index">Rules out extents for a fetch with hints; null: nothing does.</param>
+    OldPage Fill(ulong files, TopicFetch fetch, ulong until, PageBuilder page, KeyIndex? index);
+
+    /// <summary>Describes an extent, which is readable only while a reader's download is here; null: unknown.</summary>
+    SearchedExtent? Find(ExtentKey key);
 }
 
 /// <summary>The result of <see cref="IOldMessages.Fill"/>.</summary>

@@ -24,6 +24,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private const int HurriedPauseMs = 10;
     private const int HurriedPauseFactor = 4;
 
+    // See IndexKeeper.MarginBytes.
+    private const long IndexMarginBytes = 128 << 20;
+
     private readonly string _name;
     private readonly TopicArchive _archive;
     private readonly LogView _view;
@@ -33,6 +36,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly DiskShortage? _shortage;
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _thread;
+    private readonly DiskThread _indexer;
+    private readonly IndexKeeper _indexKeeper;
     private volatile Sources _sources = new([], []);
     private volatile ArchiveWorker? _worker;
     private volatile ChorusException? _failure;
@@ -58,8 +63,21 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         };
         Divergence = new ArchiveDivergence(directory);
         Contact = new ArchiveContact(_archive, Divergence, clock);
-        Reads = new ArchiveReads(_archive, remote?.OldMessages) { Freshness = () => Contact.Judge(_worker) };
-        Actions = new ArchiveActions(_archive, remote);
+        var index = new KeyIndex(KeyIndex.FolderIn(directory));
+        _indexer = new DiskThread("key index", wake: () => { });
+        _indexKeeper = new IndexKeeper(index, new ArchiveExtents(_archive, remote?.OldMessages), _indexer, clock)
+        {
+            SpareBytes = MeasureSpareBytes,
+            MarginBytes = IndexMarginBytes,
+            Failed = error => logger.ArchiveKeyIndexFails(name, error.Message.TrimEnd('.')),
+        };
+        shortage?.ReclaimableBytes = () => _indexKeeper.ReclaimableBytes;
+        Reads = new ArchiveReads(_archive, remote?.OldMessages)
+        {
+            Freshness = () => Contact.Judge(_worker),
+            Index = index,
+        };
+        Actions = new ArchiveActions(_archive, remote, _indexKeeper);
         remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
         _thread.Start();
@@ -133,6 +151,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     {
         _stop.Cancel();
         _thread.Join();
+        _indexer.Dispose();
         _stop.Dispose();
     }
 
@@ -180,6 +199,27 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         return ShortageBytes?.Invoke(_archive.Bytes) ?? 0;
     }
 
+    // With a bucket, a shortage first removes files that are uploaded, which loses nothing. Such a Logger may run at
+    // its reserve for good, and it needs the index most. So there the index goes only if those files are too few.
+    private long MeasureSpareBytes()
+    {
+        try
+        {
+            long freeBytes = _archive.Storage.FreeBytes;
+            if (_remote is null)
+                return _shortage?.SpareBytes ?? freeBytes - DiskShortage.ReserveBytes;
+            long lackingBytes = _remote.ShortageBytes;
+            if (lackingBytes == 0)
+                return freeBytes;
+            return Math.Min(freeBytes, Math.Max(0, IndexMarginBytes + _archive.Bytes - lackingBytes));
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // Nothing is built or deleted meanwhile.
+            return IndexMarginBytes;
+        }
+    }
+
     private bool TryLoad()
     {
         try
@@ -215,6 +255,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
                 peers.AsksEmptySources = _archive.LastId == 0 && Reads.Shards.Others.Count > 0;
                 long noTopics = peers.NoTopicsTotal;
+                _indexKeeper.Work();
                 bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
                 if (peers.NoTopicsTotal > noTopics)
                     worker.Mirror.NoteNoTopics();

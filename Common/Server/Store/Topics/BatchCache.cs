@@ -127,19 +127,25 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
         var key = ExtentKey.Of(read.Extent);
         if (UnwrittenFrom(key) is not { } unwritten || read.Position < unwritten)
             return null;
+        ReadOnlyMemory<byte> piece = Copy(key, read.Position, (int)Math.Min(read.BytesMax, TopicLimits.PieceBytesMax));
+        return piece.IsEmpty ? null : new() { Data = UnsafeByteOperations.UnsafeWrap(piece) };
+    }
+
+    /// <summary>Copies a part of an extent that has batches here, up to the first byte that is missing.</summary>
+    public ReadOnlyMemory<byte> Copy(ExtentKey key, long start, int bytesWanted)
+    {
         var piece = new ArrayBufferWriter<byte>();
-        int bytesWanted = (int)Math.Min(read.BytesMax, TopicLimits.PieceBytesMax);
         foreach (Block block in _byExtent[key])
         {
             int ownBytes = block.Used - block.Borrowed.Length;
             Continue(block.Position, block.Buffer.AsSpan(0, ownBytes));
             Continue(block.Position + ownBytes, block.Borrowed.Span);
         }
-        return piece.WrittenCount == 0 ? null : new() { Data = UnsafeByteOperations.UnsafeWrap(piece.WrittenMemory) };
+        return piece.WrittenMemory;
 
         void Continue(int position, ReadOnlySpan<byte> part)
         {
-            long from = (long)read.Position + piece.WrittenCount - position;
+            long from = start + piece.WrittenCount - position;
             if (from >= 0 && from < part.Length)
                 piece.Write(part.Slice((int)from, Math.Min(part.Length - (int)from, bytesWanted - piece.WrittenCount)));
         }

@@ -139,7 +139,35 @@ internal sealed class MessageStore : IMessageSink
     public bool IsLinkRefused => Writer.Places.HasLinkFailed && !_isDiskFull;
 
     /// <summary>Whether files are about to be deleted.</summary>
-    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || Reclaimer.IsFreeing;
+    public bool IsFreeingSpace => _trimmed.Count + _garbage.Count > 0 || Reclaimer.IsFreeing || IndexBytes > 0;
+
+    /// <summary>The space that the index of keys gives up before anything else is refused or dropped.</summary>
+    public long IndexBytes
+    {
+        private get;
+        set
+        {
+            // Until the next measurement, what the index has just freed would count neither as its own nor as free.
+            if (value < field)
+            {
+                _freeBytes += Math.Min(field - value, long.MaxValue - Math.Max(0, _freeBytes));
+                _freeSpace.Invalidate();
+            }
+            field = value;
+        }
+    }
+
+    /// <summary>How far the free space may fall before publishes are refused, or a Logger misses files.</summary>
+    public long SpareBytes
+    {
+        get
+        {
+            if (_isDiskFull)
+                return 0;
+            long freeBytes = FreeBytes - Cache.UnwrittenBytes - _state.Transactions.StagedBytes;
+            return _state.IsArchived ? _trimmed.SpareOf(freeBytes) : freeBytes - _port.ReserveBytes;
+        }
+    }
 
     /// <summary>Whether it has no files, and nothing to do.</summary>
     public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
@@ -254,9 +282,9 @@ internal sealed class MessageStore : IMessageSink
             return;
         long now = _clock.MonotonicMicros;
         _writeBack.Work(now);
-        // A file that a Logger waits for must not go for space that linked segments only waste.
+        // A file that a Logger waits for must not go for space that linked segments waste, or that the index takes.
         while (_trimmed.Count > 0
-            && _trimmed.TakeDeletable(durable, now, Reclaimer.ReachableOf(FreeBytes), IsShortOfSpace) is { } key)
+            && _trimmed.TakeDeletable(durable, now, ReachableFreeBytes(), IsShortOfSpace) is { } key)
             _garbage.Add(key);
         if (_garbage.Count > 0 || IsWriteDue(now))
             Write();
@@ -266,6 +294,9 @@ internal sealed class MessageStore : IMessageSink
             Reclaimer.Begin(current, FreeBytes, IsShortOfSpace);
         }
     }
+
+    private long ReachableFreeBytes() =>
+        Math.Min(Reclaimer.ReachableOf(FreeBytes), long.MaxValue - IndexBytes) + IndexBytes;
 
     private void MeasureFreeSpace()
     {

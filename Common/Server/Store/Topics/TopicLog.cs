@@ -84,4 +84,9 @@ internal static partial class TopicLog
         "retention has removed {Messages} that consumer {Consumer} of topic {Topic} had not read. {Cure}")]
     public static partial void UnreadRemoved(
         this ILogger logger, NodeId node, string messages, string consumer, string topic, string cure);
+
+    [LoggerMessage(4495, LogLevel.Warning,
+        "cannot update the index of keys, so reads by key may be slow: {Cause}. Check the folder topics/index and its "
+            + "disk; the folder may be deleted")]
+    public static partial void KeyIndexFails(this ILogger logger, NodeId node, string cause);
 }

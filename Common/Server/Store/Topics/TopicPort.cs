@@ -17,6 +17,9 @@ internal sealed record TopicPort
     /// <summary>Compresses publishes, which then wait for no flush. Null: <see cref="Executor"/> does.</summary>
     public IDiskExecutor? Compressor { get; init; }
 
+    /// <summary>The folder of the index of keys, and where it is built. Null: reads by key always scan.</summary>
+    public (IStorage Storage, IDiskExecutor Executor)? Index { get; init; }
+
     /// <summary>Begins a round of the loop, from any thread. Null: that waits for its time.</summary>
     public Action? WakeLoop { get; init; }
 

@@ -41,6 +41,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     private readonly ExtentScrub _scrub;
     private readonly ExtentReplay? _replay;
     private readonly Freshness _freshness;
+    private readonly IndexKeeper? _indexKeeper;
     private readonly CommitNotices _notices;
     private readonly JobWaits _jobWaits;
     private readonly ConsumerMonitor _consumers;
@@ -89,7 +90,19 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             () => SourcesIn(node.Configuration), clock, logger);
         _scrub = new ExtentScrub(port, state, _store, _disk, clock);
         _freshness = new Freshness(node, clock, port.Compaction.FreshMicros);
-        Reads = new TopicReads(replica, port, state, _store, _disk, new PageFinder(state, _store, _freshness));
+        KeyIndex? index = port.Index is { Storage: var folder } ? new KeyIndex(folder) : null;
+        var extents = new ReplicaExtents(state, _store, port.Storage, index, clock);
+        if (port.Index is { Executor: var builder })
+        {
+            _indexKeeper = new IndexKeeper(index!, extents, builder, clock)
+            {
+                SpareBytes = () => _store.SpareBytes,
+                MarginBytes = port.ReserveBytes / 2,
+                Failed = error => logger.KeyIndexFails(options.Id, error.Message.TrimEnd('.')),
+            };
+        }
+        var finder = new PageFinder(state, _store, _freshness, extents);
+        Reads = new TopicReads(replica, port, state, _store, _disk, finder);
         Cleaner = new Cleaner(replica, port, state, _store, _disk);
         _outlines = new OutlineReads(port, state, _store, _disk);
         Timers = new TimerService(replica, port.Timers, state.Timers, _store);
@@ -344,6 +357,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
             _backlog.Work();
+            _store.IndexBytes = _indexKeeper?.ReclaimableBytes ?? 0;
+            _indexKeeper?.Work();
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex), applied);
             HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
             HasWork |= _notices.Work();

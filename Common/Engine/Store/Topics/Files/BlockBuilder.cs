@@ -39,14 +39,20 @@ internal sealed class BlockBuilder
     {
         if (block.PlainBytes == 0)
             return [new TopicBatch { Offset = block.End - 1, TimeMicros = block.LastMicros, Messages = stored }];
-        ReadOnlySpan<byte> message = TopicCommand.FieldOf(stored.Span, TopicMessages.MessagesFieldNumber);
-        // The value is the only field, so it ends the batch.
-        int compressedBytes = TopicCommand.FieldOf(message, TopicMessage.ValueFieldNumber).Length;
-        byte[] plain = ArrayPool<byte>.Shared.Rent((int)block.PlainBytes + 1);
-        int length = BatchCodecs.Decompress(BatchCodec.Zstd, stored.Memory[^compressedBytes..], plain);
-        TopicPage? page = length == block.PlainBytes ? TopicPage.Parser.ParseOrNull(plain.AsSpan(0, length)) : null;
-        ArrayPool<byte>.Shared.Return(plain);
-        return page?.Batches ?? throw new InvalidDataException("a block cannot be decompressed");
+        TopicPage? page = Decompress(stored.Memory, (int)block.PlainBytes, out int length);
+        return page is not null && length == block.PlainBytes ? page.Batches : throw Undecodable();
+    }
+
+    /// <summary>The plain batches of a block whose description is not at hand, without offsets and times.</summary>
+    /// <exception cref="InvalidDataException">It is no block.</exception>
+    public static IEnumerable<ReadOnlyMemory<byte>> MessagesOf(ReadOnlyMemory<byte> stored)
+    {
+        // Only a large message that is stored as it was published can have a key.
+        if (MessageBatch.TryGetFirstKey(stored.Span, out _))
+            return [stored];
+        if (Decompress(stored, TopicLimits.BatchBytesMax + ExpansionBytesMax, out _) is { } page)
+            return page.Batches.Select(batch => batch.Messages.Memory);
+        return stored.Length > TopicLimits.BatchBytesMax ? [stored] : throw Undecodable();
     }
 
     /// <summary>Adds a valid message after the others, with the codec of the batch that it was stored in.</summary>
@@ -87,6 +93,21 @@ internal sealed class BlockBuilder
         _batch.ResetWrittenCount();
         return (info, stored);
     }
+
+    private static TopicPage? Decompress(ReadOnlyMemory<byte> stored, int plainBytesMax, out int length)
+    {
+        ReadOnlySpan<byte> message = TopicCommand.FieldOf(stored.Span, TopicMessages.MessagesFieldNumber);
+        // The value is the only field, so it ends the batch.
+        int compressedBytes = TopicCommand.FieldOf(message, TopicMessage.ValueFieldNumber).Length;
+        byte[] plain = ArrayPool<byte>.Shared.Rent(plainBytesMax + 1);
+        length = BatchCodecs.Decompress(BatchCodec.Zstd, stored[^compressedBytes..], plain);
+        bool fits = length > 0 && length <= plainBytesMax;
+        TopicPage? page = fits ? TopicPage.Parser.ParseOrNull(plain.AsSpan(0, length)) : null;
+        ArrayPool<byte>.Shared.Return(plain);
+        return page;
+    }
+
+    private static InvalidDataException Undecodable() => new("a block cannot be decompressed");
 
     private ByteString Compress()
     {

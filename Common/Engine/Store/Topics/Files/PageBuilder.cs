@@ -11,6 +11,7 @@ internal sealed class PageBuilder
 
     private readonly ArrayBufferWriter<byte> _output = new();
     private long _notBeforeMicros;
+    private ulong _endOffset;
     private int _bytesMax;
     private bool _takesCompressed;
 
@@ -32,6 +33,12 @@ internal sealed class PageBuilder
     /// <summary>Whether it has compressed batches that its reader cannot take.</summary>
     public bool NeedsExpansion { get; private set; }
 
+    /// <summary>Whether a <see cref="HintedSearch"/> has filled it.</summary>
+    public bool IsNarrowed { get; set; }
+
+    /// <summary>The work of that search, as the number of bytes that a scan reads in the same time.</summary>
+    public long SearchCostBytes { get; set; }
+
     /// <summary>What <see cref="Finish"/> has returned.</summary>
     public ReadOnlyMemory<byte> Payload => _output.WrittenMemory;
 
@@ -43,6 +50,9 @@ internal sealed class PageBuilder
         _takesCompressed = fetch.TakesCompressed;
         _savedBytes = 0;
         NeedsExpansion = false;
+        IsNarrowed = false;
+        SearchCostBytes = 0;
+        _endOffset = HintedKeys.EndOffsetOf(fetch);
         _bytesMax = (int)Math.Min(fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : fetch.BytesMax, roomBytes);
     }
 
@@ -86,6 +96,7 @@ internal sealed class PageBuilder
         _savedBytes += savedBytes;
         NeedsExpansion |= isCompressed && !_takesCompressed;
         Next = batch.End;
+        IsFull = Next >= _endOffset;
         return true;
     }
 
@@ -105,7 +116,15 @@ internal sealed class PageBuilder
             return false;
         Write(_output, first, batch.TimeMicros, messages, (BatchCodec)batch.Codec);
         Next = end;
+        IsFull = Next >= _endOffset;
         return true;
+    }
+
+    /// <summary>Adds the plain messages, if any, that a <see cref="NarrowedPage"/> has found room for.</summary>
+    public void AddMatches(ulong offset, long timeMicros, ReadOnlySpan<byte> messages)
+    {
+        if (!messages.IsEmpty)
+            Write(_output, offset, timeMicros, messages);
     }
 
     /// <summary>Decompresses what the reader cannot take. The loop leaves this to another thread.</summary>
@@ -142,6 +161,7 @@ internal sealed class PageBuilder
         if (!TryExpand() && IsEmpty)
             rest.State = TopicPage.Types.State.Unavailable;
         rest.Next = Next;
+        rest.Narrowed = IsNarrowed;
         rest.WriteTo(_output);
         return _output.WrittenSpan;
     }

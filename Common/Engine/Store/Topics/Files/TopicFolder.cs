@@ -4,7 +4,8 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>The folder of message files in a data directory. It is created with its first file.</summary>
 /// <param name="parent">The data directory.</param>
-internal sealed class TopicFolder(IStorage parent) : IStorage
+/// <param name="folderName">Another name, for a folder within that of the messages.</param>
+internal sealed class TopicFolder(IStorage parent, string folderName = TopicFolder.Name) : IStorage
 {
     /// <summary>The name of the folder.</summary>
     public const string Name = "topics";
@@ -12,7 +13,7 @@ internal sealed class TopicFolder(IStorage parent) : IStorage
     private volatile PosixStorage? _folder;
 
     /// <inheritdoc/>
-    public string Location { get; } = Path.Combine(parent.Location, Name);
+    public string Location { get; } = Path.Combine(parent.Location, folderName);
 
     /// <inheritdoc/>
     public long FreeBytes => (Existing ?? parent).FreeBytes;

@@ -9,7 +9,8 @@ internal sealed class PendingFetch(string topic, TopicFetch fetch, long takenMic
 {
     public string Topic => topic;
 
-    public TopicFetch Fetch => fetch;
+    /// <summary>It loses its hints if they cannot be followed.</summary>
+    public TopicFetch Fetch { get; set; } = fetch;
 
     public long TakenMicros => takenMicros;
 

@@ -10,6 +10,13 @@ internal sealed class FileRead(
     private readonly PageBuilder _scratch = new();
     private readonly List<StoredPage> _blocks = [];
     private readonly List<(ExtentKey Key, int Bytes)> _extents = [];
+    private Func<bool>? _search;
+
+    /// <summary>For a fetch with hints: <see cref="ReplicaExtents.Plan"/>, which replaces the other reads.</summary>
+    public Func<Func<bool>>? PlanSearch { get; init; }
+
+    /// <summary>Whether that search could not advance, so that the page must be found again without hints.</summary>
+    public bool HasGivenUp { get; private set; }
 
     /// <summary>The files in which <see cref="Run"/> has met damage.</summary>
     public List<ExtentKey> Damaged { get; } = [];
@@ -17,6 +24,7 @@ internal sealed class FileRead(
     /// <summary>Finds the files for the page. Needs the lock under which the page was found.</summary>
     public void Prepare(MessageStore store)
     {
+        _search = PlanSearch?.Invoke();
         long roomBytes = page.RoomBytes;
         for (Block? block = firstBlock; block is not null; block = partition.FindBlock(block.End))
         {
@@ -36,12 +44,13 @@ internal sealed class FileRead(
     /// <summary>Fills the page. Blocks, and must not hold the lock.</summary>
     public void Run(ExtentReader reader)
     {
+        HasGivenUp = _search?.Invoke() == false;
         foreach (StoredPage block in _blocks)
         {
             IReadOnlyList<TopicBatch> batches = block.Read(reader, _scratch);
             if (block.IsDamaged)
                 Damaged.Add(block.File);
-            if (batches.Count == 0 || !batches.All(page.TryAdd))
+            if (batches.Count == 0 || !batches.All(page.TryAdd) || page.IsFull)
                 break;
         }
         foreach ((ExtentKey key, int bytes) in _extents)
@@ -63,5 +72,5 @@ internal sealed class FileRead(
     /// was then chosen without a proof of freshness, so it may hold values that a pass has long removed.
     /// </remarks>
     public bool IsOutdated(TopicState state) =>
-        Damaged.Exists(state.IsTrimmed) || (partition.Topic.IsCompacted && !rest.Compacted);
+        HasGivenUp || Damaged.Exists(state.IsTrimmed) || (partition.Topic.IsCompacted && !rest.Compacted);
 }

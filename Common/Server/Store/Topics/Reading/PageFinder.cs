@@ -15,7 +15,7 @@ internal readonly record struct FoundPage(
     TopicPage Rest, FileRead? File = null, long MissingBytes = 0, bool AwaitsProof = false, int FurtherBytes = 0);
 
 /// <summary>The one rule for what this replica may serve at an offset. Needs the lock of the state.</summary>
-internal sealed class PageFinder(TopicState state, MessageStore store, Freshness freshness)
+internal sealed class PageFinder(TopicState state, MessageStore store, Freshness freshness, ReplicaExtents extents)
 {
     private readonly PageBuilder _furtherPage = new();
 
@@ -115,6 +115,8 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
             rest.Lagging = true;
             return new(rest, AwaitsProof: true);
         }
+        if (extents.Searches(partition, fetch))
+            return new(rest, PlanSearch(partition, fetch, page, rest));
         if (partition.FindBlock(page.Next, fetch.NotBeforeMicros) is { } block)
             return new(rest, new FileRead(partition, page, rest, block));
 
@@ -126,6 +128,9 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
         MarkUnavailable(rest);
         return new(rest);
     }
+
+    private FileRead PlanSearch(Partition partition, TopicFetch fetch, PageBuilder page, TopicPage rest) =>
+        new(partition, page, rest) { PlanSearch = () => extents.Plan(partition, fetch, page) };
 
     // Returns the extent in which the cache has ended; null at the end of the partition.
     private Extent? FillFromCache(Partition partition, PageBuilder page, long notBeforeMicros)

@@ -95,6 +95,8 @@ internal sealed class TopicReads(
                 found.File?.Prepare(store);
             }
             found.File?.Run(_callersReader);
+            if (found.File is { HasGivenUp: true })
+                fetch = HintedKeys.RemoveFrom(fetch);
         }
         while (found.File is { } file && !TryAccept(file));
         page.Finish(found.Rest);
@@ -153,7 +155,9 @@ internal sealed class TopicReads(
     private void EndRead(PendingFetch pending, FoundPage found)
     {
         _isReading = false;
-        if (TryAccept(found.File!))
+        if (found.File!.HasGivenUp)
+            pending.Fetch = HintedKeys.RemoveFrom(pending.Fetch);
+        if (TryAccept(found.File))
             Reply(pending, Finish(_diskPage, found));
         else
             Waits.Ready.Enqueue(pending);
