@@ -56,6 +56,7 @@ internal sealed class Pipeline(Run run, Programs programs, Cluster cluster)
         {
             await using var there = new KeyValueStore(cluster.Options with { ReadFrom = node.Port });
             Run.Expect(orders.SequenceEqual(await ReadAsync(there, Shop.Orders)), $"{node.Name} serves other orders");
+            await VerifyKeysAsync(there, node, orders);
         }
         foreach ((string what, List<Order> found) in
             new[] { ("orders", orders), ("invoices", await ReadAsync(store, Shop.Invoices)) })
@@ -83,6 +84,18 @@ internal sealed class Pipeline(Run run, Programs programs, Cluster cluster)
         foreach (IGrouping<int, ReceivedMessage<Order>> partition in all.GroupBy(message => message.Partition))
             Run.Expect(partition.Index().All(one => one.Index == one.Item.Offset), $"the offsets of {topic} have gaps");
         return [.. all.OrderBy(message => message.Partition).Select(message => message.Value)];
+    }
+
+    // The first read scans, and the later ones run while the index is built, or use it.
+    private static async Task VerifyKeysAsync(KeyValueStore store, Node node, List<Order> orders)
+    {
+        foreach (IGrouping<string, Order> own in orders.GroupBy(order => order.Customer).Take(10))
+        {
+            List<Order> found = await store.Topic(Shop.Orders)
+                .ReadAsync<Order>(TopicPosition.At(0), new() { StopAtEnd = true, Keys = [own.Key] })
+                .Select(message => message.Value).ToListAsync();
+            Run.Expect(own.SequenceEqual(found), $"{node.Name} serves other orders for the key {own.Key}");
+        }
     }
 
     private static async Task<long?> LagAsync(KeyValueStore store)

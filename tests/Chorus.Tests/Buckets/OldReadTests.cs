@@ -298,6 +298,48 @@ public sealed class OldReadTests : IDisposable
         Assert.Equal(Partitions, _bucket.Gets);
     }
 
+    [Fact]
+    public void A_read_by_key_downloads_only_extents_with_hits_and_pruned_extents_lose_their_runs()
+    {
+        for (ulong first = 0; first < LocalFirst; first += 10)
+            Upload(first, first + 10, messageKey: $"key{first}");
+        List();
+        var index = new KeyIndex(new MemoryStorage());
+        using var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), null);
+        var keeper = new IndexKeeper(index, new ArchiveExtents(archive, _history), new InlineDiskExecutor(), _clock)
+        {
+            SpareBytes = () => long.MaxValue,
+            MarginBytes = 1,
+            Failed = error => Assert.Fail(error.Message),
+        };
+        (int Messages, int Downloads) ReadKey(string key)
+        {
+            int gets = _bucket.Gets;
+            int messages = 0;
+            var page = new PageBuilder();
+            while (page.Next < LocalFirst)
+            {
+                var fetch = new TopicFetch { Offset = page.Next, Hints = KeyReadWorld.HintsOf(key) };
+                page.Begin(fetch);
+                Assert.Equal(PageState.Ok, Await(() => _history.Fill(Files, fetch, LocalFirst, page, index)).State);
+                messages += TopicPage.Parser.ParseFrom(page.Payload.Span).Batches.Count(
+                    batch => TopicMessages.Parser.ParseFrom(batch.Messages).Messages[0].Key.ToStringUtf8() == key);
+                keeper.Work();
+                _clock.MonotonicMicros++;
+            }
+            return (messages, _bucket.Gets - gets);
+        }
+
+        Assert.Equal((10, 10), ReadKey("key0"));
+        Assert.Equal((0, 0), ReadKey("absent"));
+        Assert.Equal((10, 1), ReadKey("key10"));
+
+        _history.Stored!.Raise([new ExtentKey(Files, 0, LocalFirst)]);
+        _clock.MonotonicMicros += 11 * Second;
+        keeper.Work();
+        Assert.Equal(0, index.Bytes);
+    }
+
     private static OldPage Await(Func<OldPage> attempt)
     {
         OldPage found = attempt();
@@ -323,10 +365,13 @@ public sealed class OldReadTests : IDisposable
     }
 
     private ExtentObject Upload(
-        ulong first, ulong end, int partition = 0, long timeMs = 0, IBucket? folder = null, ulong files = Files)
+        ulong first, ulong end, int partition = 0, long timeMs = 0, IBucket? folder = null, ulong files = Files,
+        string? messageKey = null)
     {
         var key = new ExtentKey(files, partition, first);
         var message = new TopicMessage { Value = ByteString.CopyFrom(new byte[MessageBytes]), TimeMs = timeMs };
+        if (messageKey is not null)
+            message.Key = ByteString.CopyFromUtf8(messageKey);
         byte[] messages = new TopicMessages { Messages = { message } }.ToByteArray();
         List<byte> bytes = [];
         for (ulong offset = first; offset < end; offset++)

@@ -34,6 +34,7 @@ internal sealed class MessageWorld : IDisposable
                 {
                     Storage = disk,
                     Executor = disk,
+                    Index = Index,
                     Fetch = new Sources(this),
                     MakeState = _ => new KvStateMachine(),
                     Compaction = Compaction,
@@ -66,6 +67,9 @@ internal sealed class MessageWorld : IDisposable
 
     /// <inheritdoc cref="Compaction"/>
     public long GraceMicros { get; set; } = 30_000_000;
+
+    /// <inheritdoc cref="Compaction"/>
+    public (IStorage, IDiskExecutor)? Index { get; set; }
 
     public MessageDisk this[Node node] => _disks[node];
 
@@ -164,6 +168,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     /// <summary>The bytes of each file that were neither synced nor written back.</summary>
     public Dictionary<string, long> DirtyBytes { get; } = [];
 
+    /// <summary>What was asked of all files so far.</summary>
+    public long ReadBytes { get; private set; }
+
     /// <summary>Writes to message files so far.</summary>
     public int Writes { get; private set; }
 
@@ -254,10 +261,13 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
             disk.BadSectors.ExceptWith(BadIn(offset, bytes.Length));
         }
 
-        public int Read(long offset, Span<byte> into) =>
-            BadIn(offset, into.Length).Length > 0 || disk.Unreadable.Contains(Name)
+        public int Read(long offset, Span<byte> into)
+        {
+            disk.ReadBytes += into.Length;
+            return BadIn(offset, into.Length).Length > 0 || disk.Unreadable.Contains(Name)
                 ? throw new IOException("bad sector")
                 : file.Read(offset, into);
+        }
 
         public void SetLength(long length) => file.SetLength(length);
 
