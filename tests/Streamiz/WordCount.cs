@@ -24,7 +24,7 @@ using Streamiz.Kafka.Net.Table;
 const string StoreName = "counts";
 (string brokers, string stateFolder, string countsFile) = (args[0], args[1], args[2]);
 
-var config = new StreamConfig<StringSerDes, StringSerDes>
+var config = new FreshLeadersConfig
 {
     ApplicationId = "wordcount",
     BootstrapServers = brokers,
@@ -81,5 +81,20 @@ void WriteCounts()
     catch (InvalidStateStoreException)
     {
         // It is restoring the store.
+    }
+}
+
+// Streamiz waits for its last DeleteRecords before it stops. librdkafka refuses that request if the leader in its cache
+// is no longer among the brokers, and Confluent.Kafka loses the error, so the call never returns. With a cache that
+// expires between two commits, each request looks up the leader anew.
+internal sealed class FreshLeadersConfig : StreamConfig<StringSerDes, StringSerDes>, IStreamConfig
+{
+    AdminClientConfig IStreamConfig.ToAdminConfig(string clientId)
+    {
+        AdminClientConfig admin = ToAdminConfig(clientId);
+        admin.MetadataMaxAgeMs = 100;
+        // A request for a leader that has just failed would otherwise wait for a minute.
+        admin.SocketTimeoutMs = 10_000;
+        return admin;
     }
 }

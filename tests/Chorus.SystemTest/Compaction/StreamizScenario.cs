@@ -18,8 +18,6 @@ internal sealed class StreamizScenario(Run run, World world)
     private const int CommonWords = 200;
     private const int WordsPerLine = 20;
 
-    private static readonly TimeSpan ShutdownPatience = TimeSpan.FromSeconds(15);
-
     private readonly Cluster _cluster = world.Kv;
     private readonly Server _counter = new(run, world.Programs, "wordcount", Environment.ProcessPath!, 0);
     private readonly Random _random = run.RandomFor("words");
@@ -42,7 +40,7 @@ internal sealed class StreamizScenario(Run run, World world)
         {
             await CountWhileLeadersFailAsync(store);
             await CountedAsync("Streamiz has counted every word once");
-            await StopCounterAsync();
+            await _counter.StopAsync();
             await run.UntilAsync(
                 "the changelog has one message for each word",
                 async () => (await ReadChangelogAsync(store)).Count == _counts.Count);
@@ -51,7 +49,7 @@ internal sealed class StreamizScenario(Run run, World world)
             await StartCounterAsync();
             run.Count("restored tables");
         }
-        await StopCounterAsync();
+        await _counter.StopAsync();
         await _cluster.EqualAsync();
     }
 
@@ -71,24 +69,6 @@ internal sealed class StreamizScenario(Run run, World world)
         string program = Path.Combine(run.Root, "artifacts", "streamiz", "WordCount.dll");
         string guarantee = run.HasTransactions ? "exactly-once" : "at-least-once";
         _counter.Start([program, _cluster.KafkaPorts, StateFolder, CountsFile, guarantee]);
-    }
-
-    // Streamiz commits, closes its tasks, and then waits for its last DeleteRecords. librdkafka may never send that
-    // request if it was meant for a leader that has been killed, so an instance that has come this far may be killed.
-    private async Task StopCounterAsync()
-    {
-        int printed = _counter.Output.Length;
-        TimeSpan killAt = run.Now + ShutdownPatience;
-        bool HasCommitted() => _counter.Output[printed..].Contains("from SUSPENDED to CLOSED");
-        _counter.AskToStop();
-        await run.UntilAsync("Streamiz stops", () => !_counter.IsRunning || (run.Now > killAt && HasCommitted()));
-        if (_counter.IsRunning)
-        {
-            await _counter.KillAsync();
-            run.Count("instances that hung after their last commit");
-            return;
-        }
-        Run.Expect(_counter.ExitCode == 0, $"Streamiz has failed at its stop:\n{_counter.Tail()}", Run.Failed);
     }
 
     // Its successor is another instance, which has only what was committed.

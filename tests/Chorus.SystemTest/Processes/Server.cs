@@ -60,15 +60,10 @@ internal sealed class Server(Run run, Programs programs, string name, string pro
         return _ended;
     }
 
-    public void AskToStop()
+    public async Task StopAsync(int exitCode = 0)
     {
         AllowExit();
         Signal(Terminate);
-    }
-
-    public async Task StopAsync(int exitCode = 0)
-    {
-        AskToStop();
         await run.UntilAsync($"{name} stops at SIGTERM", () => !IsRunning);
         Run.Expect(ExitCode == exitCode, $"{name} ended with exit code {ExitCode} at SIGTERM:\n{Tail()}", Run.Failed);
     }
