@@ -99,6 +99,25 @@ public sealed class TlsPortTests : IDisposable
         }
     }
 
+    [Fact]
+    public async Task Responses_of_many_records_arrive_whole()
+    {
+        using RunningServer server = await StartAsync();
+        using SslStream stream = await ConnectAsync(_memcached, null);
+        foreach (int length in new[] { 32 << 10, 48 << 10, 192 << 10, 900_001, 1 })
+        {
+            string value = new Random(length).GetHexString(length);
+            Assert.Equal("STORED", await AskAsync(stream, $"set a 0 0 {length}\r\n{value}\r\n"));
+            string expected = $"VALUE a 0 {length}\r\n{value}\r\nEND\r\n";
+            byte[] response = new byte[expected.Length];
+
+            await stream.WriteAsync("get a\r\n"u8.ToArray());
+            await stream.ReadExactlyAsync(response).AsTask().WaitAsync(Waiting.Patience);
+
+            Assert.Equal(expected, Encoding.ASCII.GetString(response));
+        }
+    }
+
     [UnknownUserFact]
     public async Task A_user_without_a_home_directory_serves_its_chain_and_checks_that_of_a_client()
     {
