@@ -28,7 +28,7 @@ internal sealed class FrontDoors : IDisposable
         var doors = new FrontDoors();
         try
         {
-            var store = new KeyDoor(options.Host, replica.Loggers, replica.Stop);
+            var store = new KeyDoor(options.Host with { Link = replica.Link }, replica.Loggers, replica.Stop);
             doors._open.Add(store);
             store.Pages.ServesHistory = options.ServesHistory;
             store.Pages.OwnReplica = replica.TopicReads;

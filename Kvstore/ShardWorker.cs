@@ -12,7 +12,7 @@ internal sealed partial class ShardWorker : IShardWorker
     private static readonly TimeSpan RestartDelay = TimeSpan.FromSeconds(5);
 
     private readonly string _name;
-    private readonly string _address;
+    private readonly ChorusClientOptions _client;
     private readonly ILogger _logger;
     private readonly Func<ShardTable, bool, bool> _isDue;
     private readonly Func<IShardNetwork, ILogger, CancellationToken, Task> _job;
@@ -24,7 +24,11 @@ internal sealed partial class ShardWorker : IShardWorker
         Func<IShardNetwork, ILogger, CancellationToken, Task> job)
     {
         (_name, _isDue, _job) = (name, isDue, job);
-        _address = replica.Options.Host.AdvertisedClientEndpoint.ToString();
+        _client = new ChorusClientOptions
+        {
+            Servers = [replica.Options.Host.AdvertisedClientEndpoint.ToString()],
+            Link = replica.Link,
+        };
         _logger = replica.Loggers.CreateLogger("shards");
     }
 
@@ -75,7 +79,7 @@ internal sealed partial class ShardWorker : IShardWorker
     {
         try
         {
-            await using var own = new ChorusClient(new ChorusClientOptions { Servers = [_address] });
+            await using var own = new ChorusClient(_client);
             await _job(own.Routed.Groups, _logger, cancellation).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)

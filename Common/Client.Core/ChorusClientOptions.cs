@@ -67,6 +67,9 @@ public sealed record ChorusClientOptions
     /// <summary>Servers of other groups of a sharded store, which relay when this group is out of reach.</summary>
     internal IReadOnlyList<string> Gateways { get; init; } = [];
 
+    /// <summary>Replaces the connection to the replica in this process; null if there is none.</summary>
+    internal LocalLink? Link { get; init; }
+
     /// <summary>Whether a short <see cref="Timeout"/> is only meant to pass dead servers, and is not strict.</summary>
     internal bool WaitsForSlowLinks { get; init; }
 

@@ -29,7 +29,7 @@ public static class ReplicaProcess
         return daemon.Run(options.Settings, () =>
         {
             // A missing key ends the start before any port is opened.
-            host = host with { Keys = host.Keys ?? Keyring.OfProcess(host.Id) };
+            host = host with { Keys = host.Keys ?? Keyring.OfProcess(host.Id), Link = LinkTo(host) };
             var view = new ReplicaView();
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
@@ -44,6 +44,7 @@ public static class ReplicaProcess
                 Stop = stop,
                 Tls = tls,
                 Tokens = tokens,
+                Link = host.Link,
                 TopicReads = () => topicReads,
             };
             using IDisposable? beside = options.Beside?.Invoke(surroundings);
@@ -77,6 +78,10 @@ public static class ReplicaProcess
             }.Run(stop);
         });
     }
+
+    // A client may begin at the listening address, but other members redirect it to the advertised one.
+    private static LocalLink LinkTo(ReplicaHostOptions host) =>
+        new(host.ClientEndpoint.ToString(), host.AdvertisedClientEndpoint.ToString());
 
     private static HostedState WithLog(
         HostedState state, StateSetting setting, string folder, ReplicaProcessOptions options, ILogger logger)
@@ -199,6 +204,9 @@ public sealed record ReplicaSurroundings
 
     /// <summary>The tokens that those ports accept; null: they require none.</summary>
     internal TrustedTokens? Tokens { get; init; }
+
+    /// <summary>Connects clients to the replica without a socket.</summary>
+    internal LocalLink? Link { get; init; }
 
     /// <summary>Gives what answers fetches without a socket; null while there is none.</summary>
     internal Func<TopicReads?>? TopicReads { get; init; }

@@ -26,6 +26,7 @@ public sealed class KeyDoor : IDisposable
         {
             Servers = [own],
             ReadFrom = own,
+            Link = replica.Link,
             Gate = groups => new GroupGate(groups, new GroupLimits()),
         };
         Store = new KvClient(new ChorusClient(options, new QuietAtStop(loggers.CreateLogger("doors"), stop)));

@@ -41,6 +41,7 @@ internal sealed class ClientLoop
     private volatile ClientThread? _thread;
     private volatile bool _closing;
     private volatile Exception? _failure;
+    private bool _hasLocalNews;
     private bool _isFailureLogged;
     private long? _leaveUntilMs;
     private long _longRoundsSinceMs;
@@ -76,9 +77,9 @@ internal sealed class ClientLoop
     /// <summary>When the next round is due although nothing arrives.</summary>
     internal long DueMs { get; set; }
 
-    /// <summary>Whether callers have asked for something since the last round.</summary>
-    internal bool HasRequests =>
-        _leaveUntilMs is null && (!_submissions.IsEmpty || !_cancellations.IsEmpty || _closing);
+    /// <summary>Whether callers have asked for something since the last round, or the link has news.</summary>
+    internal bool HasWork => Volatile.Read(ref _hasLocalNews)
+        || (_leaveUntilMs is null && (!_submissions.IsEmpty || !_cancellations.IsEmpty || _closing));
 
     /// <summary>Whether it has closed its sockets and needs no further round.</summary>
     internal bool IsFinished { get; private set; }
@@ -96,6 +97,11 @@ internal sealed class ClientLoop
 
     /// <summary>Notes that an address belongs to a Logger, before it is used. Any thread.</summary>
     internal void NoteLogger(Endpoint address) => _connections.Loggers[address] = true;
+
+    /// <summary>A new dialer if the server at this address is in this process; otherwise null.</summary>
+    internal LocalDialer? DialerFor(Endpoint address) => _options.Link is { } link && link.LeadsTo(address)
+        ? new LocalDialer(link, address, _context.Keys, NoteLocalNews)
+        : null;
 
     /// <summary>Hands an operation over. Any thread.</summary>
     internal ValueTask<ClientResult> Submit(
@@ -249,6 +255,8 @@ internal sealed class ClientLoop
         if (_dispatcher.NeedsSession)
             return 0;
         dueMs = Math.Min(dueMs, _dispatcher.NextDueMs);
+        foreach (Connection connection in _connections.All)
+            dueMs = Math.Min(dueMs, connection.Local?.ConnectAtMs ?? long.MaxValue);
         return (int)Math.Clamp(dueMs - nowMs, 0, _dispatcher.IsIdle ? WaitMsMax : LinkProgress.SampleMs);
     }
 
@@ -267,8 +275,16 @@ internal sealed class ClientLoop
             _dispatcher.Cancel(cancelled.Operation, cancelled.Version);
     }
 
+    // Any thread. The exchange is a full fence, so a thread to which the client is moving sees the flag.
+    private void NoteLocalNews()
+    {
+        Interlocked.Exchange(ref _hasLocalNews, true);
+        Thread.Wake();
+    }
+
     private void Look(long nowMs)
     {
+        Interlocked.Exchange(ref _hasLocalNews, false);
         for (int i = 0; i < _connections.All.Count; i++)
         {
             Connection connection = _connections.All[i];
@@ -284,7 +300,7 @@ internal sealed class ClientLoop
     private bool Receive(Connection connection, long nowMs)
     {
         int frames = 0;
-        while (frames < FramesPerRoundMax && connection.Socket.TryReceiveFrame(_message))
+        while (frames < FramesPerRoundMax && connection.TryReceive(_message))
         {
             frames++;
             bool whole = !_message.More;
@@ -293,12 +309,15 @@ internal sealed class ClientLoop
             connection.Socket.SkipRest(_message);
         }
 
+        // The poller finds what is left in a socket, but not what is left in the link.
+        if (frames == FramesPerRoundMax && connection.Local is not null)
+            NoteLocalNews();
         return frames > 0;
     }
 
     private void Watch(Connection connection, long nowMs)
     {
-        while (connection.Monitor.TryReceive(out SocketEvent happened))
+        while (connection.TryReceiveEvent(nowMs, out SocketEvent happened))
         {
             if (happened.Kind == SocketEventKind.HandshakeSucceeded)
             {

@@ -151,7 +151,7 @@ internal sealed class ClientThread
             for (int i = 0; i < _clients.Count; i++)
             {
                 ClientLoop client = _clients[i];
-                if (client.DueMs > nowMs && !client.HasRequests)
+                if (client.DueMs > nowMs && !client.HasWork)
                     continue;
                 nowMs = RunRound(client, nowMs);
                 if (client.IsFinished && Release(client))
@@ -183,7 +183,7 @@ internal sealed class ClientThread
         // What this thread has submitted itself has not signalled the wake-up.
         long dueMs = nowMs + WaitMsMax;
         foreach (ClientLoop client in _clients)
-            dueMs = Math.Min(dueMs, client.HasRequests ? nowMs : client.DueMs);
+            dueMs = Math.Min(dueMs, client.HasWork ? nowMs : client.DueMs);
         _poller.Wait((int)Math.Max(0, dueMs - nowMs));
         _poller.AddReadyTo(_ready);
         foreach (object source in _ready)

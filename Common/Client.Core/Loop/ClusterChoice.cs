@@ -141,7 +141,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         foreach (Connection connection in connections.All)
         {
             isComplete &= !connection.Configured || connection.Cluster is not null
-                || (!connection.IsConnected && (connection.Monitor.WasRefused || connection.Objection is not null));
+                || (!connection.IsConnected && (connection.WasRefused || connection.Objection is not null));
             if (connection.Cluster is not { } id || id == Guid.Empty)
                 continue;
             // The named servers come first in the list.

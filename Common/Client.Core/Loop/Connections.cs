@@ -136,8 +136,11 @@ internal sealed class Connections : IDisposable
     {
         bool isGateway = _gateways.Contains(endpoint);
         bool isListed = HasGateways ? isGateway : configured;
-        Connection connection = new(_context, endpoint, configured, connects: isListed || !_isListedOnly)
+        bool connects = isListed || !_isListedOnly;
+        LocalDialer? local = connects ? _owner.DialerFor(endpoint) : null;
+        Connection connection = new(_context, endpoint, configured, connects && local is null)
         {
+            Local = local,
             IsGateway = isGateway,
             IsLogger = Loggers.ContainsKey(endpoint),
         };
@@ -277,6 +280,15 @@ internal sealed class Connection : IDisposable
 
     internal SocketMonitor Monitor { get; }
 
+    /// <summary>Carries the frames if the server is in this process. The socket then stays unconnected.</summary>
+    internal LocalDialer? Local { get; init; }
+
+    /// <summary>Whether an attempt to connect has found no server.</summary>
+    internal bool WasRefused => Local?.WasRefused ?? Monitor.WasRefused;
+
+    /// <summary>Whether <see cref="TrySend"/> is known to have no room. A socket does not tell in advance.</summary>
+    internal bool IsFull => (Via ?? this).Local is { IsFull: true };
+
     /// <summary>
     /// Whether the connection stands. Nothing is sent while it does not: what goes out then would be lost
     /// without a word.
@@ -354,18 +366,26 @@ internal sealed class Connection : IDisposable
             Progress.Sample(new(received, acknowledged, TcpConnection.Unacknowledged(descriptor)), nowMs);
     }
 
-    /// <summary>Sends a frame of requests; false if nothing left this process.</summary>
+    /// <summary>Sends a frame of requests; false if nothing left this client.</summary>
     internal bool TrySend(ReadOnlySpan<byte> frame)
     {
         if (Via is null)
-            return Socket.TrySendFrame(frame);
+            return Local?.TrySend(frame) ?? Socket.TrySendFrame(frame);
         (_envelope ??= new()).ResetWrittenCount();
         RelayFormat.Wrap(_envelope, _address, frame);
-        return Via.Socket.TrySendFrame(_envelope.WrittenSpan);
+        return Via.TrySend(_envelope.WrittenSpan);
     }
+
+    /// <summary>Takes the next frame of a direct connection.</summary>
+    internal bool TryReceive(ZmqMessage message) => Local?.TryReceive(message) ?? Socket.TryReceiveFrame(message);
+
+    /// <summary>Takes the next event of a direct connection.</summary>
+    internal bool TryReceiveEvent(long nowMs, out SocketEvent happened) =>
+        Local is null ? Monitor.TryReceive(out happened) : Local.TryReceiveEvent(nowMs, out happened);
 
     public void Dispose()
     {
+        Local?.Dispose();
         Monitor.Dispose();
         Socket.Dispose();
     }

@@ -128,7 +128,9 @@ internal sealed class Dispatcher(
 
         if (!NeedsLeader || !search.CanSend(nowMs))
             return;
-        SendAll(search.Leader!, _ready, nowMs);
+        // Publishes that are sent again wait in the first queue, and must stay ahead of those in the last.
+        if (!SendAll(search.Leader!, _ready, nowMs))
+            return;
         SendAll(search.Leader!, _fetches, nowMs);
         SendAll(search.Leader!, _publishes, nowMs);
     }
@@ -450,11 +452,15 @@ internal sealed class Dispatcher(
         Retry(operation);
     }
 
-    private void SendAll(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, long nowMs)
+    // Returns false if the connection has no room for more.
+    private bool SendAll(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, long nowMs)
     {
         int bytesMax = ChorusClient.RequestSizeBytesMax - (connection.Via is null ? 0 : RelayFormat.OverheadBytesMax);
-        while (Fill(connection, queue, bytesMax))
+        // Checked before a frame is filled, because the operations of a failed send lose their places in the queue.
+        while (!connection.IsFull)
         {
+            if (!Fill(connection, queue, bytesMax))
+                return true;
             if (!connection.TrySend(_frame.Bytes))
             {
                 // Nothing left this process, so all of it may be sent again.
@@ -465,7 +471,7 @@ internal sealed class Dispatcher(
                     Enqueue(operation);
                 }
 
-                return;
+                return false;
             }
 
             connection.UsedAtMs = nowMs;
@@ -480,6 +486,9 @@ internal sealed class Dispatcher(
                 operation.SentAtMs = nowMs;
             }
         }
+
+        IsHeldUp = true;
+        return false;
     }
 
     private bool Fill(Connection connection, Queue<(Operation Operation, uint Stamp)> queue, int bytesMax)

@@ -50,7 +50,7 @@ internal sealed class Deadlines(Connections connections, LeaderSearch search)
     private static void ExtendForOpening(Connection direct, Operation operation)
     {
         LinkProgress link = direct.Progress;
-        if (link.IsUntried && !direct.Monitor.WasRefused)
+        if (link.IsUntried && !direct.WasRefused)
             Raise(operation, link.CreatedAtMs + ZmqSocket.ConnectTimeoutMs);
         Raise(operation, link.OpenedAtMs + operation.SilenceMs + link.ResponseMs);
     }

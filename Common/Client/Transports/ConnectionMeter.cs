@@ -21,10 +21,10 @@ internal sealed class ConnectionMeter(
     private const int LinesPerLook = 256;
 
     // Who has taken nothing for so long takes nothing.
-    private const long StandstillMs = 1_000;
+    internal const long StandstillMs = 1_000;
 
     // Clients that take their answers, if slowly, may have so many times as much waiting, all together.
-    private const int TakingFactor = 4;
+    internal const int TakingFactor = 4;
 
     // libzmq frees the responses of a connection some time after its end. Until then, a connection that takes nothing
     // from one look to the next gets no time to resume.

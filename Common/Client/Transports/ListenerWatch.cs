@@ -316,7 +316,8 @@ internal sealed class ListenerWatch : IDisposable
             TaskScheduler.Default);
     }
 
-    private void NoteCut(ConnectionTraffic traffic, string why)
+    /// <summary>Counts and logs a connection that the server has ended.</summary>
+    internal void NoteCut(ConnectionTraffic traffic, string why)
     {
         if (_cut.Count == CutRememberedMax)
             _cut.Clear();

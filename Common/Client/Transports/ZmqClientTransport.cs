@@ -38,6 +38,9 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     private readonly RouterClients _clients;
     private readonly bool _takesJoins;
     private readonly AccessLog _access;
+    private readonly ConnectionLimits _limits;
+    private LocalClients? _local;
+    private bool _isLocalTurn;
 
     /// <summary>Listens.</summary>
     /// <param name="context">Outlives the transport.</param>
@@ -58,13 +61,13 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
         options ??= new ZmqTransportOptions();
         _takesJoins = options.Door == ZapDomain.Joins;
         logger ??= NullLogger.Instance;
-        var limits = new ConnectionLimits
+        _limits = new ConnectionLimits
         {
             MessageBytesMax = options.FrameSizeBytesMax + ConnectionLimits.MessageOverheadBytes,
             WaitingBytesMax = MemoryBudget.Share(32, options.WaitingBytesMax),
             WaitingBytesInAllMax = MemoryBudget.Share(32, options.WaitingBytesInAllMax),
         };
-        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, limits, logger, out _watch);
+        _socket = ListenerWatch.OpenRouter(context, endpoint, flag, options, _limits, logger, out _watch);
         _clients = new RouterClients(options.ConnectionsMax, _watch, logger);
         _access = new AccessLog(logger, new SystemClock());
     }
@@ -89,8 +92,33 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     /// </summary>
     public long RefusedTotal => _clients.RefusedTotal;
 
+    /// <summary>
+    /// Whether a request of the link waits. It wakes the loop only once, so the loop must not sleep while this is true.
+    /// </summary>
+    internal bool HasLocalRequests => _local is { HasRequests: true };
+
+    /// <summary>Also serves the clients within this process, until the disposal.</summary>
+    /// <param name="link">Their link.</param>
+    /// <param name="wakeup">Is signalled for each of their frames.</param>
+    internal void Serve(LocalLink link, Wakeup wakeup)
+    {
+        link.Listen(_socket.Context, wakeup.Signal);
+        _local = new LocalClients(link, _limits, _watch.NoteCut);
+    }
+
     /// <inheritdoc/>
     public bool TryReceive(out ClientConnection connection, out ReadOnlySpan<byte> frame)
+    {
+        if (_local is null)
+            return TryReceiveRemote(out connection, out frame);
+        // The link and the socket take turns, so that neither can starve the other.
+        _isLocalTurn = !_isLocalTurn;
+        return _isLocalTurn
+            ? _local.TryReceive(out connection!, out frame) || TryReceiveRemote(out connection, out frame)
+            : TryReceiveRemote(out connection, out frame) || _local.TryReceive(out connection!, out frame);
+    }
+
+    private bool TryReceiveRemote(out ClientConnection connection, out ReadOnlySpan<byte> frame)
     {
         connection = null!;
         frame = default;
@@ -147,6 +175,13 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     /// <inheritdoc/>
     public void Send(ClientConnection connection, ReadOnlySpan<byte> frame)
     {
+        if (LocalClients.Owns(connection))
+        {
+            if (!_local!.TrySend(connection, frame))
+                DroppedTotal++;
+            return;
+        }
+
         bool sent = connection.Traffic is not { IsReplaced: true }
             && _socket.TrySendFrame(connection.Identity, more: true);
         if (sent)
@@ -166,6 +201,7 @@ public sealed class ZmqClientTransport : IClientTransport, IDisposable
     /// <summary>Stops listening.</summary>
     public void Dispose()
     {
+        _local?.Dispose();
         _watch.Dispose();
         _socket.Dispose();
         _identity.Dispose();

@@ -49,6 +49,7 @@ public sealed class ReplicaHost(
     private readonly ILogger _logger = loggers.CreateLogger("replica");
     private readonly SystemClock _clock = new();
     private FileWatcher? _files;
+    private ZmqClientTransport? _clients;
     private ClientRelay? _relay;
     private SessionProofs? _proofs;
     private Identity? _node;
@@ -162,6 +163,9 @@ public sealed class ReplicaHost(
         using var sockets = new ReplicaSockets(context, options, _logger);
         using var wakeup = new Wakeup();
         using CancellationTokenRegistration registration = stop.Register(wakeup.Signal);
+        _clients = sockets.Clients;
+        if (options.Link is { } link)
+            _clients.Serve(link, wakeup);
         if (_node is { } known)
             return RunLoop(known, null, directory, storage, sockets, wakeup, stop);
         Announce();
@@ -409,7 +413,7 @@ public sealed class ReplicaHost(
             replica.DoWork();
             _relay!.Work();
             replica.Counters.LongestRound.Note(began, _clock.MonotonicMicros);
-            poller.WaitMicros(MicrosUntil(replica.NextWorkMicros));
+            poller.WaitMicros(_clients!.HasLocalRequests ? 0 : MicrosUntil(replica.NextWorkMicros));
         }
     }
 

@@ -179,6 +179,9 @@ public sealed record ReplicaHostOptions
     /// <summary>Whether clients may also connect on loopback, at the port of <see cref="ClientEndpoint"/>.</summary>
     internal bool ServesLoopbackToo { get; init; }
 
+    /// <summary>How the clients within this process reach the replica; null: through its client port.</summary>
+    internal LocalLink? Link { get; init; }
+
     /// <summary>Address of the client socket as others connect to it.</summary>
     public HostEndpoint AdvertisedClientEndpoint => ClientEndpoint.At(AdvertisedHost);
 

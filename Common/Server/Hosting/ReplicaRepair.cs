@@ -64,7 +64,7 @@ internal sealed class ReplicaRepair(
                     return;
                 }
                 requests!.DoWork(repair.Description);
-                poller.WaitMicros(micros);
+                poller.WaitMicros(sockets.Clients.HasLocalRequests ? 0 : micros);
                 wakeup.Clear();
             },
             clock, logger, stop);

@@ -44,6 +44,9 @@ public sealed class Keyring
     /// <summary>The name of the own key.</summary>
     public string Name { get; }
 
+    /// <summary>The public half of the own key, in Z85.</summary>
+    internal string PublicKey => _held.Own.PublicKeyZ85!;
+
     /// <summary>Whether this process was told to use keys.</summary>
     public static bool IsChosen => ChosenFolder is not null;
 

@@ -26,14 +26,14 @@ internal sealed class TrustedKey(int number, string name, Grant grant)
 
 /// <summary>
 /// The folder of public keys that may connect, read again and again: by comparing what it holds, because a mounted
-/// secret changes without a word. One thread reads it; any thread looks a key up by its number.
+/// secret changes without a word. One thread reads it; any thread looks a key up.
 /// </summary>
 /// <param name="folder">Where the keys are.</param>
 internal sealed class TrustedKeys(string folder)
 {
     private readonly Dictionary<string, (string Text, string PublicKey, TrustedKey Key)> _files = [];
     private readonly Revocations _revocations = new(folder);
-    private Dictionary<string, TrustedKey> _byKey = [];
+    private volatile Dictionary<string, TrustedKey> _byKey = [];
     private volatile TrustedKey[] _byNumber = [];
     private volatile int _removals;
     private volatile GrantSet _grants = new([]);
@@ -52,8 +52,9 @@ internal sealed class TrustedKeys(string folder)
     /// <summary>Whether a key is listed as revoked. For the thread that reads the folder.</summary>
     internal bool IsRevoked(string publicKey) => _revocations.Contains(Revocations.FingerprintOf(publicKey));
 
-    /// <summary>Who has a key; null: it is not trusted. For the thread that reads the folder.</summary>
-    internal TrustedKey? Find(string publicKey) => _byKey.GetValueOrDefault(publicKey);
+    /// <summary>Who has a key; null: it is not trusted.</summary>
+    internal TrustedKey? Find(string publicKey) =>
+        _byKey.GetValueOrDefault(publicKey) is { IsTrusted: true } key ? key : null;
 
     /// <summary>Who has the key with a number; null: nobody, or nobody any more.</summary>
     internal TrustedKey? Find(int number)

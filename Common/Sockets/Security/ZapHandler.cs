@@ -64,6 +64,10 @@ internal sealed class ZapHandler : IDisposable
     /// <summary>Whose connection a frame came by; null: the key is not trusted any more. Any thread.</summary>
     internal TrustedKey? HolderOf(ZmqMessage frame) => _trusted.Find(frame.UserNumber);
 
+    /// <summary>The owner of a public key; null unless it may connect to that port. Any thread.</summary>
+    internal TrustedKey? HolderOf(string publicKey, ZapDomain door) =>
+        _trusted.Find(publicKey) is { } holder && holder.Grant.Opens(door) ? holder : null;
+
     /// <inheritdoc/>
     public void Dispose()
     {
@@ -119,9 +123,9 @@ internal sealed class ZapHandler : IDisposable
             || request[6].Length != KeyFile.KeyBytes)
             return null;
         string key = NetMQCertificate.FromPublicKey(request[6]).PublicKeyZ85!;
+        if (HolderOf(key, door) is { } admitted)
+            return admitted;
         TrustedKey? holder = _trusted.Find(key);
-        if (holder is not null && holder.Grant.Opens(door))
-            return holder;
         // Seen at once by somebody who looks for a key that was copied wrongly.
         string which = holder is null
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"

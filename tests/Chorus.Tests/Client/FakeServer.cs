@@ -23,13 +23,16 @@ internal sealed class FakeServer : IDisposable
     private int _frames;
     private int _questions;
 
-    internal FakeServer(Func<Request, Response?> answer, Endpoint? endpoint = null, Status? status = null)
+    internal FakeServer(
+        Func<Request, Response?> answer, Endpoint? endpoint = null, Status? status = null, LocalLink? link = null)
     {
         _status = status ?? _status;
         _answer = answer;
         // Not a port that the system gives out: a client that looks for a dead server could be given it as its own.
         endpoint ??= new Endpoint(Endpoint.Loopback, FreePorts.Take(1)[0]);
         _transport = new ZmqClientTransport(_context, endpoint.Value);
+        if (link is not null)
+            _transport.Serve(link, _wakeup);
         _thread = new Thread(Run) { IsBackground = true };
         _thread.Start();
     }
@@ -102,6 +105,7 @@ internal sealed class FakeServer : IDisposable
         while (!_stopped)
         {
             poller.Wait(1000);
+            _wakeup.Clear();
             while (!_stopped && _transport.TryReceive(out ClientConnection connection, out ReadOnlySpan<byte> frame))
                 Serve(connection, Requests.Parser.ParseFrom(frame));
         }
