@@ -105,7 +105,9 @@ internal sealed class CompactionWorkload
         foreach (SizeLimit limit in state.Topics.SelectMany(SizeLimit.AllOf))
         {
             long bytes = limit.BlockBytes + limit.UncompactedBytes;
-            if (state.LimitsAwaitPasses && bytes > limit.Bytes * 1.5)
+            long largestBlockBytes = limit.Partitions.SelectMany(partition => partition.Blocks)
+                .Select(block => (long)block.Info.Bytes).DefaultIfEmpty().Max();
+            if (state.LimitsAwaitPasses && bytes > limit.Bytes + largestBlockBytes + (limit.Bytes / 8))
                 throw new Violation("a compacted topic keeps to its size", $"{limit.Topic.Name} has {bytes} bytes");
         }
     }
