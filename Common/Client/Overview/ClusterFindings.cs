@@ -99,6 +99,12 @@ internal static class ClusterFindings
         string[] voters = VotersOf(status);
         int running = voters.Count(voter => Answers(status, voter));
         int majority = (voters.Length / 2) + 1;
+        if (status.Nodes.Count > 0 && !status.Answered.Any())
+        {
+            return FindingCatalogue.NoLeader.Of(
+                "no replica answers, so no leader is known",
+                "Check that the replicas run, and the network from this machine to them");
+        }
         if (voters.Length == 0)
         {
             return FindingCatalogue.NoLeader.Of(

@@ -9,12 +9,21 @@ internal static class PictureEvents
     public static IEnumerable<PictureEvent> Between(ClusterPicture before, ClusterPicture now)
     {
         PictureEvent Event(string kind, string text) => new(now.At, kind, text);
+        // Only replicas name the members, so a Logger that reaches none of them knows of no change.
+        if (!HasAnswer(now))
+        {
+            if (HasAnswer(before))
+                yield return Event("bad", "no replica answers");
+            yield break;
+        }
         if (now.Leader != before.Leader)
         {
             yield return now.Leader.Length == 0
                 ? Event("bad", "no leader: writes wait for an election")
                 : Event("good", string.Create(CultureInfo.InvariantCulture, $"{now.Leader} leads, term {now.Term}"));
         }
+        if (!HasAnswer(before))
+            yield break;
         Dictionary<string, PictureNode> known = before.Nodes.DistinctBy(node => node.Id).ToDictionary(node => node.Id);
         foreach (PictureNode node in now.Nodes)
         {
@@ -34,6 +43,9 @@ internal static class PictureEvents
         foreach (string gone in known.Keys)
             yield return Event("plain", $"{gone} is no longer a member");
     }
+
+    private static bool HasAnswer(ClusterPicture picture) =>
+        picture.Nodes.Any(node => node.Answers && node.Kind != "observer");
 
     private static IEnumerable<(string Kind, string Text)> Between(PictureNode old, PictureNode now)
     {

@@ -84,6 +84,19 @@ public sealed class PictureTests
     }
 
     [Fact]
+    public void A_Logger_that_is_cut_off_reports_no_change_of_members()
+    {
+        ClusterStatus silence = new() { Nodes = Status("", "").Nodes };
+
+        ClusterPicture cutOff = ClusterPicture.Of(silence, Picture("b", "abc"), Start.AddSeconds(1));
+        ClusterPicture back = ClusterPicture.Of(Status("b", "abc"), cutOff, Start.AddSeconds(2));
+
+        Assert.Equal("no replica answers", Assert.Single(cutOff.Events).Text);
+        Assert.StartsWith("b leads", Assert.Single(back.Events).Text);
+        Assert.Contains("so no leader is known", cutOff.Summary.Detail);
+    }
+
+    [Fact]
     public void Speed_is_measured_between_two_pictures()
     {
         ClusterStatus status = Status("a", "abc");

@@ -68,6 +68,12 @@ export async function get(path, params = {}, signal = undefined, headers = {}) {
   return json;
 }
 
+/** Why a Logger's list of topics may be incomplete; null if it is not. */
+export async function doubtAboutTopics(access, signal) {
+  const response = await send("HEAD", `topics${queryOf({ prefix: access.prefixes[0] })}`, { signal });
+  return response.headers.get("X-Chorus-Incomplete");
+}
+
 /** A request that changes something. Returns its JSON, if it has any. */
 export async function change(method, path, body, headers) {
   const text = await (await send(method, path, { body, headers })).text();

@@ -6,6 +6,7 @@ import { h, update } from "../lib/dom.js";
 import { short, size, whole } from "../lib/format.js";
 import { childOf } from "../lib/wait.js";
 import { consumerColumns, isOrdinary, keyOf } from "../parts/consumers.js";
+import { incompleteNote } from "../parts/incomplete.js";
 import { badge, button, empty, figures, heading, link, meter, poll, tabs } from "../parts/page.js";
 import { rowLink, table } from "../parts/table.js";
 import { changeTopic, deleteTopic, publish, trimTopic } from "../parts/topic-actions.js";
@@ -39,6 +40,7 @@ export function show(page) {
     update(
       head,
       heading(name, { above: above.cloneNode(true), badges, actions }),
+      topic.incomplete && incompleteNote(topic.incomplete),
       figuresOf(topic),
       tabsOf(topic, current),
     );

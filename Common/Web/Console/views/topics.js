@@ -1,9 +1,10 @@
 // All topics.
 
 import { addressOf } from "../lib/address.js";
-import { listAll } from "../lib/api.js";
-import { h } from "../lib/dom.js";
+import { doubtAboutTopics, listAll } from "../lib/api.js";
+import { h, update } from "../lib/dom.js";
 import { count, duration, short, size, whole } from "../lib/format.js";
+import { incompleteNote } from "../parts/incomplete.js";
 import { badge, button, empty, heading, poll, soft } from "../parts/page.js";
 import { rowLink, searchableTable } from "../parts/table.js";
 import { createTopic } from "../parts/topic-actions.js";
@@ -71,11 +72,14 @@ export function show(page) {
   });
   const isStore = page.access.serves === "store";
   const actions = page.access.write && button("New topic", () => createTopic(page), "primary");
-  page.root.append(heading("Topics", { actions, above: !isStore && "The archive of this Logger" }), list.element);
+  const note = h("div");
+  page.root.append(heading("Topics", { actions, above: !isStore && "The archive of this Logger" }), note, list.element);
   const measure = rateMeter();
   poll(page, async (signal) => {
     const topics = await listAll("topics", page.access, signal);
     measure(topics);
     list.show(topics, columnsOf(isStore));
+    const cause = !isStore && (await doubtAboutTopics(page.access, signal));
+    update(note, cause && incompleteNote({ cause }));
   });
 }
