@@ -20,6 +20,7 @@ internal sealed partial class LoggerKeyrings : IDisposable
         _ids = [.. options.Host.Clusters.Select(cluster => cluster.Id)];
         CheckOrder(options);
         Keyring[] keyrings = [.. options.Keyrings.Select(choice => Keyring.Open(choice.Folder, choice.KeyName))];
+        CheckRecordings(options.Host.Clusters, keyrings);
         foreach (string folder in MergedFolders(options))
             LogMerged(loggers.CreateLogger("keys"), folder);
         All =
@@ -49,8 +50,7 @@ internal sealed partial class LoggerKeyrings : IDisposable
             access.Tokens?.Dispose();
     }
 
-    // The usual advice for a missing key is to create it. If the list is only in the wrong order, the Logger would then
-    // start, and serve each cluster's history to the callers of another.
+    // The usual advice for a missing key is to create it. That would mislead if the list is only in the wrong order.
     private static void CheckOrder(LoggerOptions options)
     {
         foreach (var choice in options.Keyrings)
@@ -65,6 +65,23 @@ internal sealed partial class LoggerKeyrings : IDisposable
                 "List -keyring in the order of -id, because each keyring opens its recording to its callers. If the "
                     + $"order is right, create the key (Client access new {choice.KeyName} -role observer "
                     + $"-keyring {choice.Folder})");
+        }
+    }
+
+    // A Logger serves its history before it reaches its cluster, so the cluster's refusal would come too late. Keys
+    // that fit no recording are accepted, because they may have been rotated while the Logger was down.
+    private static void CheckRecordings(IReadOnlyList<LoggerCluster> clusters, Keyring[] keyrings)
+    {
+        foreach ((LoggerCluster cluster, Keyring given) in clusters.Zip(keyrings))
+        {
+            Keyring[] fitting = [.. keyrings.Where(keys => RecordedServerKeys.Fits(cluster.Folder, keys))];
+            if (fitting.Length == 0 || fitting.Contains(given))
+                continue;
+            throw new KeyringException(
+                $"{cluster.Id} was recorded with the keyring {fitting[0].Folder}, and {given.Folder} would open it to "
+                    + "the callers of another cluster",
+                "List -keyring in the order of -id. If the order is right and the cluster has a new server key, delete "
+                    + Path.Combine(cluster.Folder, RecordedServerKeys.Name));
         }
     }
 

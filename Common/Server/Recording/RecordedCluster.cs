@@ -61,6 +61,7 @@ internal sealed class RecordedCluster : IDisposable
     private Recorder? _recorder;
     private Configuration? _stored;
     private long _earlierCommands;
+    private bool _hasStoredKeys;
 
     /// <summary>Makes one that is not open.</summary>
     /// <param name="options">The cluster.</param>
@@ -214,6 +215,7 @@ internal sealed class RecordedCluster : IDisposable
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
             StoreMembers();
+            StoreServerKeys();
             ShowSources();
             SearchMembers();
             ThrowIfReplaced();
@@ -483,6 +485,15 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _stored = _recorder.Members;
         MembersFile.Store(_directory!.Storage, _stored);
+    }
+
+    // Only a source that has confirmed the log proves that the keyring is this cluster's.
+    private void StoreServerKeys()
+    {
+        if (_hasStoredKeys || _options.Keys is not { } keys || !_recorder!.Follower.IsLogConfirmed)
+            return;
+        _hasStoredKeys = true;
+        RecordedServerKeys.Store(_directory!.Storage, keys);
     }
 
     // Only with each new report, a few times a second.

@@ -86,6 +86,9 @@ public sealed class Keyring
     /// <exception cref="KeyringException">The own key or that of the servers is missing, or cannot be read.</exception>
     public static Keyring Open(string folder, string name) => new(folder, name);
 
+    /// <summary>The public keys of the servers that it may speak to.</summary>
+    internal IReadOnlyList<byte[]> ServerKeys => _held.Servers;
+
     /// <summary>The file of the secret half of a key.</summary>
     internal string SecretFileOf(string name) => Path.Combine(Folder, name + KeyFile.SecretEnd);
 

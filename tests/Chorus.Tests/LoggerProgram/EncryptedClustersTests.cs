@@ -52,6 +52,7 @@ public sealed class EncryptedClustersTests : IDisposable
             CheckKafka(own, other);
             CheckZeroMq(own, other);
             await CheckGrantsAsync(own);
+            Assert.True(RecordedServerKeys.Fits(own.Logger.Folder, own.Keys.Open("alice")));
         }
 
         shop.Keys.Make(Keyring.ServerName);

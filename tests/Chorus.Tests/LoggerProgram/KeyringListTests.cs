@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Chorus.Logger;
 using Chorus.Tests.Keys;
@@ -50,6 +51,34 @@ public sealed class KeyringListTests : IDisposable
             () => new LoggerKeyrings(Options($"{payroll.Path},{shop.Path}", "a", "b"), NullLoggerFactory.Instance));
 
         Assert.Contains($"there is one in {shop.Path}", error.Message);
+    }
+
+    [Fact]
+    public void A_recording_refuses_the_keyring_of_another_cluster_but_not_a_new_server_key()
+    {
+        var shop = new KeyFolder(Path.Combine(_folder.Path, "shop"));
+        var payroll = new KeyFolder(Path.Combine(_folder.Path, "payroll"));
+        shop.Make("log");
+        payroll.Make("log");
+        RecordedServerKeys.Store(new PosixStorage(_folder.Path), shop.Open("log"));
+        void Start(KeyFolder first, KeyFolder second)
+        {
+            LoggerCluster[] clusters =
+                [RunningLogger.Cluster("a", _folder.Path, null), RunningLogger.Cluster("b", "b", null)];
+            var options = new LoggerOptions
+            {
+                Host = new LoggerHostOptions { Clusters = clusters },
+                Keyrings = [new(first.Path, "log"), new(second.Path, "log")],
+            };
+            new LoggerKeyrings(options, NullLoggerFactory.Instance).Dispose();
+        }
+
+        Start(shop, payroll);
+        KeyringException error = Assert.Throws<KeyringException>(() => Start(payroll, shop));
+
+        Assert.StartsWith($"a was recorded with the keyring {shop.Path}", error.Message);
+        shop.Make(Keyring.ServerName);
+        Start(shop, payroll);
     }
 
     [Fact]
