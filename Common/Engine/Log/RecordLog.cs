@@ -129,6 +129,9 @@ public sealed class RecordLog : ILogSizes, IDisposable
     /// <summary>The jumps over pauses that this node has made or heard of.</summary>
     internal PauseJumps Jumps => _hardState.Jumps;
 
+    /// <summary>The mark that was stored last; null if there is none.</summary>
+    internal BootMark? Boot => _hardState.Boot;
+
     /// <summary>Verifies the segments that the start has skipped. The log is not cut before that is complete.</summary>
     internal SegmentCheck Skipped { get; }
 
@@ -261,6 +264,13 @@ public sealed class RecordLog : ILogSizes, IDisposable
         if (atMicros <= LagSkippedAtMicros)
             return;
         _hardState.LagSkippedAtMicros = atMicros;
+        SaveHardStateAgain();
+    }
+
+    /// <summary>Replaces <see cref="Boot"/>; durable before anything queued later.</summary>
+    internal void NoteBoot(BootMark boot)
+    {
+        _hardState.Boot = boot;
         SaveHardStateAgain();
     }
 

@@ -11,7 +11,7 @@ namespace Chorus.Common.Hosting;
 /// CLOCK_MONOTONIC_RAW, and on Windows what <see cref="Stopwatch"/> reads.
 /// </remarks>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed partial class SystemClock : IClock
+public sealed partial class SystemClock : IClock, IUptimeClock
 {
     private const long TicksPerMicrosecond = 10;
     private const int BootTimeLinux = 7;
@@ -37,6 +37,20 @@ public sealed partial class SystemClock : IClock
 
     /// <inheritdoc/>
     public long UnixMicros => (DateTime.UtcNow.Ticks - DateTime.UnixEpoch.Ticks) / TicksPerMicrosecond;
+
+    Guid? IUptimeClock.BootId => HasBootTime && OperatingSystem.IsLinux() ? ReadBootId() : null;
+
+    private static Guid? ReadBootId()
+    {
+        try
+        {
+            return Guid.TryParse(File.ReadAllText("/proc/sys/kernel/random/boot_id"), out Guid id) ? id : null;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return null;
+        }
+    }
 
     [LibraryImport("libc", EntryPoint = "clock_gettime")]
     [SuppressGCTransition]

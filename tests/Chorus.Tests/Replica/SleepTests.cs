@@ -135,6 +135,43 @@ public sealed class SleepTests
     }
 
     [Theory]
+    [InlineData(1, "correction", true)]
+    [InlineData(3, "correction", true)]
+    [InlineData(3, "outage", false)]
+    [InlineData(3, "outage with a reboot", false)]
+    public void A_correction_while_all_replicas_are_stopped_is_not_taken_for_an_outage(
+        int voters, string what, bool keepsMessages)
+    {
+        using MessageWorld world = Start(voters);
+        ResourceWorld cluster = world.Cluster;
+        cluster.Clock.BootId = Guid.NewGuid();
+        RestartAll(runMs: 6_000);
+        CreateTopic(world, ageMicros: Day);
+        world.Do(MessageWorld.Publish("orders", 10));
+
+        if (what == "outage")
+            cluster.Clock.MonotonicMicros += 2 * Day;
+        else
+            cluster.Clock.WallAheadMicros += 2 * Day;
+        if (what == "outage with a reboot")
+            cluster.Clock.BootId = Guid.NewGuid();
+        // The first start ends before an election, and the last one finds only the stored jump.
+        foreach (int runMs in (int[])[10, 6_000, 6_000])
+            RestartAll(runMs);
+
+        Assert.Equal(keepsMessages, MessageWorld.SummaryOf(cluster.Leader).Bytes > 0);
+        Pause(world, Day);
+        Assert.Equal(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
+
+        void RestartAll(int runMs)
+        {
+            foreach (Node node in cluster.Nodes)
+                world.Restart(node);
+            cluster.Run(runMs);
+        }
+    }
+
+    [Theory]
     [InlineData(1, 10 * Minute, true)]
     [InlineData(3, 10 * Minute, true)]
     [InlineData(3, 4 * Day, false)]

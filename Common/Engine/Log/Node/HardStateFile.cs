@@ -8,8 +8,8 @@ namespace Chorus.Common.Log;
 /// Term, vote and commit in the file <c>hard-state</c>: two slots of 4096 bytes, each with magic u32, crc32c u32,
 /// format u32, length of the vote u32, sequence u64, term u64, commit u64, vote (64 bytes, padded with zeros). Format 2
 /// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64. From
-/// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end the <see cref="PauseJumps"/>, a
-/// <see cref="LagSkip"/> and a <see cref="RunRecord"/>. Older versions ignore these.
+/// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end a <see cref="BootMark"/>, the
+/// <see cref="PauseJumps"/>, a <see cref="LagSkip"/> and a <see cref="RunRecord"/>. Older versions ignore these.
 /// </summary>
 /// <remarks>
 /// Every state is written to both slots, one after the other, each durable before the next is touched: a crash
@@ -25,6 +25,7 @@ internal sealed class HardStateFile : IDisposable
     private const int RunAt = SlotBytes - RunRecord.SizeBytes;
     private const int LagSkipAt = RunAt - LagSkip.StoredBytes;
     private const int JumpsAt = LagSkipAt - PauseJumps.StoredBytes;
+    private const int BootAt = JumpsAt - BootMark.StoredBytes;
     private const uint LostFlag = 1;
     private const uint Magic = 0x5348_4331; // "1CHS"
     private const uint BaseFormat = 1;
@@ -37,6 +38,7 @@ internal sealed class HardStateFile : IDisposable
     private volatile StartNotes? _notes;
     private volatile RunRecord? _run;
     private volatile PauseJumps _jumps = PauseJumps.None;
+    private volatile BootMark? _boot;
     private long _lagSkippedAtMicros;
 
     private HardStateFile(IStorageFile file) => _file = file;
@@ -71,6 +73,13 @@ internal sealed class HardStateFile : IDisposable
     {
         get => _jumps;
         set => _jumps = value;
+    }
+
+    /// <summary>The mark that the following writes store. Any thread.</summary>
+    public BootMark? Boot
+    {
+        get => _boot;
+        set => _boot = value;
     }
 
     /// <summary>Opens the file, or makes it where there is none.</summary>
@@ -205,6 +214,7 @@ internal sealed class HardStateFile : IDisposable
         Starts = newest.Starts ?? (other.Sequence + 1 >= newest.Sequence ? other.Starts : null);
         _run = PreviousRun = RunRecord.Merge(firstSlot.Run, secondSlot.Run);
         LagSkippedAtMicros = Math.Max(firstSlot.LagSkippedAtMicros, secondSlot.LagSkippedAtMicros);
+        Boot = newest.Boot ?? other.Boot;
         Jumps = newest.Jumps.With(first && second ? other.Jumps.All : []);
         if (first && second && firstSlot.Sequence == secondSlot.Sequence)
             return null;
@@ -230,6 +240,7 @@ internal sealed class HardStateFile : IDisposable
         BinaryPrimitives.WriteUInt64LittleEndian(slot[32..], _state.Commit.Value);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[4..], Crc32C.Compute(slot[8..BaseBytes]));
         Starts?.Encode(slot[UsedBytes..], _sequence);
+        Boot?.Encode(slot[BootAt..]);
         Jumps.Encode(slot[JumpsAt..]);
         LagSkip.Encode(LagSkippedAtMicros, slot[LagSkipAt..]);
         _run?.Encode(slot[RunAt..]);
@@ -268,11 +279,12 @@ internal sealed class HardStateFile : IDisposable
             sequence, state, isExtended ? BinaryPrimitives.ReadUInt64LittleEndian(slot[112..]) : 0,
             StartRecord.Decode(slot[UsedBytes..], sequence), RunRecord.Decode(slot[Math.Min(RunAt, slot.Length)..]),
             LagSkip.Decode(slot[Math.Min(LagSkipAt, slot.Length)..]),
-            PauseJumps.Decode(slot[Math.Min(JumpsAt, slot.Length)..]));
+            PauseJumps.Decode(slot[Math.Min(JumpsAt, slot.Length)..]),
+            BootMark.Decode(slot[Math.Min(BootAt, slot.Length)..]));
         return true;
     }
 
     private readonly record struct Slot(
         ulong Sequence, HardState State, ulong NewestSegment, StartRecord? Starts, RunRecord? Run,
-        long LagSkippedAtMicros, PauseJumps Jumps);
+        long LagSkippedAtMicros, PauseJumps Jumps, BootMark? Boot);
 }

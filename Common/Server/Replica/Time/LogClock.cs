@@ -59,6 +59,7 @@ internal sealed class LogClock
     private readonly RecordLog _log;
     private readonly ILogger _logger;
     private readonly ClockSteps _steps;
+    private readonly long _lastRecordAtStartMicros;
     private (long Time, long Monotonic)? _anchor;
     private (long Time, long Monotonic)? _heard;
     private (long Time, long Monotonic)? _roundAnchor;
@@ -71,6 +72,7 @@ internal sealed class LogClock
     private long? _saidAt;
     private long _roundWallMicros;
     private bool _led;
+    private bool _hasMarkedBoot;
 
     // On the monotonic clock: when the own clock has stepped, until the others are heard; and when a majority has.
     private long? _ownStepAt;
@@ -81,6 +83,7 @@ internal sealed class LogClock
     {
         (_self, _clock, _log, _logger) = (self, clock, log, logger);
         _seen = log.LastIndex;
+        _lastRecordAtStartMicros = log.LastTimeMicros;
         Voters = new VoterClocks(self, clock);
         _steps = new ClockSteps(Voters);
         _roundWallMicros = clock.UnixMicros;
@@ -205,6 +208,8 @@ internal sealed class LogClock
             _anchor = (TimeAfterStart(), now);
             _lookAt = now;
         }
+        if (IsRunning && !_hasMarkedBoot)
+            MarkBoot(leads);
         WatchSteps(now, leads);
         NoteJump();
         if (now < _lookAt)
@@ -223,6 +228,24 @@ internal sealed class LogClock
         }
         WallAheadMicros = _clock.UnixMicros - NowMicros;
         Say(now);
+    }
+
+    // A clock that was corrected while the cluster was stopped makes the outage seem longer than it was, and the last
+    // messages older. They get the same grace as if the cluster had run. The previous mark stays until the time runs,
+    // because a node may be started several times before there is a leader.
+    private void MarkBoot(bool leads)
+    {
+        _hasMarkedBoot = true;
+        if (_clock is not IUptimeClock { BootId: { } bootId })
+            return;
+        var boot = new BootMark(bootId, _clock.UnixMicros - _clock.MonotonicMicros);
+        long skippedMicros = NowMicros - _lastRecordAtStartMicros;
+        if (leads && Math.Min(boot.StepMicrosSince(_log.Boot), skippedMicros) > DifferenceMaxMicros)
+        {
+            _log.NoteJumps([new TimeJump(_lastRecordAtStartMicros, NowMicros)]);
+            HasUnrecordedJump = true;
+        }
+        _log.NoteBoot(boot);
     }
 
     private void WatchSteps(long now, bool leads)
