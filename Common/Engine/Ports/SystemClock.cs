@@ -23,6 +23,8 @@ public sealed partial class SystemClock : IClock, IUptimeClock
     private static readonly bool HasBootTime = (OperatingSystem.IsLinux() || OperatingSystem.IsMacOS())
         && Environment.Is64BitProcess && GetTime(BootTime, out _) == 0;
 
+    private static readonly Lazy<Guid?> PresentBootId = new(ReadBootId);
+
     /// <inheritdoc/>
     public long MonotonicMicros
     {
@@ -38,10 +40,12 @@ public sealed partial class SystemClock : IClock, IUptimeClock
     /// <inheritdoc/>
     public long UnixMicros => (DateTime.UtcNow.Ticks - DateTime.UnixEpoch.Ticks) / TicksPerMicrosecond;
 
-    Guid? IUptimeClock.BootId => HasBootTime && OperatingSystem.IsLinux() ? ReadBootId() : null;
+    Guid? IUptimeClock.BootId => PresentBootId.Value;
 
     private static Guid? ReadBootId()
     {
+        if (!HasBootTime || !OperatingSystem.IsLinux())
+            return null;
         try
         {
             return Guid.TryParse(File.ReadAllText("/proc/sys/kernel/random/boot_id"), out Guid id) ? id : null;

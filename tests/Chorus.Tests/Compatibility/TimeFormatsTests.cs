@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Log;
 using Chorus.Raft;
 using Chorus.Tests.Log;
@@ -7,6 +8,7 @@ namespace Chorus.Tests.Compatibility;
 /// <summary>What 0.9.0 stores about the log's time, in places that earlier releases ignore.</summary>
 public sealed class TimeFormatsTests : IDisposable
 {
+    private const int BootAt = 3896;
     private const int JumpsAt = 3924;
     private const string JumpHex = "0200000000000000" + "0300000000000000";
 
@@ -43,6 +45,19 @@ public sealed class TimeFormatsTests : IDisposable
 
         using HardStateFile reopened = HardStateFile.Open(storage, out _);
         Assert.Equal(OneJump.All, reopened.Jumps.All);
+    }
+
+    [Fact]
+    public async Task A_replica_on_Linux_stores_when_its_machine_has_booted()
+    {
+        using (var replica = new RunningReplica("a", _folder.Path))
+        using (var client = new KvClient(Waiting.PatientOptions(replica.ClientAddress)))
+            (await client.SetAsync("key", "value")).EnsureAnswered();
+
+        byte[] bytes = File.ReadAllBytes(Path.Combine(_folder.Path, HardStateFile.Name));
+
+        bool hasUptime = OperatingSystem.IsLinux() && Environment.Is64BitProcess;
+        Assert.Equal(hasUptime, BootMark.Decode(bytes.AsSpan(BootAt)) is not null);
     }
 
     [Fact]

@@ -145,7 +145,7 @@ public sealed class SleepTests
         using MessageWorld world = Start(voters);
         ResourceWorld cluster = world.Cluster;
         cluster.Clock.BootId = Guid.NewGuid();
-        RestartAll(runMs: 6_000);
+        RestartAll(world, runMs: 6_000);
         CreateTopic(world, ageMicros: Day);
         world.Do(MessageWorld.Publish("orders", 10));
 
@@ -157,18 +157,31 @@ public sealed class SleepTests
             cluster.Clock.BootId = Guid.NewGuid();
         // The first start ends before an election, and the last one finds only the stored jump.
         foreach (int runMs in (int[])[10, 6_000, 6_000])
-            RestartAll(runMs);
+            RestartAll(world, runMs);
 
         Assert.Equal(keepsMessages, MessageWorld.SummaryOf(cluster.Leader).Bytes > 0);
         Pause(world, Day);
         Assert.Equal(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
+    }
 
-        void RestartAll(int runMs)
-        {
-            foreach (Node node in cluster.Nodes)
-                world.Restart(node);
-            cluster.Run(runMs);
-        }
+    [Theory]
+    [InlineData(2 * Day, 0)]
+    [InlineData(0, 2 * Minute)]
+    public void An_outage_ages_messages_despite_an_earlier_or_small_correction(long earlierMicros, long stoppedMicros)
+    {
+        using MessageWorld world = Start(1);
+        ResourceWorld cluster = world.Cluster;
+        cluster.Clock.BootId = Guid.NewGuid();
+        RestartAll(world, runMs: 6_000);
+        Pause(world, earlierMicros);
+        CreateTopic(world, ageMicros: Day);
+        world.Do(MessageWorld.Publish("orders", 10));
+
+        cluster.Clock.WallAheadMicros += stoppedMicros;
+        cluster.Clock.MonotonicMicros += 2 * Day;
+        RestartAll(world, runMs: 6_000);
+
+        Assert.Equal(0ul, MessageWorld.SummaryOf(cluster.Leader).Bytes);
     }
 
     [Theory]
@@ -358,6 +371,13 @@ public sealed class SleepTests
                 differences.Add(note.ClocksAheadMicros);
         }
         return differences;
+    }
+
+    private static void RestartAll(MessageWorld world, int runMs)
+    {
+        foreach (Node node in world.Cluster.Nodes)
+            world.Restart(node);
+        world.Cluster.Run(runMs);
     }
 
     private static void LetLag(MessageWorld world) => Pause(world, 9 * Day);

@@ -227,26 +227,40 @@ internal sealed class LogClock
             ClocksAheadMicros = Math.Clamp(time, now + aim.From, now + aim.To) - time;
         }
         WallAheadMicros = _clock.UnixMicros - NowMicros;
+        RenewBootMark();
         Say(now);
     }
 
     // A clock that was corrected while the cluster was stopped makes the outage seem longer than it was, and the last
-    // messages older. They get the same grace as if the cluster had run. The previous mark stays until the time runs,
-    // because a node may be started several times before there is a leader.
+    // messages older. They get the same grace as if the cluster had run, but only for the correction: the rest of the
+    // outage has really passed. The previous mark stays until the time runs, because a node may be started several
+    // times before there is a leader.
     private void MarkBoot(bool leads)
     {
         _hasMarkedBoot = true;
-        if (_clock is not IUptimeClock { BootId: { } bootId })
+        if (PresentBoot() is not { } boot)
             return;
-        var boot = new BootMark(bootId, _clock.UnixMicros - _clock.MonotonicMicros);
-        long skippedMicros = NowMicros - _lastRecordAtStartMicros;
-        if (leads && Math.Min(boot.StepMicrosSince(_log.Boot), skippedMicros) > DifferenceMaxMicros)
+        long correctionMicros = Math.Min(boot.StepMicrosSince(_log.Boot), NowMicros - _lastRecordAtStartMicros);
+        if (leads && correctionMicros > DifferenceMaxMicros)
         {
-            _log.NoteJumps([new TimeJump(_lastRecordAtStartMicros, NowMicros)]);
+            _log.NoteJumps([new TimeJump(_lastRecordAtStartMicros, _lastRecordAtStartMicros + correctionMicros)]);
             HasUnrecordedJump = true;
         }
         _log.NoteBoot(boot);
     }
+
+    // Once the log's time has followed a step of the clock, the next start must not take that step for a new one.
+    private void RenewBootMark()
+    {
+        if (!_hasMarkedBoot || Math.Abs(WallAheadMicros) > DifferenceMaxMicros)
+            return;
+        if (PresentBoot() is { } boot && Math.Abs(boot.StepMicrosSince(_log.Boot)) > AimToleranceMicros)
+            _log.NoteBoot(boot);
+    }
+
+    private BootMark? PresentBoot() => _clock is IUptimeClock { BootId: { } bootId }
+        ? new BootMark(bootId, _clock.UnixMicros - _clock.MonotonicMicros)
+        : null;
 
     private void WatchSteps(long now, bool leads)
     {
