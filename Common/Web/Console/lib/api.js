@@ -68,12 +68,6 @@ export async function get(path, params = {}, signal = undefined, headers = {}) {
   return json;
 }
 
-/** Why a Logger's list of topics may be incomplete; null if it is not. */
-export async function doubtAboutTopics(access, signal) {
-  const response = await send("HEAD", `topics${queryOf({ prefix: access.prefixes[0] })}`, { signal });
-  return response.headers.get("X-Chorus-Incomplete");
-}
-
 /** A request that changes something. Returns its JSON, if it has any. */
 export async function change(method, path, body, headers) {
   const text = await (await send(method, path, { body, headers })).text();
@@ -109,10 +103,18 @@ export async function readMessage(topic, partition, offset, { shorten, signal, h
   }
 }
 
-/** Lists "topics" or "consumers". A token with a prefix limit must ask for each of its prefixes. */
-export async function listAll(what, access, signal) {
+/** Lists "topics" or "consumers". */
+export const listAll = async (what, access, signal) => (await listWithDoubt(what, access, signal)).items;
+
+/** The same as `items`, and as `doubt` the reason why a Logger's list may be incomplete, if there is one. */
+export async function listWithDoubt(what, access, signal) {
+  // A token with a prefix limit must ask for each of its prefixes.
   const { prefixes } = access;
   const isWithinOther = (prefix) => prefixes.some((other) => other !== prefix && prefix.startsWith(other));
   const asked = prefixes.length > 0 ? [...new Set(prefixes)].filter((prefix) => !isWithinOther(prefix)) : [""];
-  return (await Promise.all(asked.map((prefix) => get(what, { prefix }, signal)))).flat();
+  const responses = await Promise.all(asked.map((prefix) => send("GET", what + queryOf({ prefix }), { signal })));
+  const lists = await Promise.all(responses.map((response) => response.json()));
+  signal?.throwIfAborted();
+  const doubt = responses.map((response) => response.headers.get("X-Chorus-Incomplete")).find(Boolean);
+  return { items: lists.flat(), doubt };
 }

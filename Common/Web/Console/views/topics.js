@@ -1,7 +1,7 @@
 // All topics.
 
 import { addressOf } from "../lib/address.js";
-import { doubtAboutTopics, listAll } from "../lib/api.js";
+import { listWithDoubt } from "../lib/api.js";
 import { h, update } from "../lib/dom.js";
 import { count, duration, short, size, whole } from "../lib/format.js";
 import { incompleteNote } from "../parts/incomplete.js";
@@ -76,10 +76,9 @@ export function show(page) {
   page.root.append(heading("Topics", { actions, above: !isStore && "The archive of this Logger" }), note, list.element);
   const measure = rateMeter();
   poll(page, async (signal) => {
-    const topics = await listAll("topics", page.access, signal);
+    const { items: topics, doubt } = await listWithDoubt("topics", page.access, signal);
     measure(topics);
     list.show(topics, columnsOf(isStore));
-    const cause = !isStore && (await doubtAboutTopics(page.access, signal));
-    update(note, cause && incompleteNote({ cause }));
+    update(note, doubt && incompleteNote({ cause: doubt }));
   });
 }
