@@ -164,6 +164,19 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
     assert.equal(await chorus.get(name), null);
   });
 
+  it("runs one suspect at a time", async (name) => {
+    for (const job of ["a", "b"]) await chorus.publish(name, job);
+    for (let crash = 0; crash < 2; crash++) await post(name, "/consumer/c/take?limit=2&lease=0.1&wait=60", {});
+    const events = [];
+    async function handler(job) {
+      events.push(`attempt ${job.attempt}`);
+      await new Promise((resolve) => setTimeout(resolve, 500));
+      events.push("end");
+    }
+    await workOff(name, [], handler, { concurrency: 2 });
+    assert.deepEqual(events, ["attempt 3", "end", "attempt 3", "end"]);
+  });
+
   it("finishes its running job when it is stopped, and begins no other", async (name) => {
     const stop = new AbortController();
     async function handler(job, effects) {

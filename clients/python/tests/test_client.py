@@ -149,6 +149,21 @@ class ClientTests(unittest.TestCase):
         self.assertRaises(RuntimeError, steps.set, self.name, 2)
         self.assertIsNone(self.chorus.get(self.name))
 
+    def test_a_worker_runs_one_suspect_at_a_time(self):
+        for job in "ab":
+            self.chorus.publish(self.name, job)
+        for _crash in range(2):
+            self.ask("/consumer/c/take?limit=2&lease=0.1&wait=60", {})
+        events = []
+
+        def handler(job, _effects):
+            events.append(f"attempt {job.attempt}")
+            threading.Event().wait(0.5)
+            events.append("end")
+
+        self.work_off([], handler, concurrency=2)
+        self.assertEqual(events, ["attempt 3", "end", "attempt 3", "end"])
+
     def test_only_the_effects_of_the_attempt_that_succeeds_are_applied(self):
         def handler(job, effects):
             effects.publish(f"{self.name}.out", job.value if job.attempt > 1 else "too early")

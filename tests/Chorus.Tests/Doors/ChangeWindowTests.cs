@@ -127,6 +127,22 @@ public sealed class ChangeWindowTests
         Assert.Equal(whole.Replace("\u20ac", @"\u20AC"), Encoding.UTF8.GetString(body.ToArray()));
     }
 
+    [Theory]
+    [InlineData("", false)]
+    [InlineData("_chorus", true)]
+    public async Task A_state_has_markers_only_if_the_prefix_asks(string prefix, bool hasMarker)
+    {
+        var marker = new KeyEntry("_chorus/txn/marker"u8.ToArray(), default, 1, 0, null, null);
+        using var state = new StateEvents(At(1), [marker], default);
+        using var body = new MemoryStream();
+        var writer = new EventWriter(new DefaultHttpContext { Response = { Body = body } }.Response, false, default);
+
+        await state.CopyAsync(Encoding.UTF8.GetBytes(prefix), writer, default);
+        await writer.FlushAsync();
+
+        Assert.Equal(hasMarker, Encoding.UTF8.GetString(body.ToArray()).Contains("marker"));
+    }
+
     [Fact]
     public void A_position_with_another_chain_is_of_another_log()
     {

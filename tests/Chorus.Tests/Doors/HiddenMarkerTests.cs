@@ -1,3 +1,4 @@
+using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
@@ -68,6 +69,22 @@ public sealed class HiddenMarkerTests(DoorServers servers)
         await WriteAsync();
 
         Assert.StartsWith(first, (await change.WaitAsync(Waiting.Patience)).Key);
+    }
+
+    [Fact]
+    public async Task A_watch_of_a_feed_leaves_them_out()
+    {
+        await using var client = new KvClient(Waiting.PatientOptions(servers.ClientAddress));
+        var status = (await client.Routed.First.StatusAsync(servers.ClientAddress))!;
+        using var watch = new KeyWatch(new Guid(status.ClusterId.Span), [status.FeedAddress], "_c"u8);
+        Waiting.Until(() => !watch.TryReceive(TimeSpan.FromMilliseconds(50), out _) && watch.IsHeard, "a connection");
+
+        for (int i = 0; i < 2; i++)
+        {
+            await WriteAsync();
+            Assert.True(watch.TryReceive(Waiting.Patience, out KeyChange? change));
+            Assert.Equal(Key, Encoding.UTF8.GetString(change!.Key.Span));
+        }
     }
 
     [Fact]

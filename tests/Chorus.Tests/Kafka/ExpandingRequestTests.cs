@@ -1,10 +1,6 @@
-using System.Buffers;
-using System.IO.Compression;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Wire;
-using Google.Protobuf;
-using static System.Buffers.Binary.BinaryPrimitives;
 
 namespace Chorus.Tests.Kafka;
 
@@ -13,8 +9,7 @@ namespace Chorus.Tests.Kafka;
 public sealed class ExpandingRequestTests(KafkaServer server)
 {
     private const int ExpandingMax = 16;
-    private const int ValueBytes = 100_000;
-    private const int ExpandingCount = (TopicLimits.AppendBytesMax / ValueBytes) + 1;
+    private const int ExpandingCount = (TopicLimits.AppendBytesMax / GzipBatch.ValueBytes) + 1;
 
     private readonly string _topic = KafkaServer.NewName();
 
@@ -24,8 +19,8 @@ public sealed class ExpandingRequestTests(KafkaServer server)
         using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
         await store.Topic(_topic).CreateAsync(new TopicOptions { Compression = TopicCompression.Producer });
         using var wire = new KafkaWire(server.Clients.Servers);
-        byte[] ordinary = GzipBatch(count: 1);
-        byte[] expanding = GzipBatch(ExpandingCount);
+        byte[] ordinary = GzipBatch.Of(count: 1);
+        byte[] expanding = GzipBatch.Of(ExpandingCount);
 
         var results = Produce(wire, [ordinary, .. Enumerable.Repeat(expanding, ExpandingMax + 1)]);
 
@@ -33,28 +28,6 @@ public sealed class ExpandingRequestTests(KafkaServer server)
             [.. Enumerable.Repeat(KafkaError.None, 1 + ExpandingMax), KafkaError.NotEnoughReplicas],
             results.Select(result => result.Error));
         Assert.Equal([(KafkaError.None, 1L + (ExpandingMax * ExpandingCount))], Produce(wire, [expanding]));
-    }
-
-    private static byte[] GzipBatch(int count)
-    {
-        byte[] message = new TopicMessage { Value = ByteString.CopyFrom(new byte[ValueBytes]) }.ToByteArray();
-        var records = new ArrayBufferWriter<byte>();
-        for (int i = 0; i < count; i++)
-            new RecordEncoder(message).Write(records, 0, i);
-        using var output = new MemoryStream();
-        // -1 stands for no producer and no time.
-        output.Write([.. Enumerable.Repeat((byte)0xFF, RecordBatch.HeaderBytes)]);
-        using (var gzip = new GZipStream(output, CompressionLevel.Optimal))
-            gzip.Write(records.WrittenSpan);
-        byte[] batch = output.ToArray();
-        WriteInt64BigEndian(batch.AsSpan(RecordBatch.BaseOffsetAt), 0);
-        WriteInt32BigEndian(batch.AsSpan(RecordBatch.LengthAt), batch.Length - RecordBatch.LeaderEpochAt);
-        batch[RecordBatch.MagicAt] = RecordBatch.Magic;
-        WriteInt16BigEndian(batch.AsSpan(RecordBatch.AttributesAt), (short)BatchCodec.Gzip);
-        WriteInt32BigEndian(batch.AsSpan(RecordBatch.LastOffsetDeltaAt), count - 1);
-        WriteInt32BigEndian(batch.AsSpan(RecordBatch.CountAt), count);
-        WriteUInt32BigEndian(batch.AsSpan(RecordBatch.ChecksumAt), RecordBatch.ChecksumOf(batch));
-        return batch;
     }
 
     // All go to the first partition.

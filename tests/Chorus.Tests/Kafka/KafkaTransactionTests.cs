@@ -131,6 +131,25 @@ public sealed class KafkaTransactionTests(KafkaServer server)
     }
 
     [Fact]
+    public async Task Batches_of_Streams_are_refused_during_a_pause_and_a_commit_clears_its_record()
+    {
+        const int TooMany = 20;
+        int port = FreePorts.Take(1)[0];
+        using var small = new RunningServer("-kafka", $":{port}", "-kafka-transaction-memory", "1M");
+        await small.AwaitAsync("readyz");
+        (await small.Http.PostAsync($"topic/{_name}/messages", new StringContent("x"))).EnsureSuccessStatusCode();
+        using var wire = new KafkaWire($"127.0.0.1:{port}");
+
+        Waiting.Poll(
+            () => !TryAsStreams(wire, TooMany) && !TryAsStreams(wire, TooMany) && !TryAsStreams(wire, messages: 1),
+            "a batch that fits is refused");
+        Waiting.Poll(() => TryAsStreams(wire, messages: 1), "the pause ends");
+
+        Assert.False(TryAsStreams(wire, TooMany));
+        Assert.True(TryAsStreams(wire, messages: 1));
+    }
+
+    [Fact]
     public void The_description_of_an_empty_id_is_an_invalid_request()
     {
         using var wire = new KafkaWire($"127.0.0.1:{server.Port}");
@@ -212,6 +231,38 @@ public sealed class KafkaTransactionTests(KafkaServer server)
         foreach (string value in values)
             Record.Exception(() => producer.Produce(new TopicPartition(_name, 0), new() { Value = value }));
         Assert.Equal(0, producer.Flush(Waiting.Patience));
+    }
+
+    // Commits one batch with a new producer; false if the batch is refused. The producer starts under another client
+    // id, so that it does not wait for the end of a pause.
+    private bool TryAsStreams(KafkaWire wire, int messages)
+    {
+        wire.ClientId = "other";
+        KafkaReader init = wire.Ask(KafkaApi.InitProducerId, 0, body => body.String(_name).Int32(900_000));
+        Assert.Equal((0, KafkaError.None), (init.Int32(), (KafkaError)init.Int16()));
+        (long id, short epoch) = (init.Int64(), init.Int16());
+        wire.ClientId = "app-StreamThread-1-producer";
+        wire.Ask(KafkaApi.AddPartitionsToTxn, 0, body => Partition(body.String(_name).Int64(id).Int16(epoch)));
+
+        byte[] batch = GzipBatch.OfTransaction(messages, id, epoch);
+        KafkaError error = KafkaError.None;
+        Waiting.Poll(() => (error = Produce()) != KafkaError.NotEnoughReplicas, "the batch is staged or refused");
+        if (error == KafkaError.InvalidProducerEpoch)
+            return false;
+        Assert.Equal(KafkaError.None, error);
+        KafkaReader end = wire.Ask(KafkaApi.EndTxn, 0, body => body.String(_name).Int64(id).Int16(epoch).Int8(1));
+        Assert.Equal((0, KafkaError.None), (end.Int32(), (KafkaError)end.Int16()));
+        return true;
+
+        KafkaWriter Partition(KafkaWriter body) => body.Length(1).String(_name).Length(1).Int32(0);
+
+        KafkaError Produce()
+        {
+            KafkaReader response = wire.Ask(
+                KafkaApi.Produce, 3, body => Partition(body.String(_name).Int16(-1).Int32(30_000)).Bytes(batch));
+            Assert.Equal((1, _name, 1, 0), (response.Int32(), response.String(), response.Int32(), response.Int32()));
+            return (KafkaError)response.Int16();
+        }
     }
 
     private void AssertRefused(Producer producer, ErrorCode code, string[] values)

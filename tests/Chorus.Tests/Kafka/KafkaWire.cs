@@ -14,10 +14,12 @@ internal sealed class KafkaWire : IDisposable
 
     public KafkaWire(string address) => _client.Connect(IPEndPoint.Parse(address));
 
+    public string ClientId { get; set; } = "wire";
+
     public bool HasResponse => _client.Available > 0;
 
     public void Send(KafkaApi api, int version, Action<KafkaWriter> write) =>
-        SendFrame(request => write(request.Int16(api.Key).Int16(version).Int32(0).String("wire")));
+        SendFrame(request => write(request.Int16(api.Key).Int16(version).Int32(0).String(ClientId)));
 
     /// <summary>The body of the next response.</summary>
     public KafkaReader Receive() => new(ReceiveFrame().AsMemory(sizeof(int)), isFlexible: false);

@@ -121,6 +121,18 @@ public sealed class ListingTests
         Assert.Contains("secret", (await Ask(query)).Text, StringComparison.Ordinal);
     }
 
+    [Theory]
+    [InlineData("", false)]
+    [InlineData("_chorus", true)]
+    public async Task The_scan_of_older_clients_has_markers_only_if_its_prefix_asks(string prefix, bool hasMarker)
+    {
+        Put("_chorus/txn/marker");
+
+        ClientResult result = await Ask(KvClient.Encode(Operation.Scan, Bytes(prefix), default));
+
+        Assert.Equal((Code.Ok, hasMarker), (result.Code, result.Text.Contains("marker")));
+    }
+
     [Fact]
     public async Task A_query_skips_a_limited_number_of_expired_keys_and_the_client_continues()
     {

@@ -95,6 +95,19 @@ public sealed class ShardedWatchTests : IDisposable
     }
 
     [Fact]
+    public async Task A_listed_state_has_the_markers_of_transactions_as_a_snapshot_does()
+    {
+        string[] keys = ["_chorus/txn/marker", "key"];
+        _store.Init();
+        foreach (string key in keys)
+            (await _client.SetAsync(key, "v")).EnsureAnswered();
+
+        using KeySnapshot state = await KeySnapshot.ListAsync(_client, keys: null, _stop.Token);
+
+        Assert.Equal(keys, state.ReadAll().Select(entry => Text(entry.Key)).Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
     [Trait("Run", "long")]
     public async Task A_state_that_is_listed_during_appends_and_moves_is_exact_and_feeds_find_the_other_groups()
     {
