@@ -61,13 +61,23 @@ internal sealed class CompactionWorkload
     public void Drain(Action<Func<string?>> wait)
     {
         TopicLedger ledger = _cluster.Context.Topics!;
-        wait(() => _cluster.Context.Events.Now - ledger.Compaction.LastStepMicros < RestMicros
-            ? "idle partitions are compacted again and again"
+        long ableSinceMicros = _cluster.Context.Events.Now;
+        wait(() => RestedMicros() < RestMicros
+            ? "idle partitions are compacted again and again, or no leader runs"
             : ledger.Topics.Select(Garbage).FirstOrDefault(found => found is not null));
         if (_cluster.Leader?.Process!.StateMachine.Topics is { } topics)
         {
             CheckCatalog(topics.State);
             CheckSizes(topics.State);
+        }
+
+        // A cluster that cannot work writes no steps either, and a pause may outlast the other faults.
+        long RestedMicros()
+        {
+            long now = _cluster.Context.Events.Now;
+            if (_cluster.Leader is not { IsPaused: false })
+                ableSinceMicros = now;
+            return now - Math.Max(ableSinceMicros, ledger.Compaction.LastStepMicros);
         }
 
         string? Garbage(ModelTopic topic)
