@@ -42,10 +42,14 @@ internal static class DoctorCommand
             if (newest is { Topics.IsEmpty: false, CommandVersion: >= CommandVersions.Newest }
                 && CommandVersions.LossesAt(newest.EnabledCommandVersion) is { } losses)
                 text += $"\n    Until then, {losses}";
+            string? advice = SetupAdvice.MissingCopies(status);
+            if (advice is not null)
+                text += $"\nadvice: {advice}";
             answer.Tell(text, () => new JsonObject
             {
                 ["enabled_command_version"] = newest.EnabledCommandVersion,
                 ["findings"] = Finding.Json(findings),
+                ["advice"] = advice,
             });
             return findings.Count == 0 ? ExitCodes.Ok : ExitCodes.CheckFailed;
         });

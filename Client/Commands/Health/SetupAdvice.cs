@@ -83,6 +83,31 @@ internal static class SetupAdvice
         ];
     }
 
+    /// <summary>Says that a cluster on several machines has no Logger, or no bucket; otherwise null.</summary>
+    /// <remarks>This is no finding, which would change the exit code for a cluster that relies on backups.</remarks>
+    public static string? MissingCopies(ClusterStatus status)
+    {
+        Status newest = status.Answered.Select(node => node.Status!).MaxBy(node => node.ConfigurationIndex)!;
+        Member[] members = [.. newest.Members.Select(member => member.Member)];
+        if (members.Select(MachineOf).OfType<string>().Distinct().Count() < 2)
+            return null;
+        if (!members.Any(member => member.Kind == Member.Types.Kind.Observer))
+        {
+            return "the cluster has no Logger, so after a mistaken delete or the loss of its machines only a backup "
+                + "can restore it. Start a Logger with -bucket, or run Client backup regularly";
+        }
+        if (!status.Loggers.Any() || status.Loggers.Any(MayHaveBucket))
+            return null;
+        return "no Logger uploads to a bucket, so the data does not survive the loss of the cluster's machines. "
+            + "Give a Logger -bucket, or run Client backup regularly on another machine";
+    }
+
+    private static string? MachineOf(Member member) =>
+        HostEndpoint.TryParse(member.ClientAddress, out HostEndpoint at, out _) && !at.IsLoopback ? at.Host : null;
+
+    private static bool MayHaveBucket(LoggerStatus logger) => logger.Description?.Following is not { } following
+        || following.Counters.ContainsKey(LoggerStatus.RestorableIndex);
+
     private static IEnumerable<Finding> Limits(ClusterStatus status)
     {
         var flags = status.Answered

@@ -72,6 +72,26 @@ public sealed class LookingTests : IDisposable
     }
 
     [Fact]
+    public void A_doctor_advises_a_logger_and_then_a_bucket_only_on_several_machines()
+    {
+        Status leader = StatusOf("a");
+        ClusterStatus status = new() { Nodes = [new NodeStatus("a", AddressOf("a"), leader)] };
+        Assert.Null(SetupAdvice.MissingCopies(status));
+
+        leader.Members[0].Member.ClientAddress = "alpha:11000";
+        leader.Members[1].Member.ClientAddress = "beta:11000";
+        Assert.Contains("has no Logger", SetupAdvice.MissingCopies(status), StringComparison.Ordinal);
+
+        leader.Members.Add(new MemberStatus { Member = new() { Id = "log", Kind = Member.Types.Kind.Observer } });
+        var logger = new LogDescription { Following = new() };
+        status = status with { Loggers = [new LoggerStatus("log", "gamma:14000", logger)] };
+        Assert.Contains("no Logger uploads", SetupAdvice.MissingCopies(status), StringComparison.Ordinal);
+
+        logger.Following.Counters[LoggerStatus.RestorableIndex] = 0;
+        Assert.Null(SetupAdvice.MissingCopies(status));
+    }
+
+    [Fact]
     public void A_doctor_finds_doors_without_keys_and_old_keys()
     {
         Status leader = StatusOf("a");

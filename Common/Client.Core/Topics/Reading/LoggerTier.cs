@@ -80,8 +80,9 @@ internal sealed class LoggerTier(ITopicServers servers)
 
     private static string ObstacleOf(string logger, ReadResult answer) => answer.Cause switch
     {
-        WaitCause.Silent => $"the Logger at {logger} does not respond; start it and open that port to this machine, "
-            + "or remove a lost one with Client members remove",
+        WaitCause.Silent => $"the Logger at {logger} does not respond; check that it runs, that its port is open to "
+            + "this machine, and with a keyring that it trusts this caller. Client doctor names a Logger that is down "
+            + "or has other grants",
         _ when answer.Page.Head.Diverged => $"the Logger at {logger} has diverged from the cluster; keep its folder, "
             + "and remove it with Client members remove",
         _ when answer.Page.Head.Damaged =>
