@@ -1,7 +1,9 @@
 using System.CommandLine;
 using Chorus.Client.Settings;
 using Chorus.Client.Shards;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Common.Toml;
@@ -57,7 +59,7 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     public bool HasDefaultTimeout(ParseResult parsed) =>
         parsed.GetResult(Timeout) is not { Implicit: false } && parsed.GetValue(Timeout) == TimeoutSecDefault;
 
-    /// <summary>Opens a connection to the servers that flags, environment or file name.</summary>
+    /// <summary>Opens a connection to the servers that flags, environment, keyring or file name.</summary>
     public ClusterAccess Open(ParseResult parsed, CancellationToken stop) =>
         Connect(
             ServersOf(parsed), TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop);
@@ -89,7 +91,20 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         }
     }
 
+    /// <summary>The servers that a flag or a variable names, else those of the keyring, else the default.</summary>
     public IReadOnlyList<string> ServersOf(ParseResult parsed)
+    {
+        bool areNamed = parsed.GetValue(Servers) is not null || parsed.GetValue(Configuration) is not null;
+        return !areNamed && Keyring.ChosenFolder is { } keyring && KeyringAddresses.ExistIn(keyring)
+            ? KeyringAddresses.ReadServers(keyring)
+            : ServersUnderTest(parsed);
+    }
+
+    /// <summary>
+    /// The same without the keyring, for loads and faults. They must not reach a production cluster only because
+    /// <c>CHORUS_KEYRING</c> is still set.
+    /// </summary>
+    public IReadOnlyList<string> ServersUnderTest(ParseResult parsed)
     {
         Dictionary<string, string> flags = [];
         if (parsed.GetValue(Servers) is { } servers)

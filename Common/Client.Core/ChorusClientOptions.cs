@@ -104,4 +104,18 @@ public sealed record ChorusClientOptions
     /// client, and delays others on that thread by up to 200 ms, once. For load generators. Default false.
     /// </summary>
     public bool CompleteInline { get; init; }
+
+    /// <summary>
+    /// Takes <see cref="Servers"/> and <see cref="Keys"/> from the folder that <c>Client cluster admit</c> has written.
+    /// Change other settings in a <c>with</c> expression.
+    /// </summary>
+    /// <param name="folder">It has <c>addresses.json</c>, <c>client.key_secret</c> and <c>server.key</c>.</param>
+    /// <exception cref="KeyringException">One of these files is missing or invalid.</exception>
+    public static ChorusClientOptions FromKeyring(string folder)
+    {
+        ArgumentException.ThrowIfNullOrEmpty(folder);
+        // The keys are read again for new connections, when the process may have another working directory.
+        string path = Path.GetFullPath(folder);
+        return new() { Servers = KeyringAddresses.ReadServers(path), Keys = Keyring.Open(path, Keyring.ClientName) };
+    }
 }

@@ -30,6 +30,7 @@ has() {
     tsc) [ "$("$typescript/node_modules/.bin/tsc" --version)" = "Version $typescript_version" ] ;;
     node) node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)' ;;
     aiohttp) "$aiohttp/bin/python3" -c 'import aiohttp' ;;
+    keyring-clients) has libzmq && has openssl && has node && has aiohttp ;;
     postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
     frameworks) has postgresql && has node && [ -x "$frameworks/bin/pytest" ] && [ -x "$jest/node_modules/.bin/jest" ] ;;
     wheel) /usr/bin/python3 -c 'import setuptools.config.pyprojecttoml, wheel, pip' ;;

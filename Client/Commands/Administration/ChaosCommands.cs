@@ -78,7 +78,7 @@ internal sealed class ChaosCommands(CommandContext context)
             .Does(async (parsed, stop) =>
             {
                 string[] named = parsed.GetValue(node) is { } one ? [one] : [];
-                IReadOnlyList<string> servers = named.Length > 0 ? named : context.ServersOf(parsed);
+                IReadOnlyList<string> servers = named.Length > 0 ? named : context.ServersUnderTest(parsed);
                 await using ClusterAccess cluster = Open(parsed, servers, stop);
                 FaultOperator faults = await FaultOperator.OpenAsync(cluster, servers).ConfigureAwait(false);
                 context.AnswerFor(parsed).Tell(faults.Faults.ToString(), faults.Faults.ToJson);
@@ -169,7 +169,7 @@ internal sealed class ChaosCommands(CommandContext context)
         .Does(async (parsed, stop) =>
         {
             Answer answer = context.AnswerFor(parsed);
-            IReadOnlyList<string> servers = context.ServersOf(parsed);
+            IReadOnlyList<string> servers = context.ServersUnderTest(parsed);
             await using ClusterAccess cluster = Open(parsed, servers, stop);
             FaultOperator faults = await FaultOperator.OpenAsync(cluster, servers).ConfigureAwait(false);
             change(faults, parsed);

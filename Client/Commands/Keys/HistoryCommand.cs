@@ -63,7 +63,7 @@ internal sealed class HistoryCommand(CommandContext context)
         {
             // What is under way when it is told to end is waited for.
             connections.Add(context.Connect(
-                context.ServersOf(parsed), context.TimeoutOf(parsed), false, true, choice, default));
+                context.ServersUnderTest(parsed), context.TimeoutOf(parsed), false, true, choice, default));
         }
         var run = new HistoryRun(plan, connections);
         await run.RunAsync(stop).ConfigureAwait(false);

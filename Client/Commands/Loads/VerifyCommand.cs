@@ -33,7 +33,9 @@ internal static class VerifyCommand
     {
         Answer answer = context.AnswerFor(parsed);
         AckedRun run = ReadFile(Path.Combine(context.Terminal.Folder, file));
-        await using ClusterAccess cluster = context.Open(parsed, stop);
+        await using ClusterAccess cluster = context.Connect(
+            context.ServersUnderTest(parsed), context.TimeoutOf(parsed), completeInline: false, session: true,
+            context.Reads.ChoiceOf(parsed), stop);
         Verdict verdict = await new Verifier(run, cluster.GetAsync)
             .RunAsync(stop).ConfigureAwait(false);
         answer.Tell(Text(verdict), () => Node(verdict));

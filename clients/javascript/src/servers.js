@@ -192,7 +192,9 @@ function unreachable(url, error) {
   const reason = error?.cause?.message || error?.cause?.code || error?.message;
   const detail = `a request to ${url} has failed: ${reason}`;
   if (CERTIFICATE_ERRORS.test(error?.cause?.code)) {
-    const cure = "Name its authority's file in NODE_EXTRA_CA_CERTS, and check the certificate's host names and dates";
+    const cure =
+      "Name its authority's file in NODE_EXTRA_CA_CERTS (for fromKeyring, save it as ca.crt), " +
+      "and check the certificate's host names and dates";
     return new ChorusError({ code: "bad_certificate", server: url, detail, cure });
   }
   const cure = "Check that the server runs, and that this is the address and certificate of its -http port";

@@ -8,6 +8,7 @@ from typing import TypeVar
 from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
 from ._job import Handler, Queue
+from ._keyring import Folder, read_keyring
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
 from ._subscription import StreamMessage, Subscription, filter_of
@@ -37,6 +38,12 @@ class AsyncChorus:
         urls = urls_of(servers)
         self._runtime = TaskRuntime(context_of(tls, urls))
         self._servers = Servers(self._runtime, urls, token, timeout)
+
+    @classmethod
+    def from_keyring(cls, folder: Folder, *, timeout: float = 30) -> "AsyncChorus":
+        """A client with the addresses, token and authority in the folder that `Client cluster admit` has written."""
+        keyring = read_keyring(folder)
+        return cls(keyring.urls, token=keyring.token, timeout=timeout, tls=keyring.tls)
 
     async def __aenter__(self: T) -> T:  # noqa: PYI019 - typing.Self needs Python 3.11
         return self

@@ -1,17 +1,18 @@
 """The plain requests that both clients make."""
 
 import math
-from urllib.parse import quote
+from numbers import Number
 
+from ._errors import check_type
 from ._runtime import Request
 from ._servers import Servers, encode
-from ._values import Duration, Entry, age_ms_of, is_hidden_marker, segment_of
+from ._values import Duration, Entry, age_ms_of, escape, is_hidden_marker, segment_of
 
 PAGE_KEYS = 1000
 
 
 async def get(servers: Servers, key: str) -> Entry | None:
-    [fields] = (await servers.send(Request(f"/keys?details&key={quote(key)}"))).json
+    [fields] = (await servers.send(Request(f"/keys?details&key={escape('a key', key)}"))).json
     return Entry(fields) if fields else None
 
 
@@ -26,18 +27,19 @@ class Listing:
 
     def __init__(self, servers: Servers, prefix: str, after: str | None, limit: int | None) -> None:
         self._left = math.inf if limit is None else limit
+        check_type("limit", self._left, Number, "a number")
         if self._left < 0:
             raise ValueError("limit must be at least 0")
         self._servers = servers
         self._prefix = prefix
-        self._start: str | None = quote(after or "")
+        self._start: str | None = escape("after", after or "")
         self._page_keys = min(self._left, PAGE_KEYS)
 
     def has_more(self) -> bool:
         return self._start is not None and self._left > 0
 
     async def next_page(self) -> list[Entry]:
-        path = f"/key?details&prefix={quote(self._prefix)}&limit={self._page_keys}&after={self._start}"
+        path = f"/key?details&prefix={escape('prefix', self._prefix)}&limit={self._page_keys}&after={self._start}"
         page = await self._servers.send(Request(path))
         self._start = page.more
         # Further pages are full, because thousands of hidden markers may come before the next key.

@@ -7,6 +7,7 @@ from typing import TypeVar
 from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
 from ._job import Handler, Queue
+from ._keyring import Folder, read_keyring
 from ._runtime import Stopped
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
@@ -44,6 +45,12 @@ class Chorus:
         urls = urls_of(servers)
         self._runtime = ThreadRuntime(urls, context_of(tls, urls))
         self._servers = Servers(self._runtime, urls, token, timeout)
+
+    @classmethod
+    def from_keyring(cls, folder: Folder, *, timeout: float = 30) -> "Chorus":
+        """A client with the addresses, token and authority in the folder that `Client cluster admit` has written."""
+        keyring = read_keyring(folder)
+        return cls(keyring.urls, token=keyring.token, timeout=timeout, tls=keyring.tls)
 
     def close(self) -> None:
         """Closes the connections that are not in use. A later call opens a new one."""

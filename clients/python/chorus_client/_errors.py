@@ -1,4 +1,5 @@
 import logging
+from types import UnionType
 from typing import Any
 
 # Gets the failures that workers and subscriptions survive.
@@ -31,6 +32,12 @@ class ChorusError(Exception):
 
 class RejectJob(Exception):
     """A handler raises this for a job that can never succeed. It becomes a dead letter without further tries."""
+
+
+def check_type(name: str, value: object, types: type | UnionType, expected: str) -> None:
+    """Names the argument, which an error from within the standard library would not."""
+    if not isinstance(value, types):
+        raise TypeError(f"{name} must be {expected}, and not {type(value).__name__}")
 
 
 def is_outage(error: BaseException) -> bool:

@@ -4,14 +4,15 @@ import os
 import random
 import ssl
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
-from http.client import HTTPException
-from typing import Any, NamedTuple
+from http.client import BadStatusLine, HTTPException, RemoteDisconnected, UnknownProtocol
+from numbers import Number
+from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from ._errors import ChorusError, is_outage
+from ._errors import ChorusError, check_type, is_outage
 from ._runtime import Deadline, Request, Response, Runtime, backoff
 
 # A server says within about ten seconds that it has no leader, so one that takes longer hangs.
@@ -41,13 +42,19 @@ class Reply(NamedTuple):
 
 def encode(body: object) -> bytes:
     # Half a surrogate pair, which an error may quote, becomes an escape of JSON.
-    return json.dumps(body, ensure_ascii=False, allow_nan=False).encode(errors="backslashreplace")
+    return json.dumps(body, ensure_ascii=False, allow_nan=False, default=refuse).encode(errors="backslashreplace")
+
+
+def refuse(value: object) -> NoReturn:
+    """Values are text by the time that a body is encoded, so this is another argument."""
+    raise TypeError(f"keys, names, headers and settings cannot be of type {type(value).__name__}; convert it first")
 
 
 def urls_of(servers: str | Sequence[str]) -> list[str]:
     if not servers:
         raise ValueError("name at least one server")
-    urls = [url.strip().rstrip("/") for url in (servers.split(",") if isinstance(servers, str) else servers)]
+    check_type("servers", servers, Iterable, "a URL or a list of URLs")
+    urls = [str(url).strip().rstrip("/") for url in (servers.split(",") if isinstance(servers, str) else servers)]
     for parts in map(urlsplit, urls):
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.username or parts.port == 0:
             raise ValueError('name the HTTP ports of the servers, such as "http://localhost:18000"')
@@ -57,8 +64,13 @@ def urls_of(servers: str | Sequence[str]) -> list[str]:
 def context_of(tls: Tls, urls: list[str]) -> ssl.SSLContext | None:
     if isinstance(tls, str | os.PathLike):
         return ssl.create_default_context(cafile=tls)
-    if not tls and any(urlsplit(url).scheme == "https" for url in urls):
+    if all(urlsplit(url).scheme == "http" for url in urls):
+        return tls
+    # Other libraries take True for the authorities of the system. False does not switch the check off.
+    if not tls or isinstance(tls, bool):
         return ssl.create_default_context()
+    if not hasattr(tls, "wrap_socket"):
+        raise TypeError(f"tls must be the path of a certificate or an SSLContext, and not {type(tls).__name__}")
     return tls
 
 
@@ -66,6 +78,8 @@ class Servers:
     """Sends requests to one server of a cluster, and moves on to the next when that fails. Thread-safe."""
 
     def __init__(self, runtime: Runtime, urls: list[str], token: str | None, timeout: float) -> None:
+        check_type("timeout", timeout, Number, "a number of seconds")
+        check_type("token", token or "", str, "a string")
         if not 0 < timeout <= TIMEOUT_SECONDS_MAX:
             raise ValueError(f"timeout must be above 0, and at most {TIMEOUT_SECONDS_MAX} seconds")
         # The error of the HTTP library would quote the token.
@@ -146,6 +160,9 @@ class Servers:
             raise
         except (OSError, HTTPException, json.JSONDecodeError, UnicodeDecodeError) as cause:
             self._leave(url)
+            # These errors quote the bytes of the response, which must not reach a terminal, even in a traceback.
+            if isinstance(cause, BadStatusLine | UnknownProtocol) and not isinstance(cause, RemoteDisconnected):
+                raise unreachable(url, HTTPException("its response is not HTTP")) from None
             raise unreachable(url, cause) from cause
 
     def _leave(self, url: str) -> None:
@@ -165,7 +182,7 @@ async def body_of(response: Response) -> bytearray:
 def unreachable(url: str, cause: Exception) -> ChorusError:
     detail = f"a request to {url} has failed: {cause}"
     if isinstance(cause, ssl.SSLCertVerificationError):
-        cure = "Pass its authority's file as tls=, and check the certificate's host names and dates"
+        cure = "Pass its authority's file as tls= (or in a keyring as ca.crt), and check its host names and dates"
         return ChorusError({"code": "bad_certificate", "server": url, "detail": detail, "cure": cure})
     cure = "Check that the server runs, and that this is the address and certificate of its -http port"
     return ChorusError({"code": "unreachable", "detail": detail, "cure": cure})

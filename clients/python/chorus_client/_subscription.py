@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 from datetime import datetime
 from urllib.parse import quote, urlencode
 
-from ._errors import ChorusError
+from ._errors import ChorusError, check_type
 from ._servers import Servers
 from ._stream import Event, Stream
 from ._values import Fields, Message, segment_of
@@ -20,6 +20,8 @@ class StreamMessage(Message):
 
 
 def filter_of(keys: str | Iterable[str] | None, match: str | Iterable[str] | None) -> str:
+    check_type("keys", keys, Iterable | None, "a string or a list of strings")
+    check_type("match", match, Iterable | None, "a string or a list of strings")
     given = {
         name: [values] if isinstance(values, str) else list(values)
         for name, values in (("key", keys), ("match", match))

@@ -5,6 +5,7 @@ import ssl
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Coroutine, Iterator
 from contextlib import contextmanager
+from http.client import BadStatusLine
 from typing import Any
 
 from ._runtime import Mailbox, Request, Work
@@ -156,5 +157,7 @@ def standard_errors() -> Iterator[None]:
         raise error.certificate_error from None
     except asyncio.TimeoutError as error:
         raise TimeoutError("it has not responded in time") from error
+    except aiohttp.ClientResponseError as error:
+        raise BadStatusLine(error.message) from None
     except (aiohttp.ClientError, aiohttp.http.HttpProcessingError) as error:
         raise ConnectionError(str(error)) from error

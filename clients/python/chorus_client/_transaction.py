@@ -1,6 +1,7 @@
 from collections.abc import Mapping
 from datetime import datetime
 
+from ._errors import check_type
 from ._values import Duration, Fields, duration_of, message_of, text_of
 
 
@@ -72,6 +73,9 @@ class Transaction:
             raise ValueError("a timer needs one of after, at and cron")
         if cron is not None and not name:
             raise ValueError("a cron timer needs the option name, by which it can be cancelled")
+        # Libraries such as Arrow have types that only behave like a datetime.
+        if at is not None and not hasattr(at, "utcoffset"):
+            raise TypeError(f"at must be a datetime, and not {type(at).__name__}")
         if at is not None and at.utcoffset() is None:
             raise ValueError("at needs a time zone; for local time, pass at.astimezone()")
         timer = {"timer": name, "after": duration_of(after), "at": at and at.isoformat(), "cron": cron, "zone": zone}
@@ -91,8 +95,7 @@ class Transaction:
         return self._body
 
     def _forget_write(self, key: str) -> None:
-        if not isinstance(key, str):
-            raise TypeError(f"a key must be a string, and not {type(key).__name__}")
+        check_type("a key", key, str, "a string")
         self._steps["set"].pop(key, None)
         self._steps["ttl"].pop(key, None)
         if key in self._steps["delete"]:

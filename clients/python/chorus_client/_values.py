@@ -11,6 +11,8 @@ from typing import Any, NamedTuple
 from urllib.parse import quote
 from uuid import UUID
 
+from ._errors import check_type
+
 # An object of the API.
 Fields = dict[str, Any]
 
@@ -89,7 +91,10 @@ def json_string_of(value: object) -> str:
 
 
 def message_of(value: object, key: str | None, headers: Mapping[str, str] | None) -> Fields:
-    message: Fields = {"key": key, "headers": dict(headers or {})}
+    try:
+        message: Fields = {"key": key, "headers": dict(headers or {})}
+    except (TypeError, ValueError):
+        raise TypeError(f"headers must be a dict of strings, and not {type(headers).__name__}") from None
     if isinstance(value, bytes | bytearray):
         message["value_base64"] = base64.b64encode(value).decode()
     elif value is not None:
@@ -101,14 +106,19 @@ def duration_of(duration: Duration | None) -> float | str | None:
     return duration.total_seconds() if isinstance(duration, timedelta) else duration
 
 
+def seconds_of(duration: Duration) -> float | str:
+    """Returns a text that it does not understand as it is."""
+    part = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+    if isinstance(duration, str) and re.fullmatch(f"({part})+", duration):
+        return sum(float(count) * UNIT_SECONDS[unit] for count, unit in re.findall(part, duration))
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
 def age_ms_of(age: Duration) -> int:
     """The retention of a topic in milliseconds, where 0 means no limit."""
     if age == "none":
         return 0
-    seconds = duration_of(age)
-    part = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
-    if isinstance(seconds, str) and re.fullmatch(f"({part})+", seconds):
-        seconds = sum(float(count) * UNIT_SECONDS[unit] for count, unit in re.findall(part, seconds))
+    seconds = seconds_of(age)
     if isinstance(seconds, int | float) and 0 < seconds < math.inf:
         return max(1, round(seconds * 1000))
     raise ValueError('age must be a duration above zero, such as "12h" or "30d", or be "none"')
@@ -119,8 +129,15 @@ def is_hidden_marker(key: str, prefix: str) -> bool:
     return key.startswith("_chorus/txn/") and not prefix.startswith("_chorus")
 
 
+def escape(name: str, text: str) -> str:
+    """An argument as it stands in a query or a header."""
+    check_type(name, text, str | bytes | bytearray, "a string")
+    return quote(text)
+
+
 def segment_of(name: str) -> str:
     """The name of a topic or consumer in a path, where ".." would lead elsewhere."""
+    check_type("the name of a topic or consumer", name, str, "a string")
     if not re.fullmatch(r"[\w:{}][\w.:/{}-]*", name, re.ASCII):
         raise ValueError(f"{name!r} is not a name: use letters, digits and ._-:/{{}}, and do not begin with - . or /")
     # Proxies decode %2F, so the API takes a tilde for a slash.

@@ -2,12 +2,11 @@
 
 import json
 from collections.abc import Callable
-from urllib.parse import quote
 
 from ._errors import ChorusError
 from ._servers import Servers
 from ._stream import Event, Stream
-from ._values import Fields, Stored, is_hidden_marker, text_in
+from ._values import Fields, Stored, escape, is_hidden_marker, text_in
 
 # A position in no cluster's log. A watch that is cut off while it gets all keys anew resumes here, and is reset again.
 NOWHERE = "ffffffff-ffff-ffff-ffff-ffffffffffff/0/0000000000000000"
@@ -47,7 +46,7 @@ class Watch(Stream[Change]):
 
     def _resume(self) -> str:
         self._held = []
-        return f"/watch?prefix={quote(self._prefix)}&from={quote(self._cursor)}"
+        return f"/watch?prefix={escape('prefix', self._prefix)}&from={escape('from_', self._cursor)}"
 
     async def _accept(self, event: Event) -> list[Change]:
         fields = json.loads(event.get("data", "{}"))

@@ -1,12 +1,13 @@
 import asyncio
 import inspect
 import threading
+from numbers import Number
 from urllib.parse import urlencode
 
-from ._errors import ChorusError, is_temporary, log
+from ._errors import ChorusError, check_type, is_temporary, log
 from ._job import NOT_PLAIN, Attempt, Queue
 from ._runtime import Request, backoff
-from ._values import Fields
+from ._values import Fields, seconds_of
 
 # A take is never cut off, which could cost its jobs an attempt. So this is also how long an idle worker needs to stop.
 WAIT_SECONDS = 2
@@ -26,6 +27,11 @@ class Worker:
             inspect.signature(queue.handler, follow_wrapped=False).bind("job", "effects")
         except TypeError:
             raise TypeError("the handler must be a function of two arguments, the job and its effects") from None
+        check_type("concurrency", concurrency, Number, "a number")
+        check_type("timeout", queue.timeout, Number, "a number of seconds")
+        check_type("lease", queue.lease, Number | str, "a number of seconds")
+        # The server also takes a text such as "30s", but renewals need the number.
+        queue.lease = float(seconds_of(queue.lease))
         if not 1 <= concurrency <= CONCURRENCY_MAX:
             raise ValueError(f"concurrency must be from 1 to {CONCURRENCY_MAX}")
         if not 0 < queue.timeout <= threading.TIMEOUT_MAX:

@@ -5,14 +5,13 @@ import json
 import uuid
 from collections.abc import Sequence
 from typing import Any
-from urllib.parse import quote
 
 from ._batcher import ALONE, Batcher, Item
 from ._errors import ChorusError, is_outage
 from ._runtime import Request
 from ._servers import Servers, encode
 from ._transaction import Transaction, finish
-from ._values import Fields, Place, segment_of
+from ._values import Fields, Place, escape, segment_of
 
 
 async def commit(servers: Servers, transaction: Transaction, idempotency_key: str | None) -> None:
@@ -46,7 +45,7 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
 
 
 async def write_once(servers: Servers, path: str, body: bytes, idempotency_key: str | None = None) -> Any:
-    key = uuid.uuid4().hex if idempotency_key is None else quote(idempotency_key)
+    key = uuid.uuid4().hex if idempotency_key is None else escape("idempotency_key", idempotency_key)
     return (await servers.send(Request(path, body, {"Idempotency-Key": key}, "POST"))).json
 
 

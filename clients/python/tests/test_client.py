@@ -8,21 +8,25 @@ import signal
 import socket
 import ssl
 import sys
+import tempfile
 import threading
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
 from datetime import date, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import islice
+from pathlib import Path
 from unittest.mock import patch
 from urllib.request import ProxyHandler, Request, build_opener
 
 from chorus_client import Chorus, ChorusError, RecordedEffects, RejectJob, make_job
 from chorus_client._job import Attempt
+from chorus_client._runtime import Request as ChorusRequest
 from chorus_client._servers import Servers
 from chorus_client._stream import EventParser
+from chorus_client._threads import complete
 from chorus_client._watch import NOWHERE
 from chorus_client._worker import Worker
 
@@ -85,6 +89,53 @@ class ClientTests(unittest.TestCase):
                 stop.wait(0.05)
             stop.set()
             working.result()
+
+    def test_a_keyring_may_come_from_powershell_and_its_damaged_files_are_named(self):
+        with tempfile.TemporaryDirectory() as folder:
+            with self.assertRaisesRegex(FileNotFoundError, "addresses.json"):
+                Chorus.from_keyring(folder)
+            Path(folder, "addresses.json").write_text(json.dumps({"http": [URL]}), "utf-8-sig")
+            Path(folder, "token").write_text("chorus_x\r\n", "utf-16")
+            with closing(Chorus.from_keyring(folder)) as chorus:
+                self.assertIsNone(chorus.get(self.name))
+            for name in ("ca.crt", "token", "addresses.json"):
+                for text in ("", '{"http": "secret"}'):
+                    Path(folder, name).write_text(text)
+                    with self.assertRaisesRegex(ValueError, name) as caught:
+                        Chorus.from_keyring(folder)
+                    self.assertNotIn("secret", str(caught.exception))
+
+    def test_an_argument_of_a_wrong_type_is_named(self):
+        chorus, name = self.chorus, self.name
+        calls = {
+            "servers must": lambda: Chorus(18000),
+            "token must": lambda: Chorus(URL, token=b"secret"),
+            "timeout must": lambda: Chorus(URL, timeout="5s"),
+            "tls must": lambda: Chorus("https://localhost", tls=("client.crt", "client.key")),
+            "folder must": lambda: Chorus.from_keyring(None),
+            "a key must": lambda: chorus.get(7),
+            "prefix must": lambda: next(chorus.list(7)),
+            "after must": lambda: next(chorus.list(after=7)),
+            "limit must": lambda: next(chorus.list(limit="5")),
+            "from_ must": lambda: next(chorus.watch(from_=7)),
+            "topic or consumer must": lambda: chorus.publish(None, "v"),
+            "headers must": lambda: chorus.publish(name, "v", headers="a=b"),
+            "keys, .* UUID": lambda: chorus.publish(name, "v", key=uuid.uuid4()),
+            "idempotency_key must": lambda: chorus.set(name, "v", idempotency_key=7),
+            "at must": lambda: chorus.schedule(name, "v", at="2030-01-01T00:00Z"),
+            "keys must": lambda: chorus.subscribe(name, keys=7),
+            "concurrency must": lambda: chorus.work(name, "c", lambda *_: None, concurrency="2"),
+            "lease must": lambda: chorus.work(name, "c", lambda *_: None, lease=timedelta(seconds=9)),
+        }
+        for words, call in calls.items():
+            with self.subTest(words), self.assertRaisesRegex(TypeError, words):
+                call()
+
+    def test_the_error_about_a_port_of_another_protocol_quotes_none_of_its_bytes(self):
+        url = self.serve(lambda handler: handler.wfile.write(b"\xff\x00\x1b[2J\x7f"))
+        error = self.failure_of(complete, Chorus(url)._servers.send_once(ChorusRequest("/status")))
+        self.assertIn("has failed: its response is not HTTP. Check", str(error))
+        self.assertIsNone(error.__cause__)
 
     def test_keys_with_any_characters_are_set_listed_in_pages_and_deleted(self):
         prefix = f"{self.name} +&ü/../"

@@ -1,0 +1,42 @@
+// What chorus-client/node uses of Node. With @types/node, the type check would also accept Node's globals in the code
+// that browsers load.
+
+declare module "node:crypto" {
+  export class X509Certificate {
+    constructor(pem: string);
+  }
+}
+
+declare module "node:fs" {
+  export function readFileSync(path: string): Uint8Array;
+}
+
+declare module "node:http" {
+  export interface IncomingMessage extends AsyncIterable<Uint8Array> {
+    statusCode: number;
+    headers: Record<string, string>;
+    resume(): void;
+    destroy(): void;
+  }
+}
+
+declare module "node:https" {
+  export class Agent {
+    constructor(options: { ca: string; keepAlive: boolean; timeout: number });
+  }
+
+  interface ClientRequest {
+    on(event: "response" | "error", listener: (value: unknown) => void): void;
+    end(body: unknown): void;
+  }
+
+  export function request(url: string, options: RequestInit & { agent: Agent; maxHeaderSize: number }): ClientRequest;
+}
+
+declare module "node:path" {
+  export function resolve(...parts: string[]): string;
+}
+
+declare module "node:url" {
+  export function fileURLToPath(url: URL): string;
+}

@@ -1,0 +1,77 @@
+// The entry chorus-client/node, against an HTTPS server of its own. It needs openssl.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { fromKeyring } from "../src/node.js";
+
+function makeCertificate(folder) {
+  const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key";
+  const line = `req -x509 ${key} -out ca.crt -subj /CN=test -addext subjectAltName=IP:127.0.0.1`;
+  execFileSync("openssl", line.split(" "), { cwd: folder, stdio: "pipe" });
+  return { key: readFileSync(join(folder, "tls.key")), cert: readFileSync(join(folder, "ca.crt")) };
+}
+
+/** Starts a server, and returns a keyring for it, with the encodings of Windows PowerShell. */
+async function keyringFor(t, respond) {
+  const folder = mkdtempSync(join(tmpdir(), "chorus-"));
+  const server = createServer(makeCertificate(folder), respond).listen(0, "127.0.0.1");
+  t.after(() => {
+    server.close().closeAllConnections();
+    rmSync(folder, { recursive: true });
+  });
+  await once(server, "listening");
+  writeFileSync(join(folder, "addresses.json"), `\ufeff{"http": ["https://127.0.0.1:${server.address().port}"]}`);
+  writeFileSync(join(folder, "token"), "\ufeffchorus_x\r\n", "utf16le");
+  return folder;
+}
+
+test("it sends the token, and repeats a request whose response breaks off", async (t) => {
+  const tokens = [];
+  const folder = await keyringFor(t, (request, response) => {
+    if (tokens.push(request.headers.authorization) > 1) response.end("[null]");
+    else response.write("[nu", () => response.destroy());
+  });
+  assert.equal(await fromKeyring(pathToFileURL(folder)).get("k"), null);
+  assert.deepEqual(tokens, ["Bearer chorus_x", "Bearer chorus_x"]);
+});
+
+test("it refuses a server of another authority", async (t) => {
+  const folder = await keyringFor(t, (_, response) => response.end("[null]"));
+  makeCertificate(folder);
+  await assert.rejects(fromKeyring(folder).get("k"), { code: "bad_certificate" });
+});
+
+test("its timeout also limits a body", async (t) => {
+  const folder = await keyringFor(t, (_, response) => response.write("["));
+  await assert.rejects(fromKeyring(folder, { timeoutMs: 500 }).get("k"), /not responded in time/);
+});
+
+test("it closes the connection of a subscription that is ended", { timeout: 60_000 }, async (t) => {
+  let closed;
+  const folder = await keyringFor(t, (_, response) => {
+    closed = once(response, "close");
+    response.write("event: position\nid: 1\n\n");
+  });
+  const stop = new AbortController();
+  const onConnect = () => setImmediate(() => stop.abort());
+  assert.ok((await fromKeyring(folder).subscribe("t", { signal: stop.signal, onConnect }).next()).done);
+  await closed;
+});
+
+test("it names a file that is damaged or missing", async (t) => {
+  const folder = await keyringFor(t, assert.fail);
+  for (const name of ["ca.crt", "token", "addresses.json"]) {
+    for (const text of ["", '{"http": "x"}']) {
+      writeFileSync(join(folder, name), text);
+      assert.throws(() => fromKeyring(folder), new RegExp(name));
+    }
+  }
+  assert.throws(() => fromKeyring(join(folder, "absent")), /there is no file .*addresses.json/);
+});
