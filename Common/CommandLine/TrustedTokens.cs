@@ -154,7 +154,8 @@ internal sealed class TrustedToken(TokenFile file) : TrustedEntry
     public string Hash => file.Hash;
 
     /// <summary>Its owner and rights.</summary>
-    public Principal Caller { get; } = new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true);
+    public Principal Caller { get; } =
+        new(file.Name, file.Grant.RoleName, file.Grant.Prefixes, hasToken: true, file.Grant.Consumed);
 
     public override string Description => Caller.Description;
 

@@ -174,7 +174,7 @@ internal static class Permissions
             needed = ConsumerRights.OfSteps(parsed.Steps);
         if (TopicCommand.HasStepOf(command, StepSender.Members))
             needed |= Rights.Member;
-        bool isCovered = CoversKey(caller, command) && CoversTopics(caller, command);
+        bool isCovered = true;
         if (command.Operation == Operation.Edit)
         {
             for (var steps = new KvEditReader(body); steps.Read();)
@@ -191,18 +191,34 @@ internal static class Permissions
                     isCovered &= caller.Covers(fields.Bytes);
             }
         }
-        return caller.Check(needed) ?? (isCovered ? null : caller.OutsidePrefixes);
+        return caller.Check(needed) ?? (isCovered ? CheckNames(caller, command, needed) : caller.OutsidePrefixes);
     }
 
-    private static bool CoversKey(Principal caller, in StoreCommand command)
+    // Each step is judged alone, so that one command can commit in a topic that the caller only consumes, and write to
+    // the caller's own keys and topics.
+    private static Denial? CheckNames(Principal caller, in StoreCommand command, Rights needed)
     {
-        bool namesOneTopic =
-            command.Operation is Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch
-            && !command.IsListing;
-        return namesOneTopic ? caller.CoversTopic(command.Key) : caller.Covers(command.Key);
+        if (!caller.IsLimited)
+            return null;
+        // Malformed steps name no topic, and the leader refuses them.
+        if (command.ReadTopicSteps() is not { } parsed)
+            return CheckFirstName(caller, command, needed);
+        foreach (TopicStep step in parsed.Steps)
+        {
+            Rights ofStep = caller.Consumed.Count > 0 ? ConsumerRights.OfStep(step, parsed.Steps) : needed;
+            if (caller.CheckTopic(Encoding.UTF8.GetBytes(step.Topic), ofStep) is { } denial)
+                return denial;
+        }
+        // The name at the head of a TOPIC_WRITE only routes it.
+        return CheckFirstName(caller, command, Rights.Consume);
     }
 
-    // Malformed steps name no topic, and the leader refuses them.
-    private static bool CoversTopics(Principal caller, in StoreCommand command) => caller.Has(Rights.AllKeys)
-        || command.ReadTopicSteps()?.Steps.All(step => caller.CoversTopic(Encoding.UTF8.GetBytes(step.Topic))) != false;
+    private static Denial? CheckFirstName(Principal caller, in StoreCommand command, Rights onTopic)
+    {
+        if (command.Operation is not (Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch))
+            return caller.Covers(command.Key) ? null : caller.OutsidePrefixes;
+        if (command.IsListing)
+            return caller.CoversTopicListing(command.Key) ? null : caller.OutsidePrefixes;
+        return caller.CheckTopic(command.Key, onTopic);
+    }
 }

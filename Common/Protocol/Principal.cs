@@ -5,10 +5,12 @@ namespace Chorus.Common.Protocol;
 /// <summary>An authenticated caller: the owner of a CURVE key or of a token. Immutable.</summary>
 internal sealed class Principal
 {
-    private const Rights WithinPrefixes = Rights.Status | Rights.Read | Rights.Consume | Rights.Write;
+    private const Rights OnConsumedTopics = Rights.Status | Rights.Read | Rights.Consume;
+    private const Rights WithinPrefixes = OnConsumedTopics | Rights.Write;
 
     private readonly Rights _rights;
     private readonly byte[][] _prefixes;
+    private readonly byte[][] _consumed;
     private readonly string _limit;
     private readonly bool _hasToken;
 
@@ -17,12 +19,18 @@ internal sealed class Principal
     /// <param name="role">The name of its role.</param>
     /// <param name="prefixes">The keys that it may use; none: all. A limit excludes the log and administration.</param>
     /// <param name="hasToken">Whether it came with a token and not with a CURVE key.</param>
-    public Principal(string name, string role, IReadOnlyList<string> prefixes, bool hasToken)
+    /// <param name="consumed">See <see cref="Consumed"/>.</param>
+    public Principal(
+        string name, string role, IReadOnlyList<string> prefixes, bool hasToken, IReadOnlyList<string>? consumed = null)
     {
         (Name, Role, Prefixes, _hasToken) = (name, role, prefixes, hasToken);
         Description = $"the {(hasToken ? "token" : "CURVE key")} of {name}";
         _prefixes = [.. prefixes.Select(Encoding.UTF8.GetBytes)];
-        _limit = string.Join(" or ", prefixes.Select(prefix => $"'{prefix}'"));
+        Consumed = consumed ?? [];
+        _consumed = [.. Consumed.Select(Encoding.UTF8.GetBytes)];
+        _limit = Quote(prefixes);
+        if (Consumed.Count > 0)
+            _limit += $", and to consuming topics that begin with {Quote(Consumed)}";
         _rights = prefixes.Count == 0 ? RightsOf(role) : RightsOf(role) & WithinPrefixes;
     }
 
@@ -34,6 +42,9 @@ internal sealed class Principal
 
     /// <summary>The keys that it may use; none: all.</summary>
     public IReadOnlyList<string> Prefixes { get; }
+
+    /// <summary>The prefixes of further topics, on which it has only the rights of the role <c>consumer</c>.</summary>
+    public IReadOnlyList<string> Consumed { get; }
 
     /// <summary>For messages: "the token of alice".</summary>
     public string Description { get; }
@@ -50,22 +61,27 @@ internal sealed class Principal
     public bool Has(Rights needed) => (_rights & needed) == needed;
 
     /// <summary>Whether it may use a key, and every key that begins with it.</summary>
-    public bool Covers(ReadOnlySpan<byte> key)
-    {
-        foreach (byte[] prefix in _prefixes)
-        {
-            if (key.StartsWith(prefix))
-                return true;
-        }
-        return _prefixes.Length == 0;
-    }
+    public bool Covers(ReadOnlySpan<byte> key) => !IsLimited || StartsWithAny(key, _prefixes);
 
-    /// <summary>
-    /// Whether it may use a topic. The default dead-letter topics of a topic go with it, although their names begin
-    /// with a brace.
-    /// </summary>
-    public bool CoversTopic(ReadOnlySpan<byte> name) =>
-        Covers(name) || (JobRules.TryFindSourceOfDeadLetters(name, out ReadOnlySpan<byte> source) && Covers(source));
+    /// <summary>Whether it may list the topics that begin with a prefix.</summary>
+    public bool CoversTopicListing(ReadOnlySpan<byte> prefix) => Covers(prefix) || StartsWithAny(prefix, _consumed);
+
+    /// <summary>Whether its prefixes allow these rights on a topic. <see cref="Check"/> tests its role.</summary>
+    public bool CoversTopic(ReadOnlySpan<byte> name, Rights needed) => !IsLimited || IsTopicUnder(name, _prefixes)
+        || ((needed & ~OnConsumedTopics) == Rights.None && IsTopicUnder(name, _consumed));
+
+    /// <summary>The same with the reason; null if they do.</summary>
+    public Denial? CheckTopic(ReadOnlySpan<byte> name, Rights needed)
+    {
+        if (CoversTopic(name, needed))
+            return null;
+        if (!IsTopicUnder(name, _consumed))
+            return OutsidePrefixes;
+        // This avoids ConsumerRights.DenialText, at which a worker stops: the effects of other jobs may be allowed.
+        return Check(needed) ?? new Denial(
+            $"{Description} may consume topics that begin with {Quote(Consumed)}, but not publish to or manage them",
+            $"Write to topics that begin with {Quote(Prefixes)}, or ask a writer of that topic");
+    }
 
     /// <summary>Why it may not do what needs these rights; null if it may.</summary>
     public Denial? Check(Rights needed)
@@ -94,6 +110,23 @@ internal sealed class Principal
                 ? $"Use a token with the role {role}: Client access token NAME -role {role}"
                 : $"Trust it as a {role} on all servers: Client access trust FILE -role {role}");
     }
+
+    private static string Quote(IEnumerable<string> prefixes) =>
+        string.Join(" or ", prefixes.Select(prefix => $"'{prefix}'"));
+
+    private static bool StartsWithAny(ReadOnlySpan<byte> name, byte[][] prefixes)
+    {
+        foreach (byte[] prefix in prefixes)
+        {
+            if (name.StartsWith(prefix))
+                return true;
+        }
+        return false;
+    }
+
+    // The default dead-letter topics of a topic go with it, although their names begin with a brace.
+    private static bool IsTopicUnder(ReadOnlySpan<byte> name, byte[][] prefixes) => StartsWithAny(name, prefixes)
+        || (JobRules.TryFindSourceOfDeadLetters(name, out ReadOnlySpan<byte> topic) && StartsWithAny(topic, prefixes));
 
     private static Rights RightsOf(string role) => role switch
     {

@@ -55,7 +55,7 @@ internal static class TokenGate
         }
         if (token.Caller.Check(needed) is not { } denial)
         {
-            context.Features.Set(new TokenCaller(token.Caller, tokens));
+            context.Features.Set(new TokenCaller(token.Caller, tokens, needed));
             return ServeAsync(context, next, token.Revoked);
         }
         context.Response.Headers.WWWAuthenticate = InsufficientScope;
@@ -64,6 +64,10 @@ internal static class TokenGate
 
     /// <summary>The owner of a request's token; null without <c>-auth</c>.</summary>
     public static Principal? CallerOf(HttpContext context) => context.Features.Get<TokenCaller>()?.Caller;
+
+    /// <summary>The rights that a request's route needs; without a token, nothing checks them.</summary>
+    public static Rights RightsOfRoute(HttpContext context) =>
+        context.Features.Get<TokenCaller>()?.OfRoute ?? Rights.Unlisted;
 
     /// <summary>The caller's <c>host:port</c>.</summary>
     public static string? AddressOf(HttpContext context) => context.Connection.RemoteIpAddress is { } address
@@ -134,4 +138,4 @@ internal static class TokenGate
 }
 
 /// <summary>The feature of a request that came with a valid token.</summary>
-internal sealed record TokenCaller(Principal Caller, TrustedTokens Tokens);
+internal sealed record TokenCaller(Principal Caller, TrustedTokens Tokens, Rights OfRoute);

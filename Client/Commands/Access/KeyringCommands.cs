@@ -34,6 +34,10 @@ internal sealed class KeyringCommands
     public static JsonArray PrefixesOf(Grant? grant) =>
         new([.. (grant?.Prefixes ?? []).Select(prefix => (JsonNode)prefix)]);
 
+    /// <summary>The same for the topics that it may only consume.</summary>
+    public static JsonArray ConsumedOf(Grant? grant) =>
+        new([.. (grant?.Consumed ?? []).Select(prefix => (JsonNode)prefix)]);
+
     private static Command Create(CommandContext context, string name, string description)
     {
         var commands = new KeyringCommands(context);
@@ -142,6 +146,7 @@ internal sealed class KeyringCommands
                     ["public_key"] = key.PublicKey,
                     ["trusted_as"] = grant?.RoleName,
                     ["prefixes"] = PrefixesOf(grant),
+                    ["consume"] = ConsumedOf(grant),
                 });
             }
             JsonArray tokens = [];
@@ -157,6 +162,7 @@ internal sealed class KeyringCommands
                     ["file"] = file,
                     ["trusted_as"] = token?.Grant.RoleName,
                     ["prefixes"] = PrefixesOf(token?.Grant),
+                    ["consume"] = ConsumedOf(token?.Grant),
                 });
             }
             JsonArray signers = ListSigners(table);

@@ -24,7 +24,9 @@ internal static class TokenCommand
             .WithFlags([.. flags.Options, context.Output])
             .WithExamples(
                 new("Client access token prometheus -role monitor > prometheus.token", "metrics and the console"),
-                new("Client access token shop -role writer -prefix shop/", "reads and writes keys under shop/"))
+                new("Client access token shop -role writer -prefix shop/", "reads and writes keys under shop/"),
+                new("Client access token billing -role writer -prefix billing -consume orders",
+                    "consumes another team's topic, and writes its own"))
             .Does((parsed, _) =>
             {
                 string owner = parsed.GetRequiredValue(name);
@@ -46,6 +48,7 @@ internal static class TokenCommand
                     ["name"] = owner,
                     ["role"] = grant.RoleName,
                     ["prefixes"] = KeyringCommands.PrefixesOf(grant),
+                    ["consume"] = KeyringCommands.ConsumedOf(grant),
                     ["token"] = token,
                 });
                 if (!answer.IsJson)

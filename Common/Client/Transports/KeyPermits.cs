@@ -15,7 +15,7 @@ internal static class KeyPermits
 
     /// <summary>The owner and its rights.</summary>
     internal static Principal Principal(this TrustedKey key) => Principals.GetValue(
-        key, static key => new Principal(key.Name, key.Grant.RoleName, key.Grant.Prefixes, hasToken: false));
+        key, static key => new(key.Name, key.Grant.RoleName, key.Grant.Prefixes, hasToken: false, key.Grant.Consumed));
 
     /// <summary>Why the owner may not join as it asks to.</summary>
     /// <returns>The response; null: it may, or asks nothing that is understood here.</returns>

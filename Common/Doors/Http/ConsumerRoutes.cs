@@ -31,7 +31,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
     /// <summary><c>GET /consumers</c>: those of all topics with a prefix.</summary>
     public async Task ListAsync(HttpContext context)
     {
-        string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
+        string prefix = KeyRequest.TopicPrefixOf(context);
         TopicRequest.AllowOnly(context, "prefix");
         IReadOnlyList<TopicInfo> topics =
             await requests.ListAsync(prefix, context.RequestAborted).ConfigureAwait(false);

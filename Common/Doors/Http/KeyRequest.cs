@@ -40,6 +40,14 @@ internal static class KeyRequest
     /// <summary>The parameter <c>prefix</c>, if the caller may use all keys that begin with it.</summary>
     public static byte[] PrefixOf(HttpContext context) => Permitted(context, BytesOf(context, "prefix"));
 
+    /// <summary>The same, if the caller may see all topics that begin with it.</summary>
+    public static string TopicPrefixOf(HttpContext context)
+    {
+        string prefix = Encoding.UTF8.GetString(BytesOf(context, "prefix"));
+        DataGuard.PermitTopicListing(context, prefix);
+        return prefix;
+    }
+
     /// <summary>The bytes of a parameter, which need not be text; none where it is not given.</summary>
     public static byte[] BytesOf(HttpContext context, string name) =>
         AllBytesOf(context, name) is [var first, ..] ? first : [];

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
@@ -165,7 +164,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
 
     private async Task ListAsync(HttpContext context)
     {
-        string prefix = Encoding.UTF8.GetString(KeyRequest.PrefixOf(context));
+        string prefix = KeyRequest.TopicPrefixOf(context);
         if (TopicConditions.Of(context).IsNotModified(context, topicId: null))
             return;
         IReadOnlyList<TopicInfo> topics =

@@ -72,6 +72,10 @@ internal sealed class KafkaGroups : IKafkaGroupStore
         if (!call.Allows(needed, group, AclResource.Group)
             || !call.Allows(needed, KafkaGroupNames.IdOf(group), AclResource.Group))
             return Error.GroupAuthorizationFailed;
+        // A prefix such as "re" covers the names of all replayers. As a group, one of them would discard the dead
+        // letters of a topic that the caller only consumes.
+        if (needed != Rights.Read && JobRules.IsReplayer(group) && call.Caller is { Consumed.Count: > 0 })
+            return Error.GroupAuthorizationFailed;
         return KafkaGroupRules.IsName(group) ? Error.None : Error.InvalidGroupId;
     }
 

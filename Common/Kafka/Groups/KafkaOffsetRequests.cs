@@ -70,7 +70,7 @@ internal sealed class KafkaOffsetRequests(
         KafkaPartition[] partitions =
         [
             .. request.Topics.SelectMany(topic => PartitionsOf(
-                call, Rights.Write, topic.Name, topic.Partitions.Select(one => NoOffset(one.PartitionIndex)))),
+                call, Rights.Consume, topic.Name, topic.Partitions.Select(one => NoOffset(one.PartitionIndex)))),
         ];
         Error error = Check(call, Rights.Write, group);
         if (error == Error.None)

@@ -42,7 +42,7 @@ internal static class KafkaAcls
         IEnumerable<Resource> resources =
             from resource in ResourcesOf(caller)
             where Selects(request, resource)
-            let operations = call.OperationsOn(resource.ResourceType)
+            let operations = call.OperationsOn(resource.ResourceType, resource.ResourceName)
             select resource with { Acls = [.. AclsOf(caller, operations).Where(acl => Selects(request, acl))] };
         return new(KafkaError.None, null, [.. resources.Where(resource => resource.Acls.Length > 0)]);
     }
@@ -56,6 +56,8 @@ internal static class KafkaAcls
             foreach (string prefix in caller.Prefixes)
                 yield return new(type, prefix, AclPattern.Prefixed, []);
         }
+        foreach (string prefix in caller.Consumed.Except(caller.Prefixes))
+            yield return new(AclResource.Topic, prefix, AclPattern.Prefixed, []);
         // A right on the cluster would say that the caller may create any topic.
         if (!caller.IsLimited)
             yield return new(AclResource.Cluster, ClusterName, AclPattern.Literal, []);

@@ -62,10 +62,16 @@ internal abstract class KafkaCall(KafkaConnection connection)
     /// <summary>Frees the request's memory before the response is ready. Its byte fields become invalid.</summary>
     public abstract void ReleaseBody();
 
-    private static bool Covers(Principal caller, byte[] name, AclResource resource) =>
-        resource == AclResource.Topic ? caller.CoversTopic(name) : caller.Covers(name);
-
-    private Denial? DenialOf(Rights needed, string? name, AclResource resource) => Caller is not { } caller ? null
-        : caller.Check(needed)
-            ?? (name is null || Covers(caller, Encoding.UTF8.GetBytes(name), resource) ? null : caller.OutsidePrefixes);
+    private Denial? DenialOf(Rights needed, string? name, AclResource resource)
+    {
+        if (Caller is not { } caller)
+            return null;
+        Denial? ofRole = caller.Check(needed);
+        if (ofRole is not null || name is null)
+            return ofRole;
+        byte[] bytes = Encoding.UTF8.GetBytes(name);
+        if (resource == AclResource.Topic)
+            return caller.CheckTopic(bytes, needed);
+        return caller.Covers(bytes) ? null : caller.OutsidePrefixes;
+    }
 }

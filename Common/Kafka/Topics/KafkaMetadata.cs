@@ -108,7 +108,7 @@ internal sealed class KafkaMetadata(IKafkaStore store, KafkaTopics topics)
         }
         try
         {
-            return mayCreate && call.Has(Rights.Write) && await store.TryCreateAsync(name).ConfigureAwait(false)
+            return mayCreate && call.Has(Rights.Write, name) && await store.TryCreateAsync(name).ConfigureAwait(false)
                 ? await topics.FindAsync(call, name).ConfigureAwait(false)
                 : found;
         }

@@ -92,7 +92,7 @@ internal sealed class KafkaTransactions(
         KafkaError error = KafkaProduce.CheckTransactionalId(call, request.TransactionalId).Error;
         if (error == KafkaError.None)
             error = (KafkaError)KafkaGroups.Check(call, Rights.Write, group);
-        if (error == KafkaError.None && !request.Topics.All(topic => call.Allows(Rights.Write, topic.Name)))
+        if (error == KafkaError.None && !request.Topics.All(topic => call.Allows(Rights.Consume, topic.Name)))
             error = KafkaError.TopicAuthorizationFailed;
         return error;
     }

@@ -16,9 +16,11 @@ internal static class ConsumerRights
 
     /// <summary>What a command needs that has these steps, and no keys.</summary>
     public static Rights OfSteps(IReadOnlyList<TopicStep> steps) =>
-        steps.Count <= TopicLimits.StepsMax && steps.All(step => IsAllowed(step, steps))
-            ? Rights.Consume
-            : Rights.Write;
+        steps.All(step => OfStep(step, steps) == Rights.Consume) ? Rights.Consume : Rights.Write;
+
+    /// <summary>What one step of a command needs on its own topic.</summary>
+    public static Rights OfStep(TopicStep step, IReadOnlyList<TopicStep> command) =>
+        command.Count <= TopicLimits.StepsMax && IsAllowed(step, command) ? Rights.Consume : Rights.Write;
 
     /// <summary>What it needs to move the offsets of a consumer. Moving a replayer discards dead letters.</summary>
     public static Rights OfConsumer(string name) => JobRules.IsReplayer(name) ? Rights.Write : Rights.Consume;

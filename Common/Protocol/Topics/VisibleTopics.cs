@@ -81,5 +81,6 @@ internal static class VisibleTopics
         return list.ToByteString();
     }
 
-    private static bool Covers(Principal caller, string topic) => caller.CoversTopic(Encoding.UTF8.GetBytes(topic));
+    private static bool Covers(Principal caller, string topic) =>
+        caller.CoversTopic(Encoding.UTF8.GetBytes(topic), Rights.Read);
 }

@@ -5,7 +5,9 @@ namespace Chorus.Common.Messaging;
 /// <param name="Prefixes">The keys that the owner may use; none: all.</param>
 /// <remarks>
 /// A file holds both in one value, as in <c>writer prefix=app/</c>. Version 0.2.0 cannot read that value and so refuses
-/// the key, where it would ignore a line of its own and grant all keys.
+/// the key, where it would ignore a line of its own and grant all keys. <see cref="Consumed"/> adds rights, so it has a
+/// line of its own: 0.8.0 ignores that and grants less. A running server that cannot read the role of a key keeps the
+/// previous one, which may be wider.
 /// </remarks>
 internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
 {
@@ -13,6 +15,12 @@ internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
 
     /// <summary>What a CURVE key has whose file names no role.</summary>
     public static Grant Default { get; } = new(KeyRole.Client, []);
+
+    /// <summary>The prefixes of further topics, on which the owner has only the rights of a consumer.</summary>
+    public IReadOnlyList<string> Consumed { get; init; } = [];
+
+    /// <summary>Whether <see cref="Consumed"/> can be added to this role and these prefixes.</summary>
+    public bool CanConsumeOthers => Prefixes.Count > 0 && Role is KeyRole.Client or KeyRole.Writer or KeyRole.Consumer;
 
     /// <summary>The role as files and flags name it.</summary>
     public string RoleName => Role.Name();
@@ -35,9 +43,32 @@ internal sealed record Grant(KeyRole Role, IReadOnlyList<string> Prefixes)
         return grant.IsValid ? grant : null;
     }
 
-    /// <summary>The value of <c>role</c> in a file.</summary>
-    public override string ToString() =>
-        RoleName + string.Concat(Prefixes.Select(prefix => $" {PrefixMark}{Escape(prefix)}"));
+    /// <summary>Reads the lines of a file; null if its role is missing or not understood.</summary>
+    public static Grant? FromValues(IReadOnlyDictionary<string, string> values)
+    {
+        Grant? grant = Parse(values.GetValueOrDefault("role", ""));
+        // A role that is narrowed by hand must take effect, even if that leaves a line which no longer fits it.
+        if (grant is not { CanConsumeOthers: true })
+            return grant;
+        string[] words = values.GetValueOrDefault("consume", "").Split(' ', StringSplitOptions.RemoveEmptyEntries);
+        // A quote or a # begins a comment behind the value, whose words must not become prefixes.
+        if (words.Any(word => word.AsSpan().ContainsAny("\"'#")))
+            return grant;
+        return grant with { Consumed = [.. words.Select(word => Uri.UnescapeDataString(word))] };
+    }
+
+    /// <summary>Its lines in a file.</summary>
+    public string ToLines()
+    {
+        string role = $"    role = \"{RoleName}{Words(PrefixMark, Prefixes)}\"\n";
+        return Consumed.Count == 0 ? role : $"{role}    consume = \"{string.Join(' ', Consumed.Select(Escape))}\"\n";
+    }
+
+    /// <summary>All of it in one line, by which grants are shown and compared.</summary>
+    public override string ToString() => RoleName + Words(PrefixMark, Prefixes) + Words("consume=", Consumed);
+
+    private static string Words(string mark, IEnumerable<string> prefixes) =>
+        string.Concat(prefixes.Select(prefix => $" {mark}{Escape(prefix)}"));
 
     // People read this text too, so the characters that are common in names stay as they are.
     private static string Escape(string prefix) =>

@@ -33,7 +33,11 @@ internal sealed record CallerGrant(string Name, string Fingerprint, string Role)
     /// <summary>Describes the owner of a public key, or of the hash of a token.</summary>
     public static CallerGrant Of(string name, string credential, Grant grant)
     {
-        Grant sorted = grant with { Prefixes = [.. grant.Prefixes.Order(StringComparer.Ordinal)] };
+        Grant sorted = grant with
+        {
+            Prefixes = [.. grant.Prefixes.Order(StringComparer.Ordinal)],
+            Consumed = [.. grant.Consumed.Order(StringComparer.Ordinal)],
+        };
         return new CallerGrant(name, Revocations.FingerprintOf(credential), sorted.ToString());
     }
 }

@@ -73,7 +73,7 @@ public sealed class KeyFile
     /// <summary>Writes the public half, with what its owner may do.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
     public void WritePublic(string path, KeyRole? role = null) =>
-        Trust(path, role is { } other && other != Role ? new Grant(other, Grant?.Prefixes ?? []) : Grant);
+        Trust(path, role is { } other && other != Role ? (Grant ?? Grant.Default) with { Role = other } : Grant);
 
     /// <summary>Writes the public half with a role and its prefix limit.</summary>
     /// <exception cref="KeyringException">The file cannot be written.</exception>
@@ -109,8 +109,8 @@ public sealed class KeyFile
         Dictionary<string, string> values = ValuesOf(text);
         if (Decode(values.GetValueOrDefault("public-key")) is not { } open)
             return null;
-        Grant? grant = values.TryGetValue("role", out string? said) ? Grant.Parse(said) : null;
-        if (grant is null && said is not null)
+        Grant? grant = Grant.FromValues(values);
+        if (grant is null && values.ContainsKey("role"))
             return null;
         string owner = values.GetValueOrDefault("name") is { Length: > 0 } named ? named : name;
         if (!values.TryGetValue("secret-key", out string? secret))
@@ -137,7 +137,7 @@ public sealed class KeyFile
         var text = new StringBuilder("metadata\n");
         text.Append($"    name = \"{Name}\"\n");
         if (grant is not null)
-            text.Append($"    role = \"{grant}\"\n");
+            text.Append(grant.ToLines());
         text.Append($"curve\n    public-key = \"{PublicKey}\"\n");
         if (secret is not null)
             text.Append($"    secret-key = \"{secret}\"\n");

@@ -46,7 +46,7 @@ internal sealed record TokenFile(string Name, Grant Grant, string Hash)
         Dictionary<string, string> values = KeyFile.ValuesOf(text);
         return values.GetValueOrDefault("sha256") is { Length: 2 * SHA256.HashSizeInBytes } hash
             && hash.All(char.IsAsciiHexDigit)
-            && Grant.Parse(values.GetValueOrDefault("role", "")) is { } grant && Allows(grant.Role)
+            && Grant.FromValues(values) is { } grant && Allows(grant.Role)
                 ? new TokenFile(values.GetValueOrDefault("name", name), grant, hash.ToLowerInvariant())
                 : null;
     }
@@ -54,6 +54,6 @@ internal sealed record TokenFile(string Name, Grant Grant, string Hash)
     /// <summary>Writes the file. It holds no secret, so a server that runs as another user may read it.</summary>
     /// <exception cref="KeyringException">It cannot be written.</exception>
     public void Write(string path) => KeyFile.Write(
-        path, $"metadata\n    name = \"{Name}\"\n    role = \"{Grant}\"\ntoken\n    sha256 = \"{Hash}\"\n",
+        path, $"metadata\n    name = \"{Name}\"\n{Grant.ToLines()}token\n    sha256 = \"{Hash}\"\n",
         isPrivate: false);
 }

@@ -37,6 +37,7 @@ internal static class AccessRoute
             ["name"] = caller?.Name,
             ["role"] = caller?.Role,
             ["prefixes"] = new JsonArray([.. (caller?.Prefixes ?? []).Select(prefix => (JsonNode)prefix)]),
+            ["consume"] = new JsonArray([.. (caller?.Consumed ?? []).Select(prefix => (JsonNode)prefix)]),
             ["read"] = refusal is null,
             ["write"] = refusal is null && serves == Store && caller?.Has(Rights.Write) != false,
             ["refusal"] = refusal is null

@@ -35,11 +35,19 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
             throw Deny(context, token, token.Caller.OutsidePrefixes);
     }
 
-    /// <summary>The same for the name of one topic.</summary>
-    public static void PermitTopic(HttpContext context, string topic)
+    /// <summary>The same for the rights that the request needs on one topic.</summary>
+    public static void PermitTopic(HttpContext context, string topic, Rights needed)
     {
         if (context.Features.Get<TokenCaller>() is { } token
-            && !token.Caller.CoversTopic(Encoding.UTF8.GetBytes(topic)))
+            && token.Caller.CheckTopic(Encoding.UTF8.GetBytes(topic), needed) is { } denial)
+            throw Deny(context, token, denial);
+    }
+
+    /// <summary>The same for a listing of the topics that begin with a prefix.</summary>
+    public static void PermitTopicListing(HttpContext context, string prefix)
+    {
+        if (context.Features.Get<TokenCaller>() is { } token
+            && !token.Caller.CoversTopicListing(Encoding.UTF8.GetBytes(prefix)))
             throw Deny(context, token, token.Caller.OutsidePrefixes);
     }
 

@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 
@@ -40,7 +41,7 @@ internal static class PageRoutes
         string consumer = context.Request.Query["consumer"].FirstOrDefault() ?? "";
         try
         {
-            DataGuard.PermitTopic(context, topic);
+            DataGuard.PermitTopic(context, topic, Rights.Read);
             if (topic.Length == 0 || consumer.Length == 0)
             {
                 throw new ProblemException(

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -21,7 +20,7 @@ internal static class ArchiveRoutes
     private static async Task ListAsync(HttpContext context, LoggerView view, ArchivePages pages)
     {
         string prefix = context.Request.Query["prefix"].FirstOrDefault() ?? "";
-        DataGuard.Permit(context, Encoding.UTF8.GetBytes(prefix));
+        DataGuard.PermitTopicListing(context, prefix);
         if (pages.DoubtAboutList() is { } doubt)
             context.Response.Headers[DoubtJson.Header] = doubt.Code;
         TopicInfo[] topics = pages.List();

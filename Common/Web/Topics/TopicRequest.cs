@@ -8,11 +8,11 @@ namespace Chorus.Web;
 /// <summary>Reads the names and numbers in the URL of a request for a topic.</summary>
 internal static class TopicRequest
 {
-    /// <summary>The name of the topic, if the caller may use it.</summary>
+    /// <summary>The name of the topic, if the caller has the rights of the route on it.</summary>
     public static string TopicOf(HttpContext context)
     {
         string topic = NameOf(context, "topic");
-        DataGuard.PermitTopic(context, topic);
+        DataGuard.PermitTopic(context, topic, TokenGate.RightsOfRoute(context));
         return topic;
     }
 
@@ -20,7 +20,9 @@ internal static class TopicRequest
     public static string ConsumerToMove(HttpContext context)
     {
         string consumer = NameOf(context, "consumer");
-        DataGuard.Require(context, ConsumerRights.OfConsumer(consumer));
+        Rights needed = ConsumerRights.OfConsumer(consumer);
+        DataGuard.Require(context, needed);
+        DataGuard.PermitTopic(context, NameOf(context, "topic"), needed);
         return consumer;
     }
 

@@ -1,4 +1,5 @@
 using System.Net;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -24,6 +25,51 @@ public sealed class AccessRuleTests : IDisposable
     public AccessRuleTests() => _keys = new KeyFolder(_folder.Path);
 
     public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public void A_change_of_the_consumed_topics_alone_ends_connections_and_changes_the_digest()
+    {
+        KeyFile key = _keys.Make("billing");
+        var trusted = new TrustedKeys(_keys.TrustedPath);
+        uint DigestWith(params string[] consumed)
+        {
+            key.Trust(_keys.TrustedFile("billing"), new Grant(KeyRole.Writer, ["billing"]) { Consumed = consumed });
+            Assert.Empty(trusted.Read());
+            Assert.Equal(consumed, trusted.Find(key.PublicKey)!.Grant.Consumed);
+            return trusted.Grants.Digest;
+        }
+
+        uint wide = DigestWith("orders", "{stock}");
+        TrustedKey connected = trusted.Find(key.PublicKey)!;
+
+        Assert.NotEqual(wide, DigestWith("orders"));
+        Assert.False(connected.IsTrusted);
+        Assert.Equal(wide, DigestWith("{stock}", "orders"));
+    }
+
+    [Theory]
+    [InlineData("reader prefix=a", "\"orders\"")]
+    [InlineData("writer prefix=a", "\"orders\" # not payments")]
+    [InlineData("writer prefix=a", "\"\"")]
+    public void A_line_of_consumed_topics_that_does_not_fit_adds_nothing_to_the_role(string role, string consume) =>
+        Assert.Equal(role, $"{Grant.FromValues(KeyFile.ValuesOf($"role = {role}\nconsume = {consume}"))}");
+
+    [Theory]
+    [InlineData(null, "cannot be read")]
+    [InlineData("{\n'servers'", "not valid JSON, at line 2")]
+    [InlineData("[]", "no list")]
+    [InlineData("""{"servers": []}""", "no list")]
+    [InlineData("""{"servers": ["https://alpha:18000"]}""", "invalid address")]
+    [InlineData("""{"servers": [null]}""", "invalid address")]
+    public void A_keyring_without_valid_addresses_names_the_fault(string? text, string fault)
+    {
+        if (text is not null)
+            File.WriteAllText(Path.Combine(_keys.Path, "addresses.json"), text);
+
+        var error = Assert.Throws<KeyringException>(() => ChorusClientOptions.FromKeyring(_keys.Path));
+
+        Assert.Matches($"addresses.json .*{fault}", error.Message);
+    }
 
     [Fact]
     public void What_is_not_listed_is_refused_to_all_but_members()

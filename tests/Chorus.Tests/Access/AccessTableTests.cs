@@ -225,6 +225,22 @@ public sealed class AccessTableTests(GuardedServer server)
         Assert.True(wrong.Count == 0, string.Join('\n', wrong));
     }
 
+    [Fact]
+    public async Task On_a_topic_that_it_consumes_a_writer_is_a_consumer_and_the_keys_of_that_name_are_closed()
+    {
+        List<string> wrong = [];
+        foreach (Row row in Table.Where(row => row.Limit == Limit.OwnKeys))
+        {
+            bool namesTopic = Array.Exists(
+                ["step ", "command Topic", " /topic", " /consumers", " /trend"], row.Operation.Contains);
+            // Unlike a consumer, it may keep its dead letters in a topic of its own.
+            bool expected = (namesTopic && row.Roles.Contains("consumer")) || row.Detail.Contains("dead_letters=own");
+            if (await row.IsAllowed(server["service"], "theirs/k") != expected)
+                wrong.Add($"it {(expected ? "may not" : "may")} use {row.Operation} {row.Detail}");
+        }
+        Assert.True(wrong.Count == 0, string.Join('\n', wrong));
+    }
+
     private static Row Port(ZapDomain port, string roles, Limit limit, string address) =>
         new($"port {port}", roles, limit, (user, _) => Task.FromResult(user.CanConnect(address)));
 

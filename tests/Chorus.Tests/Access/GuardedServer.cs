@@ -35,6 +35,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
                let grant = new Grant(role, ["also/", "own/", "team_"])
                where grant.IsValid
                select Add($"limited-{role.Name()}", grant),
+            Add("service", new Grant(KeyRole.Writer, ["also/", "own/", "re"]) { Consumed = ["theirs/"] }),
             Add("stranger", null),
         ];
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}/") };

@@ -72,6 +72,35 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void Consumed_topics_outlast_a_rotation_and_stay_out_of_the_role_that_older_servers_read()
+    {
+        string[] grant = ["-role", "writer", "-prefix", "billing", "-consume", "orders", "-consume", "stock"];
+        Assert.Equal(0, _program.Run(["access", "new", "billing", .. grant]));
+        Assert.Equal(0, _program.Run(["access", "token", "billing", .. grant]));
+        Assert.Equal(0, _program.Run("access", "rotate", "billing"));
+
+        Assert.All(Directory.GetFiles(Path.Combine(Keys, "trusted")), file =>
+        {
+            Dictionary<string, string> values = KeyFile.ValuesOf(File.ReadAllText(file));
+            Assert.Equal(("writer prefix=billing", "orders stock"), (values["role"], values["consume"]));
+        });
+        Assert.Equal(0, _program.Run("access", "list"));
+        Assert.Contains("writer prefix=billing consume=orders consume=stock", _program.Out, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("-consume orders", "needs -prefix")]
+    [InlineData("-role writer -consume orders", "needs -prefix")]
+    [InlineData("-role reader -prefix a -consume orders", "role reader")]
+    [InlineData("-role writer -prefix a -consume orders,stock", "Repeat the flag")]
+    [InlineData("-role writer -prefix shop -consume shop.orders", "restricts nothing")]
+    public void A_consumed_topic_is_refused_where_it_would_mislead(string flags, string cause)
+    {
+        Assert.Equal(2, _program.Run(["access", "new", "billing", .. flags.Split(' ')]));
+        Assert.Contains(cause, _program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_program_that_looks_for_the_wrong_key_is_told_how_to_name_its_own()
     {
         Assert.Equal(0, _program.Run("access", "new", "server,shop"));

@@ -89,6 +89,34 @@ public sealed class KafkaAccessTableTests(GuardedServer server)
         Assert.False(IsAllowed(row, $"limited-{role}", "absent"));
     });
 
+    [Fact]
+    public void A_consumed_prefix_opens_topics_for_reading_but_no_group_or_transactional_id() =>
+        Assert.All(Table, row =>
+        {
+            KafkaApi[] reads = [Metadata, Fetch, ListOffsets, OffsetForLeaderEpoch, DescribeConfigs, DescribeProducers];
+            Assert.True(IsAllowed(row, "service", "own/absent"));
+            Assert.Equal(reads.Contains(row.Api), IsAllowed(row, "service", "theirs/absent"));
+        });
+
+    [Theory]
+    [InlineData("own/absent", "theirs/absent", true)]
+    [InlineData("own/absent", "absent", false)]
+    [InlineData("replay/theirs/t/c", "{theirs/t}.c.dead", false)]
+    public void Its_own_groups_commit_in_a_consumed_topic(string group, string topic, bool isAllowed)
+    {
+        Row[] commits =
+        [
+            new(OffsetCommit, 0, Writers, (body, name) => Partition(body.String(group), name).Int64(0).String("")),
+            new(TxnOffsetCommit, 0, Writers, (body, name) =>
+                Partition(body.String("own/absent").String(group).Int64(1).Int16(0), name).Int64(0).String("")),
+        ];
+        var produce = new Row(AddPartitionsToTxn, 0, Writers, (body, name) =>
+            Partition(body.String("own/absent").Int64(1).Int16(0), name));
+
+        Assert.All(commits, row => Assert.Equal(isAllowed, IsAllowed(row, "service", topic)));
+        Assert.False(IsAllowed(produce, "service", topic));
+    }
+
     private static KafkaWriter Partition(KafkaWriter body, string topic) =>
         body.Length(1).String(topic).Length(1).Int32(0);
 

@@ -176,6 +176,28 @@ public sealed class KafkaAccessTests(GuardedServer server)
         Assert.ThrowsAny<IOException>(() => unknown.LogIn(server["stranger"].Token));
     }
 
+    [Fact]
+    public async Task A_consumed_topic_is_not_created_by_asking_for_it_and_its_acl_allows_only_reading()
+    {
+        using var wire = new KafkaWire(server.KafkaAddress);
+        wire.LogIn(server["service"].Token);
+        wire.AskWithTags(
+            KafkaApi.Metadata, 4, body => body.Length(2).String("own/asked").String("theirs/asked").Boolean(true));
+        Assert.Equal(KafkaError.None, wire.AskForEnd("own/asked"));
+        Assert.Equal(KafkaError.UnknownTopicOrPartition, wire.AskForEnd("theirs/asked"));
+
+        using IAdminClient admin = As("service").Admin();
+        DescribeAclsResult acls = await admin.DescribeAclsAsync(new AclBindingFilter
+        {
+            PatternFilter =
+                new() { Type = ResourceType.Any, Name = "theirs/t", ResourcePatternType = ResourcePatternType.Match },
+            EntryFilter = new() { Operation = AclOperation.Any, PermissionType = AclPermissionType.Any },
+        });
+        Assert.Equal(
+            ["Topic Read", "Topic Describe", "Topic DescribeConfigs"],
+            acls.AclBindings.Select(acl => $"{acl.Pattern.Type} {acl.Entry.Operation}"));
+    }
+
     private KafkaClients As(string user) => new(
         server.KafkaAddress, ("security.protocol", "sasl_plaintext"), ("sasl.mechanism", "PLAIN"),
         ("sasl.username", user), ("sasl.password", server[user].Token), ("log_level", "0"));

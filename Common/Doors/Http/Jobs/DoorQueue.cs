@@ -33,11 +33,11 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
             throw new ProblemException(Problem.BadRequest($"the dead-letter topic is not valid: {error}", Cure));
         if (DeadLetters.AreInDifferentSlots(requests.Client, name, Topic))
             throw new ProblemException(Problem.BadRequest($"{name} needs the same {{tag}} as {Topic}", Cure));
-        if (name != JobRules.DeadLettersOf(Topic, Consumer))
-            DataGuard.Require(context, Rights.Write);
+        Rights needed = name == JobRules.DeadLettersOf(Topic, Consumer) ? Rights.Consume : Rights.Write;
+        DataGuard.Require(context, needed);
         try
         {
-            DataGuard.PermitTopic(context, name);
+            DataGuard.PermitTopic(context, name, needed);
         }
         catch (ProblemException denied)
         {

@@ -120,7 +120,7 @@ internal sealed class OperatorRoutes(TopicRequests requests, BodyBudget budget)
         string name = named ?? await admin.FindDeadLettersAsync().ConfigureAwait(false);
         if (TopicRules.CheckName("topic", name) is { } error)
             throw JsonFields.Invalid($"dead_letters is not valid: {error}");
-        DataGuard.PermitTopic(context, name);
+        DataGuard.PermitTopic(context, name, TokenGate.RightsOfRoute(context));
         return name;
     }
 

@@ -96,7 +96,7 @@ internal static class PostedEffects
         string topic = name.GetString()!;
         if (TopicRules.CheckName("topic", topic) is { } error)
             throw JsonFields.Invalid(error);
-        DataGuard.PermitTopic(context, topic);
+        DataGuard.PermitTopic(context, topic, Rights.Write);
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,
@@ -134,7 +134,7 @@ internal static class PostedEffects
             throw JsonFields.Invalid("each item of cancel must name its topic and its timer");
         if ((TopicRules.CheckName("topic", topic) ?? TopicRules.CheckName("timer", timer)) is { } error)
             throw JsonFields.Invalid(error);
-        DataGuard.PermitTopic(context, topic);
+        DataGuard.PermitTopic(context, topic, Rights.Write);
         return TimerRequests.CancelStep(topic, timer);
     }
 }

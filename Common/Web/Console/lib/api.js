@@ -103,13 +103,20 @@ export async function readMessage(topic, partition, offset, { shorten, signal, h
   }
 }
 
+/** Whether the caller may change a topic that it sees. Default dead-letter topics go with their source. */
+export function mayChange(access, topic) {
+  if (!access.consume?.length) return access.write;
+  const source = /^\{(.+)\}\.[^.]*\.dead$/.exec(topic)?.[1] ?? topic;
+  return access.write && access.prefixes.some((prefix) => topic.startsWith(prefix) || source.startsWith(prefix));
+}
+
 /** Lists "topics" or "consumers". */
 export const listAll = async (what, access, signal) => (await listWithDoubt(what, access, signal)).items;
 
 /** The same as `items`, and as `doubt` the reason why a Logger's list may be incomplete, if there is one. */
 export async function listWithDoubt(what, access, signal) {
   // A token with a prefix limit must ask for each of its prefixes.
-  const { prefixes } = access;
+  const prefixes = [...access.prefixes, ...(access.consume ?? [])];
   const isWithinOther = (prefix) => prefixes.some((other) => other !== prefix && prefix.startsWith(other));
   const asked = prefixes.length > 0 ? [...new Set(prefixes)].filter((prefix) => !isWithinOther(prefix)) : [""];
   const responses = await Promise.all(asked.map((prefix) => send("GET", what + queryOf({ prefix }), { signal })));

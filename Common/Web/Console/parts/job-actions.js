@@ -1,6 +1,6 @@
 // Retries, gives up, replays and discards jobs.
 
-import { change, consumerPath, get, reloadTopic, sameTopic } from "../lib/api.js";
+import { change, consumerPath, get, mayChange, reloadTopic, sameTopic } from "../lib/api.js";
 import { update } from "../lib/dom.js";
 import { count, sentence } from "../lib/format.js";
 import { isOrdinary } from "./consumers.js";
@@ -29,7 +29,7 @@ export class JobActions {
         before();
         run();
       });
-    if (!this.page.access.write) return [];
+    if (!mayChange(this.page.access, this.consumer.topic)) return [];
     if (job.state === "dead")
       return [action("Replay", () => this.#replay(job)), action("Discard", () => this.#discard(job))];
     return [

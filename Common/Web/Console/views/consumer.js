@@ -1,7 +1,7 @@
 // One consumer: its lag over time and for each partition, and its members.
 
 import { addressOf } from "../lib/address.js";
-import { consumerPath, get } from "../lib/api.js";
+import { consumerPath, get, mayChange } from "../lib/api.js";
 import { h, update } from "../lib/dom.js";
 import { whole } from "../lib/format.js";
 import { deleteConsumer, pauseButton, resetConsumer } from "../parts/consumer-actions.js";
@@ -32,7 +32,7 @@ function actionsOf(page, consumer, refresh) {
   const jobs = addressOf(["jobs", consumer.topic, consumer.consumer]);
   return [
     consumer.kind !== "kafka" && h("a", { class: "button", href: jobs }, "Jobs"),
-    page.access.write && [
+    mayChange(page.access, consumer.topic) && [
       pauseButton(page, consumer, refresh),
       button("Reset", () => resetConsumer(page, consumer, refresh)),
       button("Delete", () => deleteConsumer(page, consumer)),

@@ -1,7 +1,7 @@
 // The jobs of one consumer in one state, with their payloads and errors.
 
 import { addressOf, addressWith, go, remember } from "../lib/address.js";
-import { consumerPath, get, listAll, readMessage, sameTopic } from "../lib/api.js";
+import { consumerPath, get, listAll, mayChange, readMessage, sameTopic } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, relative, whole } from "../lib/format.js";
@@ -118,11 +118,15 @@ class JobsView {
     return [...this.#payloads.keys()].some((key) => !known.has(key));
   }
 
+  get #mayChange() {
+    return mayChange(this.page.access, this.topic);
+  }
+
   #draw() {
     const { page, consumer } = this;
     const actions = [
       h("a", { class: "button", href: addressOf(["consumers", this.topic, this.name]) }, "Offsets"),
-      page.access.write && pauseButton(page, consumer, this.refresh),
+      this.#mayChange && pauseButton(page, consumer, this.refresh),
     ];
     const badges = consumer.paused && badge("paused", "warn");
     const trend = this.#trend;
@@ -166,7 +170,7 @@ class JobsView {
       { title: "Last error and payload", kind: "grow", cell: contentOf },
       { title: "Attempts", kind: "number minor", cell: (job) => whole(job.attempt) },
       { title: STATES[this.state].time, kind: "number", cell: (job) => timeOf(job) && soft(relative(timeOf(job))) },
-      this.page.access.write && { title: "Actions", kind: "row-actions", cell: (job) => this.actions.buttonsOf(job) },
+      this.#mayChange && { title: "Actions", kind: "row-actions", cell: (job) => this.actions.buttonsOf(job) },
     ];
     return table({ label: "Jobs", columns, rows: jobs, keyOf: nameOf, isStacked: true });
   }
@@ -188,7 +192,7 @@ class JobsView {
     const range = `${whole(this.skip + 1)} to ${whole(this.skip + jobs.length)} of ${whole(total)}`;
     return pager(
       isPaged && jobs.length > 0 ? range : count(jobs.length, "job"),
-      this.page.access.write && total > 1 && forAll[this.state],
+      this.#mayChange && total > 1 && forAll[this.state],
       isPaged && ["Previous", this.skip > 0 && turnTo(Math.max(0, this.skip - PAGE_ROWS))],
       isPaged && ["Next", more && turnTo(this.skip + PAGE_ROWS)],
     );

@@ -1,7 +1,7 @@
 // The timers of one topic, by name and a page at a time.
 
 import { addressWith, go } from "../lib/address.js";
-import { change, get, Problem, sameTopic, timerPath, topicPath } from "../lib/api.js";
+import { change, get, mayChange, Problem, sameTopic, timerPath, topicPath } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, relative } from "../lib/format.js";
@@ -58,7 +58,7 @@ function timerTable(page, topic, rows, refresh) {
     { title: "Value", kind: "grow", cell: (timer) => preview(fieldOf(timer, "value")) },
     { title: "Schedule", kind: "key-cell long minor", cell: scheduleOf },
     { title: "Due", kind: "number", cell: (timer) => relative(timer.due) },
-    page.access.write && { title: "Actions", kind: "row-actions", cell: cancelOf },
+    mayChange(page.access, topic.topic) && { title: "Actions", kind: "row-actions", cell: cancelOf },
   ];
   return table({ label: "Timers", columns, rows, keyOf: ({ timer }) => timer, isStacked: true });
 }

@@ -1,7 +1,7 @@
 // One topic: its figures and actions, above one of its tabs.
 
 import { addressOf, go } from "../lib/address.js";
-import { get, topicPath } from "../lib/api.js";
+import { get, mayChange, topicPath } from "../lib/api.js";
 import { h, update } from "../lib/dom.js";
 import { short, size, whole } from "../lib/format.js";
 import { childOf } from "../lib/wait.js";
@@ -36,7 +36,7 @@ export function show(page) {
     const topic = await get(topicPath(name), {}, signal);
     measure([topic]);
     const badges = [topic.compact && badge("compacted"), topic.live_exceeds_limit && badge("losing keys", "bad")];
-    const actions = page.access.write && actionsOf(page, topic, refresh);
+    const actions = mayChange(page.access, name) && actionsOf(page, topic, refresh);
     update(
       head,
       heading(name, { above: above.cloneNode(true), badges, actions }),
