@@ -21,7 +21,6 @@ export function fetchTrusting(authority) {
   // The agent's timeout closes only connections that are not in use.
   const agent = new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
   return async (url, options = {}) => {
-    if (!String(url).startsWith("https:")) return fetch(url, options);
     const { method, headers, body, signal } = options;
     const incoming = await new Promise((resolve, reject) => {
       const outgoing = request(String(url), { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });

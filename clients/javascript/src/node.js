@@ -22,6 +22,12 @@ export function fromKeyring(folder, { timeoutMs, onError, ...rest } = {}) {
   const urls = readUrls(resolve(path, "addresses.json"));
   const token = readToken(resolve(path, "token"));
   const authority = readAuthority(resolve(path, "ca.crt"));
+  if (authority && !urls.every((url) => url.trim().startsWith("https:"))) {
+    throw new Error(
+      `${resolve(path, "addresses.json")} has an http:// URL, to which the token would be sent unencrypted. ` +
+        "Use https://, or remove ca.crt if the cluster has no TLS",
+    );
+  }
   return new Chorus(urls, { token, timeoutMs, onError, fetch: authority ? fetchTrusting(authority) : undefined });
 }
 

@@ -11,17 +11,17 @@ import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { fromKeyring } from "../src/node.js";
 
-function makeCertificate(folder) {
+function makeCertificate(folder, host = "IP:127.0.0.1") {
   const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key";
-  const line = `req -x509 ${key} -out ca.crt -subj /CN=test -addext subjectAltName=IP:127.0.0.1`;
+  const line = `req -x509 ${key} -out ca.crt -subj /CN=test -addext subjectAltName=${host}`;
   execFileSync("openssl", line.split(" "), { cwd: folder, stdio: "pipe" });
   return { key: readFileSync(join(folder, "tls.key")), cert: readFileSync(join(folder, "ca.crt")) };
 }
 
 /** Starts a server, and returns a keyring for it, with the encodings of Windows PowerShell. */
-async function keyringFor(t, respond) {
+async function keyringFor(t, respond, host) {
   const folder = mkdtempSync(join(tmpdir(), "chorus-"));
-  const server = createServer(makeCertificate(folder), respond).listen(0, "127.0.0.1");
+  const server = createServer(makeCertificate(folder, host), respond).listen(0, "127.0.0.1");
   t.after(() => {
     server.close().closeAllConnections();
     rmSync(folder, { recursive: true });
@@ -46,6 +46,17 @@ test("it refuses a server of another authority", async (t) => {
   const folder = await keyringFor(t, (_, response) => response.end("[null]"));
   makeCertificate(folder);
   await assert.rejects(fromKeyring(folder).get("k"), { code: "bad_certificate" });
+});
+
+test("it refuses a certificate for another host", async (t) => {
+  const folder = await keyringFor(t, (_, response) => response.end("[null]"), "DNS:other.invalid");
+  await assert.rejects(fromKeyring(folder).get("k"), { code: "bad_certificate" });
+});
+
+test("with an authority, it refuses a URL without TLS", async (t) => {
+  const folder = await keyringFor(t, assert.fail);
+  writeFileSync(join(folder, "addresses.json"), '{"http": ["https://127.0.0.1:1", "http://127.0.0.1:2"]}');
+  assert.throws(() => fromKeyring(folder), /unencrypted/);
 });
 
 test("its timeout also limits a body", async (t) => {

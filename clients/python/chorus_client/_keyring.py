@@ -24,7 +24,14 @@ class Keyring(NamedTuple):
 def read_keyring(folder: Folder) -> Keyring:
     check_type("folder", folder, str | os.PathLike, "a path")
     root = Path(folder).absolute()
-    return Keyring(read_urls(root / "addresses.json"), read_token(root / "token"), read_authority(root / "ca.crt"))
+    addresses = root / "addresses.json"
+    keyring = Keyring(read_urls(addresses), read_token(root / "token"), read_authority(root / "ca.crt"))
+    if keyring.tls and not all(url.strip().startswith("https:") for url in keyring.urls):
+        raise ValueError(
+            f"{addresses} has an http:// URL, to which the token would be sent unencrypted. "
+            "Use https://, or remove ca.crt if the cluster has no TLS"
+        )
+    return keyring
 
 
 def read_urls(path: Path) -> list[str]:

@@ -105,6 +105,13 @@ class ClientTests(unittest.TestCase):
                         Chorus.from_keyring(folder)
                     self.assertNotIn("secret", str(caught.exception))
 
+    def test_a_keyring_with_an_authority_refuses_a_url_without_tls(self):
+        with tempfile.TemporaryDirectory() as folder, patch("ssl.create_default_context"):
+            Path(folder, "addresses.json").write_text('{"http": ["https://127.0.0.1:1", "http://127.0.0.1:2"]}')
+            Path(folder, "ca.crt").write_text("an authority")
+            with self.assertRaisesRegex(ValueError, "unencrypted"):
+                Chorus.from_keyring(folder)
+
     def test_an_argument_of_a_wrong_type_is_named(self):
         chorus, name = self.chorus, self.name
         calls = {
