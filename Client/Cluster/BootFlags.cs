@@ -9,8 +9,8 @@ namespace Chorus.Client.Cluster;
 internal sealed class BootFlags
 {
     private readonly FlagOption<string?> _on = Flag.Text(
-        "on", "local|ssh:FILE|k8s", "where the nodes run; each line of FILE has an ssh destination, then its address "
-            + "if that differs (default local)");
+        "on", "local|ssh:FILE|systemd:FILE|k8s", "where the nodes run; systemd installs services with TLS and tokens. "
+            + "Each line of FILE has an ssh destination, then its address if that differs (default local)");
     private readonly FlagOption<string?> _program = Flag.Text(
         "program", "Kvstore|DiskStorage", "the server (default Kvstore)");
     private readonly FlagOption<string?> _programs = Flag.Text(
@@ -18,6 +18,7 @@ internal sealed class BootFlags
     private readonly FlagOption<string?> _groups = Flag.Text(
         "groups", "G", "start a sharded store of G groups with N nodes each (default 1: not sharded)");
     private readonly FlagOption<string?> _loggers = Flag.Text("loggers", "N", "also start N Loggers (default 0)");
+    private readonly FlagOption<string?> _loggerVariables = LoggerVariables.NewFlag();
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", "client port of node0; the other ports lie between it and PORT + 8000, the console at "
             + $"PORT + 7000 (default {ClusterPlan.PortDefault})");
@@ -52,8 +53,8 @@ internal sealed class BootFlags
 
     public IEnumerable<Option> All =>
     [
-        _on, _program, _programs, _groups, _loggers, _port, _kafka, _rsh, _context, _namespace, _image, _components,
-        _manifests, _from, _cluster, _to,
+        _on, _program, _programs, _groups, _loggers, _loggerVariables, _port, _kafka, _rsh, _context, _namespace,
+        _image, _components, _manifests, _from, _cluster, _to,
     ];
 
     /// <summary>Reads and checks each option by itself.</summary>
@@ -69,11 +70,9 @@ internal sealed class BootFlags
         if (parsed.Given(_program) is not (null or ClusterPlan.Kvstore or ClusterPlan.DiskStorage))
             throw ChorusException.Usage("-program must be Kvstore or DiskStorage");
         string? on = parsed.Given(_on);
-        string? hostFile = on is not null && on.StartsWith(ClusterPlan.SshPrefix, StringComparison.Ordinal)
-            ? on[ClusterPlan.SshPrefix.Length..]
-            : null;
+        string? hostFile = on?.Split(':', 2) is ["ssh" or "systemd", var file] ? file : null;
         if (hostFile is not { Length: > 0 } && on is not (null or ClusterPlan.Local or ClusterPlan.Kubernetes))
-            throw ChorusException.Usage("-on must be local, ssh:FILE or k8s");
+            throw ChorusException.Usage("-on must be local, ssh:FILE or k8s, or systemd:FILE for services");
         string? from = parsed.Given(_from);
         if (from is null && (parsed.Given(_cluster) ?? parsed.Given(_to)) is not null)
             throw ChorusException.Usage("-cluster and -to need -from");
@@ -87,6 +86,7 @@ internal sealed class BootFlags
             Programs = Full(parsed.Given(_programs)),
             Groups = parsed.Given(_groups, 1, ClusterPlan.GroupsMax),
             Loggers = parsed.Given(_loggers, 0, ClusterPlan.NodesMax),
+            LoggerEnvironment = LoggerVariables.Read(parsed, _loggerVariables, folder),
             Port = parsed.Given(_port, 1024, 59_999),
             Kafka = parsed.Given(_kafka, 0, 64_999),
             Rsh = parsed.Given(_rsh) is { } rsh ? Anchored(rsh, folder) : null,

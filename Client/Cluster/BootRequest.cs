@@ -8,10 +8,21 @@ namespace Chorus.Client.Cluster;
 /// </summary>
 internal sealed record BootRequest(int Count)
 {
+    // Commands go on without a machine that is down, so they must not wait long for it.
+    private const string ServiceRsh = "ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=10";
+
     /// <summary>
     /// Whether this is <c>up</c>. It has other defaults for a new cluster, and continues one of any size.
     /// </summary>
     public bool IsUp { get; init; }
+
+    public bool IsSecure { get; init; }
+
+    /// <summary>The values of -origin.</summary>
+    public IReadOnlyList<string> Origins { get; init; } = [];
+
+    /// <summary>The content of -logger-env.</summary>
+    public string? LoggerEnvironment { get; init; }
 
     public BootRestore? Restore { get; init; }
 
@@ -70,6 +81,8 @@ internal sealed record BootRequest(int Count)
             throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
         CheckKafka(plan);
         ServerFlags.RefuseUnused(plan);
+        ServerFlags.RefuseInsecure(plan);
+        ServerPlacement.Check(plan);
         int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
         if (highest > IPEndPoint.MaxPort)
             throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");
@@ -78,17 +91,19 @@ internal sealed record BootRequest(int Count)
     /// <summary>The plan of a new cluster.</summary>
     public ClusterPlan NewPlan()
     {
-        var plan = new ClusterPlan { Groups = [], IsUnattended = true };
+        var plan = new ClusterPlan { On = On ?? ClusterPlan.Local, Groups = [], IsUnattended = true };
+        bool isSystemd = plan.Target == TargetKind.Systemd;
+        string[] upFlags = ["-history", "-init-newest", .. Origins.Select(origin => $"-http-origin={origin}")];
         plan = plan with
         {
-            On = On ?? plan.On,
+            IsSecure = IsSecure || isSystemd,
             Program = Program ?? plan.Program,
             Programs = Programs ?? "",
             Loggers = Loggers ?? (IsUp ? 1 : 0),
             Port = Port ?? plan.Port,
             Kafka = Kafka ?? (IsUp ? ClusterPlan.KafkaPortDefault : 0),
-            Rsh = Rsh ?? plan.Rsh,
-            Flags = Flags ?? (IsUp ? ["-history", "-init-newest"] : []),
+            Rsh = Rsh ?? (isSystemd ? ServiceRsh : plan.Rsh),
+            Flags = Flags ?? (IsUp ? upFlags : []),
             Context = Context ?? "",
             Kubeconfig = Kubeconfig,
             Namespace = Namespace ?? "",
@@ -103,8 +118,9 @@ internal sealed record BootRequest(int Count)
         CheckTarget(plan);
         CheckSize(plan);
         ServerFlags.RefuseReserved(plan.Flags);
+        LoggerVariables.RefuseUnused(LoggerEnvironment, plan);
         string? keyring = ServerFlags.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
-        return plan.Target == TargetKind.Local && keyring is not null
+        return plan.Target == TargetKind.Local && !plan.IsSecure && keyring is not null
             ? plan with { Keyring = Path.GetFullPath(keyring) }
             : plan;
     }
@@ -120,9 +136,13 @@ internal sealed record BootRequest(int Count)
             return ChorusException.Failed("other_cluster", $"-from: {folder.Path} holds a cluster already", cure);
         if (Count != first.Count && !IsUp)
             return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
+        bool hostsDiffer = Hosts.Count > 0 && !Hosts.SequenceEqual(first.Hosts);
         (string Name, bool Differs)[] options =
         [
-            ("-on", On is not null && (Hosts.Count > 0 ? !Hosts.SequenceEqual(first.Hosts) : On != plan.On)),
+            ("-on", On is not null && ((plan with { On = On }).Target != plan.Target || hostsDiffer)),
+            ("-secure", IsSecure && !plan.IsSecure),
+            ("-origin", Origins.Except(ServerFlags.OriginsOf(plan.Flags)).Any()),
+            ("-logger-env", LoggerEnvironment is not null && LoggerEnvironment != LoggerVariables.StoredIn(folder)),
             ("-program", (Program ?? plan.Program) != plan.Program),
             ("-programs", (Programs ?? plan.Programs) != plan.Programs),
             ("-groups", (Groups ?? plan.Groups.Count) != plan.Groups.Count),
@@ -162,8 +182,7 @@ internal sealed record BootRequest(int Count)
             $"-kafka: the ports from {plan.Kafka} on include one that the cluster uses", "Choose another one");
         // Your own manifests may list the component.
         FlagChecks.Require(
-            !plan.MakesKeys || ServerFlags.Has(plan.Flags, "tls-cert") || plan.Components.Contains("tls")
-                || plan.Manifests.Length > 0,
+            !plan.MakesKeys || plan.HasTls || plan.Components.Contains("tls") || plan.Manifests.Length > 0,
             "-kafka needs TLS here, because its clients send a token from other machines",
             (!isKubernetes ? "Add -tls-cert and -tls-key after --"
                 : plan.HasFormed ? "Give upgrade -manifests that list the component tls"
@@ -177,7 +196,8 @@ internal sealed record BootRequest(int Count)
         bool namesKeyring = Keyring is not null || ServerFlags.Has(plan.Flags, "keyring");
         (bool IsWrong, string Message)[] rules =
         [
-            (Rsh is not null && plan.Target != TargetKind.Ssh, "-rsh needs -on ssh:FILE"),
+            (Rsh is not null && !plan.UsesSsh, "-rsh needs -on ssh:FILE or systemd:FILE"),
+            (namesKeyring && IsSecure, "-secure makes its own keyring, so it cannot be used with -keyring"),
             (Programs is not null && isKubernetes, "-programs does not apply to Kubernetes: use -image"),
             (Context is not null && !isKubernetes, "-context needs -on k8s"),
             (Namespace is not null && !isKubernetes, "-namespace needs -on k8s"),

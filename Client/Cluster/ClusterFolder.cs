@@ -62,12 +62,20 @@ internal sealed class ClusterFolder(string path)
     public void Write(ClusterPlan plan)
     {
         using var file = new WholeFile(PlanPath);
+        file.Writer.Write(TextOf(plan));
+        file.Complete();
+    }
+
+    public static string TextOf(ClusterPlan plan)
+    {
+        using var text = new StringWriter { NewLine = "\n" };
         void One(string name, object value) =>
-            file.Writer.WriteLine($"{name}={ShellWords.Quote(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
+            text.WriteLine($"{name}={ShellWords.Quote(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
         void Many(string name, IEnumerable<string> words) =>
-            file.Writer.WriteLine($"{name}=( {ShellWords.Join(words)} )");
-        file.Writer.WriteLine("# Made by Client cluster; describes what it started here.");
-        One("on", plan.On);
+            text.WriteLine($"{name}=( {ShellWords.Join(words)} )");
+        text.WriteLine("# Made by Client cluster; describes what it started here.");
+        // 0.8.0 would start such servers as plain processes without TLS. It refuses a plan that lacks "on".
+        One(plan.IsSecure ? "target" : "on", plan.On);
         One("program", plan.Program);
         One("loggers", plan.Loggers);
         One("port", plan.Port);
@@ -98,7 +106,7 @@ internal sealed class ClusterFolder(string path)
             One("manifests", plan.Manifests);
             Many("components", plan.Components);
         }
-        file.Complete();
+        return text.ToString();
     }
 
     public void DeletePlan() => File.Delete(PlanPath);
@@ -128,9 +136,11 @@ internal sealed class ClusterFolder(string path)
                 Many($"{prefix}addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))]);
         IEnumerable<string> prefixes = Enumerable.Range(0, ClusterPlan.GroupsMax).Select(PrefixOf)
             .TakeWhile(prefix => prefix.Length == 0 || values.ContainsKey($"{prefix}count"));
+        bool isSecure = values.ContainsKey("target");
         var plan = new ClusterPlan
         {
-            On = One("on"),
+            On = One(isSecure ? "target" : "on"),
+            IsSecure = isSecure,
             Program = One("program"),
             Loggers = Number(One("loggers")),
             Port = Number(One("port")),
@@ -155,7 +165,9 @@ internal sealed class ClusterFolder(string path)
         };
         if (plan.Groups.Any(one => one.Count is < 1 or > ClusterPlan.NodesMax) || plan.Loggers > ClusterPlan.NodesMax)
             throw new FormatException("count or loggers is out of range");
-        if (plan.Target == TargetKind.Ssh && plan.Groups.Any(one => one.Hosts.Count == 0))
+        if (isSecure && plan.Target is not (TargetKind.Local or TargetKind.Systemd))
+            throw new FormatException($"this version does not know the target '{plan.On}'");
+        if (plan.UsesSsh && plan.Groups.Any(one => one.Hosts.Count == 0))
             throw new FormatException("it lists no machines");
         // 0.2.0 stored these options for Kubernetes without applying them.
         return plan.Target == TargetKind.Kubernetes && !values.ContainsKey("formed")

@@ -7,6 +7,7 @@ internal enum TargetKind
 {
     Local,
     Ssh,
+    Systemd,
     Kubernetes,
 }
 
@@ -38,6 +39,7 @@ internal sealed record ClusterPlan
 {
     public const string Local = "local";
     public const string SshPrefix = "ssh:";
+    public const string SystemdPrefix = "systemd:";
     public const string Kubernetes = "k8s";
     public const string Kvstore = "Kvstore";
     public const string DiskStorage = "DiskStorage";
@@ -55,7 +57,7 @@ internal sealed record ClusterPlan
 
     private const string Loopback = "127.0.0.1";
 
-    /// <summary><c>local</c>, <c>ssh:FILE</c> or <c>k8s</c>.</summary>
+    /// <summary><c>local</c>, <c>ssh:FILE</c>, <c>systemd:FILE</c> or <c>k8s</c>.</summary>
     public string On { get; init; } = Local;
 
     public string Program { get; init; } = Kvstore;
@@ -95,6 +97,9 @@ internal sealed record ClusterPlan
     /// <summary>Whether its Loggers may delete history for room. False in plans from before 0.6.0.</summary>
     public bool IsUnattended { get; init; }
 
+    /// <summary>Whether the tool sets up keys, TLS and tokens: with systemd, and for <c>up -secure</c>.</summary>
+    public bool IsSecure { get; init; }
+
     /// <summary>The keyring of a local cluster; empty without one.</summary>
     public string Keyring { get; init; } = "";
 
@@ -124,11 +129,18 @@ internal sealed record ClusterPlan
     {
         Local => TargetKind.Local,
         Kubernetes => TargetKind.Kubernetes,
+        _ when On.StartsWith(SystemdPrefix, StringComparison.Ordinal) => TargetKind.Systemd,
         _ => TargetKind.Ssh,
     };
 
-    /// <summary>Whether the tool makes CURVE keys: beyond this machine, unless the nodes run with -insecure.</summary>
-    public bool MakesKeys => Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure");
+    public bool UsesSsh => Target is TargetKind.Ssh or TargetKind.Systemd;
+
+    /// <summary>Whether the tool makes CURVE keys. Beyond this machine it does, except with -insecure.</summary>
+    public bool MakesKeys => IsSecure || (Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure"));
+
+    public bool MakesCertificates => IsSecure && !ServerFlags.Has(Flags, "tls-cert");
+
+    public bool HasTls => IsSecure || ServerFlags.Has(Flags, "tls-cert");
 
     /// <summary>Whether it has several groups, joined or not.</summary>
     public bool IsSharded => Groups.Count > 1;
@@ -141,6 +153,12 @@ internal sealed record ClusterPlan
 
     public IEnumerable<ServerProcess> Processes =>
         Nodes.Concat(Enumerable.Range(0, Loggers).Select(number => new ServerProcess(true, number)));
+
+    /// <summary>The other machines on which a server runs.</summary>
+    public IEnumerable<ClusterHost> Machines => Processes.Select(HostOf).OfType<ClusterHost>().Distinct();
+
+    public IEnumerable<ServerProcess> ProcessesOn(ClusterHost host) =>
+        Processes.Where(process => HostOf(process)?.Host == host.Host);
 
     public IEnumerable<ServerProcess> NodesOf(int group) =>
         Enumerable.Range(0, Groups[group].Count).Select(number => ServerProcess.Node(number, group));

@@ -18,6 +18,9 @@ internal sealed class FileArchive
     public void AddFile(string name, string path) => _files.Add(
         (name, OperatingSystem.IsWindows() ? Private : File.GetUnixFileMode(path), () => File.OpenRead(path)));
 
+    public void AddText(string name, string text) =>
+        _files.Add((name, Private, () => new MemoryStream(Encoding.UTF8.GetBytes(text))));
+
     public void AddScript(string name, string text) =>
         _files.Add((name, Private | UnixFileMode.UserExecute, () => new MemoryStream(Encoding.UTF8.GetBytes(text))));
 

@@ -18,8 +18,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     /// <param name="hosts">Its machines; empty for those of the first group.</param>
     public async Task<int> AddAsync(int? count, IReadOnlyList<ClusterHost> hosts)
     {
-        if (hosts.Count > 0 && Plan.Target != TargetKind.Ssh)
-            throw ChorusException.Usage("-hosts applies only to a cluster that was started with -on ssh:FILE");
+        if (hosts.Count > 0 && !Plan.UsesSsh)
+            throw ChorusException.Usage("-hosts applies only to a cluster with -on ssh:FILE or systemd:FILE");
         bool continues = Plan.HasUnjoinedGroup;
         GroupPlan last = Plan.Groups[^1];
         bool replaces = continues
@@ -83,6 +83,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
             launcher.Store(Plan with { JoinedGroups = group });
             context.Report($"{GroupPlan.NameOf(group)} has joined the store");
         }
+        await launcher.CopyPlanAsync().ConfigureAwait(false);
     }
 
     // They were started for a single group, and would miss the keys that move to others.
@@ -137,6 +138,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     // The group has never been part of the store, so it has none of its keys.
     private async Task DiscardLastAsync()
     {
+        await new ServiceGuard(context, Plan).ConfirmAsync("sets aside the data of the group that has not joined")
+            .ConfigureAwait(false);
         ServerProcess[] nodes = [.. Plan.NodesOf(Plan.Groups.Count - 1)];
         foreach (ServerProcess node in Enumerable.Reverse(nodes))
             await launcher.Target.RetireAsync(Plan, node).ConfigureAwait(false);

@@ -10,10 +10,10 @@ internal enum ProcessState
     /// <summary>Its machine or Kubernetes reported that it does not run.</summary>
     Stopped,
 
-    /// <summary>Kubernetes is about to start it.</summary>
+    /// <summary>Kubernetes or systemd is about to start it.</summary>
     Pending,
 
-    /// <summary>Kubernetes keeps trying to start it, without success.</summary>
+    /// <summary>Kubernetes or systemd keeps trying to start it, without success.</summary>
     Failing,
 
     /// <summary>Its machine did not respond, so it may or may not run.</summary>
@@ -89,7 +89,7 @@ internal interface IClusterTarget : IAsyncDisposable
     /// <summary>Removes the programs that no process uses after an upgrade.</summary>
     Task EndUpgradeAsync(ClusterPlan plan);
 
-    /// <summary>Stops the last node of a group for good, and sees it end. Its data stays.</summary>
+    /// <summary>Stops a server for good, and sees it end. On Kubernetes, only the last node of a group.</summary>
     Task RetireAsync(ClusterPlan plan, ServerProcess node);
 
     /// <summary>Runs <c>Client</c> where it reaches the nodes of a group, with their keyring.</summary>

@@ -84,11 +84,7 @@ internal sealed partial class KubernetesManifests
         var assembly = typeof(KubernetesManifests).Assembly;
         return assembly.GetManifestResourceNames()
             .Where(name => name.StartsWith(ResourcePrefix, StringComparison.Ordinal))
-            .ToDictionary(name => name[ResourcePrefix.Length..].Replace('\\', '/'), name =>
-            {
-                using var reader = new StreamReader(assembly.GetManifestResourceStream(name)!);
-                return reader.ReadToEnd().ReplaceLineEndings("\n");
-            });
+            .ToDictionary(name => name[ResourcePrefix.Length..].Replace('\\', '/'), EmbeddedFile.Read);
     }
 
     private static Dictionary<string, string> Read(string folder) => File.Exists(Path.Combine(folder, Kustomization))

@@ -9,21 +9,18 @@ namespace Chorus.Client.Cluster;
 /// <summary><c>cluster</c>: starts a cluster and controls each of its nodes.</summary>
 internal sealed class LaunchCommands(CommandContext commands)
 {
-    private const string FolderDefault = "data/launch";
-
-    private readonly FlagOption<string?> _folder = Flag.Path(
-        "dir", "FOLDER", $"holds the plan, and the data and output of local nodes (default {FolderDefault})");
+    private readonly LaunchVerbs _verbs = new(commands);
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group of a sharded store, such as g1 (default g0)");
-    private readonly FlagOption<double> _wait = Flag.Seconds(
-        "wait", "how long to wait for servers that run but are not ready",
-        LaunchContext.WaitSecondsDefault, 0, 1e6);
+
+    private GrantCommands Grants => new(commands.Terminal, _verbs);
 
     public Command Create() => new Command(
-        "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, or on Kubernetes. It stops "
-            + "only processes that it started.")
+        "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, as systemd services, or on "
+            + "Kubernetes. It stops only processes that it started.")
     {
-        Up(), Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), ClientUrl(), Shutdown(),
+        Up(), Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), Grants.Admit(), Grants.Push(),
+        ClientUrl(), Shutdown(),
     }.WithExamples(
         new("Client cluster up", "three nodes and a Logger on this machine"),
         new("Client cluster boot 5", "five nodes"),
@@ -46,7 +43,7 @@ internal sealed class LaunchCommands(CommandContext commands)
     private Command Up()
     {
         var up = new UpCommand();
-        return Define(
+        return _verbs.Define(
             new Command(
                 "up", "Starts a cluster to try things out on this machine: three nodes and a Logger, with the Kafka "
                     + "port, -history and the newest command version. If the folder holds a cluster, starts those of "
@@ -61,20 +58,27 @@ internal sealed class LaunchCommands(CommandContext commands)
                     context.Warn(note);
                 // In a checkout or an archive, the programs are not on the PATH.
                 bool hasBin = File.Exists(Path.Combine(commands.Terminal.Folder, "bin", "Client"));
-                string servers = new GroupClient(launcher.Target, plan, 0).Servers;
+                string variable = $"CHORUS_SERVERS={new GroupClient(launcher.Target, plan, 0).Servers}";
+                if (plan is { IsSecure: true, Target: TargetKind.Local })
+                {
+                    string application = await UpCommand.AdmitAsync(context).ConfigureAwait(false);
+                    context.Report($"your application connects with {application}; a browser must trust its ca.crt");
+                    variable = $"CHORUS_KEYRING={ShellWords.Quote(application)}";
+                }
                 context.Report(
-                    UpCommand.NextSteps(hasBin ? "bin/Client" : "Client", servers, parsed.GetValue(_folder)));
+                    UpCommand.NextSteps(hasBin ? "bin/Client" : "Client", variable, parsed.GetValue(_verbs.Folder)));
                 return exitCode;
             },
-            [.. up.Flags, _wait]).WithExamples(
+            [.. up.Flags, _verbs.Wait]).WithExamples(
                 new("Client cluster up", "start it, or bring back what has stopped"),
+                new("Client cluster up -secure -origin http://localhost:5173", "with TLS and tokens, for a web page"),
                 new("Client cluster up -dir data/second -port 21000 -kafka 29092", "a second one beside it"));
     }
 
     private Command Boot()
     {
         var flags = new BootFlags();
-        return Define(
+        return _verbs.Define(
             new Command(
                 "boot", "Starts N nodes and waits until they are ready. In a folder that holds a cluster, continues "
                     + "that one. The flags from -on to -manifests are remembered, and have no environment variables.")
@@ -87,16 +91,17 @@ internal sealed class LaunchCommands(CommandContext commands)
                 await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
                 return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
             },
-            [.. flags.All, _wait]).WithExamples(
+            [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
                 new("Client cluster boot 3", "node0 to node2 on this machine"),
                 new("Client cluster boot 5 -loggers 1 -- -snapshot 4G", "with a Logger, and a flag for every node"),
                 new("Client cluster boot 3 -loggers 1 -from s3://acme/chorus", "restored, with its history"),
                 new("Client cluster boot 3 -groups 2", "a sharded store of two groups"),
                 new("Client cluster boot 3 -on ssh:hosts.txt", "on three machines, encrypted"),
+                new("Client cluster boot 3 -on systemd:hosts.txt -dir prod -loggers 1", "as services, for production"),
                 new("Client cluster boot 3 -on k8s -components one-machine", "on kind or minikube"));
     }
 
-    private Command List() => Define(
+    private Command List() => _verbs.Define(
         new Command("list", "Shows the address, process, role and applied index of each node.").AlsoCalled("ls"),
         async (_, context, answer) =>
         {
@@ -111,7 +116,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             Description = "node numbers, or names of Loggers such as log0",
             Arity = ArgumentArity.OneOrMore,
         };
-        return Define(
+        return _verbs.Define(
             new Command("kill", "Kills nodes, as in a crash. The exit code is 1 if one was not running.") { numbers },
             async (parsed, context, answer) =>
             {
@@ -120,6 +125,8 @@ internal sealed class LaunchCommands(CommandContext commands)
                 ServerProcess[] named = Array.ConvertAll(
                     parsed.GetRequiredValue(numbers),
                     word => LoggerOf(word, launcher.Plan) ?? NodesOf(parsed, [word], launcher.Plan)[0]);
+                await new ServiceGuard(context, launcher.Plan)
+                    .ConfirmAsync($"kills {string.Join(", ", named.Select(node => node.Name))}").ConfigureAwait(false);
                 foreach (ServerProcess node in named)
                 {
                     string name = launcher.Target.NameOf(node);
@@ -139,7 +146,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 }
                 return exitCode;
             },
-            _group).WithExamples(
+            _group, _verbs.Yes).WithExamples(
                 new("Client cluster kill 1 2", "crash two nodes"),
                 new("Client cluster kill log0", "crash the first Logger"));
     }
@@ -147,15 +154,26 @@ internal sealed class LaunchCommands(CommandContext commands)
     private Command Launch()
     {
         var number = new Argument<string>("N") { Description = "node number, or the name of a Logger such as log0" };
-        return Define(
+        FlagOption<string?> host = Flag.Text(
+            "host", "MACHINE", "with systemd: where a new or replaced server runs, as a line of the host file");
+        FlagOption<string?> programs = Flag.Text(
+            "programs", "FOLDER", "with systemd: the programs for a new machine (default: where they were before)");
+        return _verbs.Define(
             new Command("launch", "Starts a node again. The next free number adds a node to the cluster.") { number },
             async (parsed, context, answer) =>
             {
                 string word = parsed.GetRequiredValue(number);
                 ClusterPlan plan = Launcher.PlanOf(context.Folder);
-                ServerProcess node = LoggerOf(word, plan) ?? ServerProcess.Node(NumberOf(word), GroupOf(parsed, plan));
+                var nextLogger = new ServerProcess(IsLogger: true, plan.Loggers);
+                ServerProcess node = word == nextLogger.Name && plan.Target == TargetKind.Systemd
+                    ? nextLogger
+                    : LoggerOf(word, plan) ?? ServerProcess.Node(NumberOf(word), GroupOf(parsed, plan));
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-                bool started = await launcher.LaunchAsync(node).ConfigureAwait(false);
+                ClusterHost? machine = parsed.Given(host) is { } line
+                    ? HostFile.Parse(line.ReplaceLineEndings(" "), host.Name, context.Warn)[0]
+                    : null;
+                string? source = ExplicitFlags.FullPath(parsed.Given(programs), commands.Terminal.Folder);
+                bool started = await launcher.LaunchAsync(node, machine, source).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
                 string address = launcher.Target.AddressOf(launcher.Plan, node);
                 answer.Tell(
@@ -163,13 +181,15 @@ internal sealed class LaunchCommands(CommandContext commands)
                     () => new JsonObject { ["node"] = name, ["address"] = address, ["started"] = started });
                 return ExitCodes.Ok;
             },
-            _group, _wait).WithExamples(new CommandExample("Client cluster launch 2", "restart node2"));
+            host, programs, _group, _verbs.Wait).WithExamples(
+                new("Client cluster launch 2", "restart node2"),
+                new("Client cluster launch 3 -dir prod -host delta", "add a fourth service, on that machine"));
     }
 
     private Command Remove()
     {
         var number = new Argument<string>("N") { Description = "the highest node number" };
-        return Define(
+        return _verbs.Define(
             new Command("remove", "Removes the last node from the cluster, then stops it. Its data stays.") { number },
             async (parsed, context, answer) =>
             {
@@ -182,7 +202,8 @@ internal sealed class LaunchCommands(CommandContext commands)
                     () => new JsonObject { ["node"] = name, ["removed"] = true });
                 return ExitCodes.Ok;
             },
-            _group, _wait).WithExamples(new CommandExample("Client cluster remove 4", "from five nodes to four"));
+            _group, _verbs.Wait, _verbs.Yes).WithExamples(
+                new CommandExample("Client cluster remove 4", "from five nodes to four"));
     }
 
     private Command AddGroup()
@@ -191,7 +212,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             "N", "number of nodes (default: as many as the first group has)");
         FlagOption<string?> hosts = Flag.Text(
             "hosts", "FILE", "the machines of the new group, by ssh (default: those of the first group)");
-        return Define(
+        return _verbs.Define(
             new Command(
                 "add-group", "Starts another group, and joins it to the store. A cluster that is not sharded yet "
                     + "becomes the first group. After a failure, the same command continues.")
@@ -218,7 +239,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                     });
                 return ExitCodes.Ok;
             },
-            hosts, _wait).WithExamples(
+            hosts, _verbs.Wait, _verbs.Yes).WithExamples(
                 new("Client cluster add-group", "one more group, as large as the first"),
                 new("Client cluster add-group 3 -hosts more.txt", "on three other machines"));
     }
@@ -226,7 +247,7 @@ internal sealed class LaunchCommands(CommandContext commands)
     private Command Upgrade()
     {
         var flags = new UpgradeFlags();
-        return Define(
+        return _verbs.Define(
             new Command(
                 "upgrade", "Restarts all servers, one at a time and the leader last, with new programs or flags. "
                     + "Before each node it waits until the other voters are healthy and have caught up.")
@@ -256,7 +277,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                     });
                 return ExitCodes.Ok;
             },
-            [.. flags.All, _wait]).WithExamples(
+            [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
                 new("Client cluster upgrade -programs /opt/chorus/next", "to the programs in that folder"),
                 new("Client cluster upgrade -- -snapshot 4G", "replace the flags of the nodes"),
                 new("Client cluster upgrade -image chorus:next", "on Kubernetes"),
@@ -266,7 +287,7 @@ internal sealed class LaunchCommands(CommandContext commands)
     private Command ClientUrl()
     {
         var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.ZeroOrMore };
-        return Define(
+        return _verbs.Define(
             new Command("client-url", "Prints the client addresses of some nodes, or of all as one list.") { numbers },
             async (parsed, context, answer) =>
             {
@@ -284,7 +305,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 new CommandExample("Client status -servers $(Client cluster client-url)", "ask all nodes"));
     }
 
-    private Command Shutdown() => Define(
+    private Command Shutdown() => _verbs.Define(
         new Command("shutdown",
             "Stops all nodes and keeps their data. The exit code is 1 if one may still be running."),
         async (_, context, answer) =>
@@ -295,20 +316,8 @@ internal sealed class LaunchCommands(CommandContext commands)
             answer.Tell($"all nodes have stopped; their data is in {place}", () => new JsonObject { ["data"] = place });
             return ExitCodes.Ok;
         },
-        _wait).WithExamples(new CommandExample("Client cluster shutdown", "up or boot continues with the data"));
-
-    private Command Define(
-        Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
-        .WithFlags([.. flags, _folder, commands.Output])
-        .Does((parsed, stop) =>
-        {
-            Answer answer = commands.AnswerFor(parsed);
-            string folder = Path.Combine(commands.Terminal.Folder, parsed.GetValue(_folder) ?? FolderDefault);
-            LaunchContext context = ContextOf(commands.Terminal, answer, folder, stop);
-            if (flags.Contains(_wait))
-                context = context with { Wait = TimeSpan.FromSeconds(parsed.GetValue(_wait)) };
-            return run(parsed, context, answer);
-        });
+        _verbs.Wait, _verbs.Yes).WithExamples(
+            new CommandExample("Client cluster shutdown", "up or boot continues with the data"));
 
     private static async Task<int> ShowAsync(Launcher launcher, LaunchContext context, Answer answer)
     {

@@ -16,9 +16,19 @@ internal sealed record LaunchContext(
     /// <summary>How long to wait for processes that run but are not ready.</summary>
     public TimeSpan Wait { get; init; } = TimeSpan.FromSeconds(WaitSecondsDefault);
 
+    /// <summary>Whether <see cref="Folder"/> is the one that commands use without -dir.</summary>
+    public bool IsDefaultFolder { get; init; }
+
+    /// <summary>Whether -yes was given.</summary>
+    public bool IsConfirmed { get; init; }
+
     public string? SearchPath => Variable("PATH");
 
     public IClusterTarget TargetOf(ClusterPlan plan) => plan.Target == TargetKind.Kubernetes
         ? new KubernetesTarget(this)
-        : new MachineTarget(this, isRemote: plan.Target == TargetKind.Ssh);
+        : new MachineTarget(this, plan.Target);
+
+    /// <summary>The shell of a machine of a plan, or with null of this machine.</summary>
+    public MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) =>
+        new(host, plan.Rsh, SearchPath, asRoot: plan.Target == TargetKind.Systemd);
 }

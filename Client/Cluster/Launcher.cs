@@ -19,6 +19,10 @@ internal sealed class Launcher : IAsyncDisposable
 
     private ClusterFolder Folder => _context.Folder;
 
+    private ServiceGuard Guard => new(_context, Plan);
+
+    private bool IsSystemd => Plan.Target == TargetKind.Systemd;
+
     /// <summary>The plan of a folder in which a cluster was started.</summary>
     public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
         "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with up or boot, or name another -dir");
@@ -55,7 +59,7 @@ internal sealed class Launcher : IAsyncDisposable
             ClusterPlan? kept = await KeptPlanAsync(context, request).ConfigureAwait(false);
             isNew = kept is null;
             launcher = new Launcher(context, kept ?? request.NewPlan());
-            await launcher.StartAllAsync(isNew, request.Restore).ConfigureAwait(false);
+            await launcher.StartAllAsync(isNew, request).ConfigureAwait(false);
         }
         try
         {
@@ -94,8 +98,13 @@ internal sealed class Launcher : IAsyncDisposable
     }
 
     /// <summary>Restarts a server, or adds the next node, and waits until it responds. False if it ran.</summary>
-    public async Task<bool> LaunchAsync(ServerProcess node)
+    /// <param name="node">The server.</param>
+    /// <param name="host">The machine of a service; null for the one that it has.</param>
+    /// <param name="programs">Where the programs for a new machine are; null for the place in the plan.</param>
+    public async Task<bool> LaunchAsync(ServerProcess node, ClusterHost? host = null, string? programs = null)
     {
+        FlagChecks.Require(
+            IsSystemd || (host is null && programs is null), "-host and -programs apply only to -on systemd:FILE");
         string name = Target.NameOf(node);
         int count = Plan.Groups[node.Group].Count;
         if (!node.IsLogger && node.Number > count)
@@ -103,8 +112,11 @@ internal sealed class Launcher : IAsyncDisposable
             throw ChorusException.Usage(
                 $"{name} would leave a gap: the next new node is {Target.NameOf(node with { Number = count })}");
         }
+        bool isNew = !Plan.Processes.Contains(node);
+        FlagChecks.Require(!IsSystemd || !isNew || host is not null, $"{name} needs a machine", "Name it with -host");
+        ClusterHost? newHost = isNew || host != Plan.HostOf(node) ? host : null;
         IReadOnlyList<Observation> seen = await ObserveAsync().ConfigureAwait(false);
-        Observation? known = seen.FirstOrDefault(one => one.Process == node);
+        Observation? known = newHost is null ? seen.FirstOrDefault(one => one.Process == node) : null;
         if (known is { State: ProcessState.Unreachable })
             throw ChorusException.Failed("machine_unreachable", $"{name} was not started: {known.Reason}");
         if (known is null && !HasLeader(seen, node.Group))
@@ -118,12 +130,15 @@ internal sealed class Launcher : IAsyncDisposable
         {
             using IDisposable held = await LockAsync().ConfigureAwait(false);
             count = Math.Max(Plan.Groups[node.Group].Count, node.IsLogger ? 0 : node.Number + 1);
-            await StartAsync(Plan.WithCount(node.Group, count) with { IsAbandoned = false }, [node])
+            ClusterPlan plan = newHost is null
+                ? Plan.WithCount(node.Group, count)
+                : await ServerPlacement.PrepareAsync(_context, this, node, newHost, seen).ConfigureAwait(false);
+            await StartAsync(plan with { IsAbandoned = false, Programs = programs ?? plan.Programs }, [node])
                 .ConfigureAwait(false);
         }
         // Only the leader tells of a Logger.
         bool IsUp(Observation one) => node.IsLogger ? one.IsReady : one.Responds;
-        if (!wasRunning || Plan.Target == TargetKind.Kubernetes)
+        if (!wasRunning || Plan.Target is TargetKind.Kubernetes or TargetKind.Systemd)
             await WaitAsync([node], IsUp, needsLeader: node.IsLogger).ConfigureAwait(false);
         return !wasRunning;
     }
@@ -140,11 +155,15 @@ internal sealed class Launcher : IAsyncDisposable
             throw ChorusException.Usage(
                 $"removing {name} would leave a gap", $"Remove the highest number first, which is {count - 1}");
         }
+        await Guard.ConfirmAsync($"removes {name}").ConfigureAwait(false);
         var group = new GroupClient(Target, Plan, node.Group);
         await group.RemoveMemberAsync(name).ConfigureAwait(false);
         try
         {
-            await Target.RetireAsync(Plan, node).ConfigureAwait(false);
+            if (IsSystemd)
+                await ServerPlacement.RetireAsync(_context, this, node).ConfigureAwait(false);
+            else
+                await Target.RetireAsync(Plan, node).ConfigureAwait(false);
         }
         catch (ChorusException error) when (error.Code == "machine_unreachable")
         {
@@ -155,18 +174,27 @@ internal sealed class Launcher : IAsyncDisposable
         // A node that restarted in between has been readmitted.
         await group.RemoveMemberAsync(name).ConfigureAwait(false);
         Store(Plan.WithCount(node.Group, count - 1));
+        await CopyPlanAsync().ConfigureAwait(false);
     }
 
     /// <summary>Stores a changed plan, and restarts all processes with it. Needs exclusive access.</summary>
     public async Task<IReadOnlyList<RestartedProcess>> UpgradeAsync(UpgradeRequest request)
     {
         ClusterPlan plan = request.Apply(Plan);
-        if (ServerFlags.Dropped(Plan.Flags, plan.Flags) is { Length: > 0 } dropped)
+        string[] dropped = ServerFlags.Dropped(Plan.Flags, plan.Flags);
+        if (dropped.Length > 0)
+            await Guard.ConfirmAsync($"drops the flags {string.Join(' ', dropped)}").ConfigureAwait(false);
+        else if (Plan.Kafka > 0 && plan.Kafka != Plan.Kafka)
+            await Guard.ConfirmAsync("closes the present Kafka ports").ConfigureAwait(false);
+        else
+            await Guard.CheckMachinesAsync().ConfigureAwait(false);
+        if (dropped.Length > 0)
             _context.Warn($"the flags after -- replace the present ones, so these end: {string.Join(' ', dropped)}");
         if (ServerFlags.ValueOf(Plan.Flags, "bucket") is { } bucket && !ServerFlags.Has(plan.Flags, "bucket"))
             _context.Warn($"this ends the backup. To keep it, upgrade again with -bucket {bucket} among the flags");
         var upgrade = new RollingUpgrade(_context, this);
         await upgrade.CheckAsync().ConfigureAwait(false);
+        LoggerVariables.Store(request.LoggerEnvironment, Folder);
         await Target.PrepareAsync(plan, null).ConfigureAwait(false);
         await Target.BeginUpgradeAsync(plan).ConfigureAwait(false);
         Store(plan with { IsAbandoned = false });
@@ -188,9 +216,14 @@ internal sealed class Launcher : IAsyncDisposable
     /// <summary>Replaces the plan. Needs exclusive access.</summary>
     public void Store(ClusterPlan plan) => Folder.Write(Plan = plan);
 
+    /// <summary>Brings a changed plan to the machines of services. Needs exclusive access.</summary>
+    public Task CopyPlanAsync() =>
+        IsSystemd ? new CredentialCopier(_context, Plan).UpdateAsync(needed: []) : Task.CompletedTask;
+
     /// <summary>Stops all processes and keeps their data.</summary>
     public async Task ShutdownAsync()
     {
+        await Guard.ConfirmAsync("stops and disables all of them").ConfigureAwait(false);
         // A cluster that formed after its boot timed out may hold data: a later boot must not set that aside.
         if (!Plan.HasFormed)
             await ObserveAsync().ConfigureAwait(false);
@@ -278,6 +311,11 @@ internal sealed class Launcher : IAsyncDisposable
             }
             else if (plan.IsAbandoned || request.Conflict(plan, context.Folder) is not null)
             {
+                var guard = new ServiceGuard(context, plan);
+                if (seen.Any(one => one.HasData || one.State != ProcessState.Stopped))
+                    await guard.ConfirmAsync("sets aside the data of its failed first boot").ConfigureAwait(false);
+                else
+                    await guard.CheckMachinesAsync().ConfigureAwait(false);
                 await target.StopAllAsync(plan).ConfigureAwait(false);
                 if (!plan.FoundData)
                     await target.SetDataAsideAsync(plan, plan.Processes).ConfigureAwait(false);
@@ -310,15 +348,18 @@ internal sealed class Launcher : IAsyncDisposable
         }
     }
 
-    private async Task StartAllAsync(bool isNew, BootRestore? restore)
+    private async Task StartAllAsync(bool isNew, BootRequest request)
     {
+        MachineFailure.ThrowIfAmong(await Guard.CheckMachinesAsync().ConfigureAwait(false), Plan.Machines);
         if (isNew)
         {
             Plan = await Target.ResolveAsync(Plan).ConfigureAwait(false);
             await CheckUnusedAsync().ConfigureAwait(false);
+            LoggerVariables.Store(request.LoggerEnvironment, Folder);
         }
-        await Target.PrepareAsync(Plan, null).ConfigureAwait(false);
-        if (restore is not null)
+        // A machine keeps its programs when its servers are named. Only upgrade may change those of services.
+        await Target.PrepareAsync(Plan, IsSystemd && Plan.HasFormed ? [.. Plan.Processes] : null).ConfigureAwait(false);
+        if (request.Restore is { } restore)
             await RestoreAsync(restore).ConfigureAwait(false);
         // Stored before the first process starts, so that shutdown finds every one.
         Folder.Write(Plan);

@@ -3,25 +3,14 @@ using Chorus.Common.Messaging;
 namespace Chorus.Client.Cluster;
 
 /// <summary>Brings programs and CURVE keys to the machines of a plan.</summary>
-internal sealed class MachineInstaller(
-    ClusterPlan plan, Func<ClusterHost, MachineShell> shellOf, Action<string> report, CancellationToken stop)
+internal sealed class MachineInstaller(LaunchContext context, ClusterPlan plan)
 {
     /// <summary>The folder on each machine, below the home directory.</summary>
     public const string Home = "chorus-launch";
 
-    /// <summary>
-    /// A link to the folder of the newest programs. A running server loads assemblies when it first needs them, so its
-    /// own folder must stay as it is.
-    /// </summary>
-    public const string ProgramFolder = $"{Home}/current";
-
     public const string KeyFolder = $"{Home}/keys";
 
-    private const string RemoveOld = $"""
-        cd {Home} || exit 1
-        for old in programs/* bin; do [ "$old" -ef current ] || rm -rf "$old"; done
-        [ -e bin ] || ln -s current bin
-        """;
+    private const string ServiceHome = "/opt/chorus-launch";
 
     private const string Revoke = $"""
         cd {KeyFolder} && touch copied || exit 1
@@ -34,9 +23,25 @@ internal sealed class MachineInstaller(
     private const string Unfit =
         "These programs do not run on this machine (docs/platforms.md). Name others with -programs.";
 
+    /// <summary>
+    /// A link to the folder of the newest programs. A running server loads assemblies when it first needs them, so its
+    /// own folder must stay as it is.
+    /// </summary>
+    public string ProgramFolder => $"{Root}/current";
+
+    private bool IsForServices => plan.Target == TargetKind.Systemd;
+
+    private string Root => IsForServices ? ServiceHome : Home;
+
+    private string RemoveOld => $"""
+        cd {Root} || exit 1
+        for old in programs/* bin; do [ "$old" -ef current ] || rm -rf "$old"; done
+        [ -e bin ] || ln -s current bin
+        """;
+
     // 0.2.0 kept its programs in bin. That name leads to the current ones when no process uses it any more.
-    private static readonly string Installed = $"""
-        [ -e {ProgramFolder} ] || [ ! -d {Home}/bin ] || ln -s bin {ProgramFolder}
+    private string Installed => $"""
+        [ -e {ProgramFolder} ] || [ ! -d {Root}/bin ] || ln -s bin {ProgramFolder}
         {ProcessScripts.Tail($"{ProgramFolder}/{ServerPrograms.FingerprintFile}")}
         """;
 
@@ -49,25 +54,27 @@ internal sealed class MachineInstaller(
             new(() => programs.Pack(plan.Loggers > 0 ? [plan.Program, ClusterPlan.Logger] : [plan.Program]));
         foreach (ClusterHost host in HostsOf(only ?? plan.Processes))
         {
-            string[] installed = await shellOf(host).RunAsync(Installed, null, stop).ConfigureAwait(false);
+            string[] installed = await RunAsync(host, Installed).ConfigureAwait(false);
             if (only is null ? installed.Contains(package.Value.Fingerprint) : installed.Length > 0)
                 continue;
-            report($"copying the programs to {host.Host}");
+            context.Report($"copying the programs to {host.Host}");
             string folder = $"programs/{package.Value.Fingerprint[..16]}";
             string[] steps =
             [
-                $"mkdir -p {Home}/programs",
-                $"cd {Home}",
+                $"mkdir -p {Root}/programs",
+                $"cd {Root}",
                 "rm -rf programs/new",
                 "mkdir programs/new",
                 "tar -C programs/new -xzf -",
+                // A service runs as another user, and must find whole files after a power failure.
+                .. IsForServices ? ["chmod -R a+rX,go-w .", "find programs/new -exec sync {} +"] : (string[])[],
                 // Programs that cannot run on this machine must not replace those that can.
                 $"{{ programs/new/{plan.Program} -version || {{ echo '{Unfit}' >&2; false; }}; }}",
                 $"if [ -d {folder} ]; then rm -rf programs/new; else mv programs/new {folder}; fi",
                 $"ln -sfn {folder} current",
                 "if [ ! -e bin ]; then ln -s current bin; fi",
             ];
-            await shellOf(host).SendAsync(package.Value.Files, string.Join(" && ", steps), stop).ConfigureAwait(false);
+            await SendAsync(host, package.Value.Files, string.Join(" && ", steps)).ConfigureAwait(false);
         }
     }
 
@@ -75,37 +82,29 @@ internal sealed class MachineInstaller(
     public async Task RemoveOldProgramsAsync()
     {
         foreach (ClusterHost host in HostsOf(plan.Processes))
-            await shellOf(host).RunAsync(RemoveOld, null, stop).ConfigureAwait(false);
+            await RunAsync(host, RemoveOld).ConfigureAwait(false);
     }
 
     /// <summary>
-    /// Gives each machine the secret keys of its own processes only, and all trusted public keys. One that an earlier
-    /// call copied and that is no longer trusted here is revoked there too.
+    /// Gives a machine the keys for its plain processes. A grant that an earlier call copied and that is no longer
+    /// trusted here is revoked there too.
     /// </summary>
-    public async Task CopyKeysAsync(ClusterKeys keys)
+    public async Task CopyKeysAsync(ClusterKeys keys, ClusterHost host)
     {
-        foreach ((string name, KeyRole? role) in ClusterKeys.Of(plan, process => process.Name))
-            keys.Ensure(name, role);
+        var archive = new FileArchive();
+        foreach (string file in keys.FilesFor(plan.ProcessesOn(host)))
+            archive.AddFile(Path.GetRelativePath(keys.Folder, file), file);
         string[] trusted = Directory.GetFiles(keys.TrustedFolder);
-        foreach (ClusterHost host in HostsOf(plan.Processes))
-        {
-            string[] files =
-            [
-                .. Directory.GetFiles(keys.Folder, $"{Keyring.ServerName}*{KeyFile.PublicEnd}"),
-                keys.SecretOf(Keyring.ServerName),
-                .. plan.Processes.Where(process => plan.HostOf(process)!.Host == host.Host)
-                    .Select(process => keys.SecretOf(process.Name)),
-                .. trusted,
-            ];
-            var archive = new FileArchive();
-            foreach (string file in files)
-                archive.AddFile(Path.GetRelativePath(keys.Folder, file), file);
-            archive.AddScript("copied.new", string.Concat(trusted.Select(file => $"{Path.GetFileName(file)}\n")));
-            await shellOf(host).SendAsync(archive, $"mkdir -p {KeyFolder} && tar -C {KeyFolder} -xzf -", stop)
-                .ConfigureAwait(false);
-            await shellOf(host).RunAsync(Revoke, null, stop).ConfigureAwait(false);
-        }
+        archive.AddText("copied.new", string.Concat(trusted.Select(file => $"{Path.GetFileName(file)}\n")));
+        await SendAsync(host, archive, $"mkdir -p {KeyFolder} && tar -C {KeyFolder} -xzf -").ConfigureAwait(false);
+        await RunAsync(host, Revoke).ConfigureAwait(false);
     }
+
+    private Task<string[]> RunAsync(ClusterHost host, string script) =>
+        context.ShellOf(plan, host).RunAsync(script, null, context.Stop);
+
+    private Task SendAsync(ClusterHost host, FileArchive files, string command) =>
+        context.ShellOf(plan, host).SendAsync(files, command, context.Stop);
 
     private IEnumerable<ClusterHost> HostsOf(IEnumerable<ServerProcess> processes) =>
         processes.Select(process => plan.HostOf(process)!).DistinctBy(host => host.Host);

@@ -6,21 +6,27 @@ namespace Chorus.Client.Cluster;
 /// <summary>Runs shell commands on this machine, or on another one through ssh.</summary>
 internal sealed class MachineShell
 {
+    // Runs the words that follow it as root.
+    private const string AsRoot = """sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh""";
+
     private static readonly TimeSpan ScriptTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan CopyTimeout = TimeSpan.FromMinutes(30);
 
     private readonly ExternalProgram _program;
     private readonly string[] _shell;
+    private readonly string[] _prefix;
     private readonly string _name;
 
     /// <summary>Makes the shell of a machine.</summary>
     /// <param name="host">The machine; null for this one.</param>
     /// <param name="rsh">The program that reaches it, or a command line that begins with that program.</param>
     /// <param name="searchPath">Where to look for that program.</param>
-    public MachineShell(ClusterHost? host, string rsh, string? searchPath)
+    /// <param name="asRoot">Whether an account other than root must use sudo.</param>
+    public MachineShell(ClusterHost? host, string rsh, string? searchPath, bool asRoot)
     {
         _name = host?.Host ?? "this machine";
-        _shell = host is null ? ["-s"] : ["sh", "-s"];
+        _prefix = asRoot ? [AsRoot] : [];
+        _shell = host is null ? ["-s"] : [.. _prefix, "sh", "-s"];
         string[] command = host is null ? ["/bin/sh"] : [.. WordsOf(rsh), host.Host];
         _program = new([ExternalProgram.Find(command[0], searchPath) ?? command[0], .. command[1..]]);
     }
@@ -68,7 +74,7 @@ internal sealed class MachineShell
     {
         // The login shell of the machine need not be a POSIX shell.
         ProgramResult result = await _program.RunAsync(
-            [$"sh -c {ShellWords.Quote(command)}"], files.Bytes, CopyTimeout, stop).ConfigureAwait(false);
+            [.. _prefix, $"sh -c {ShellWords.Quote(command)}"], files.Bytes, CopyTimeout, stop).ConfigureAwait(false);
         if (!result.IsOk)
             throw Failure(result);
     }
@@ -77,5 +83,8 @@ internal sealed class MachineShell
     private ChorusException Failure(ProgramResult result) => result.ExitCode is 255 or -1
         ? ChorusException.Failed("machine_unreachable", $"cannot reach {_name}: {result.Reason}")
         : ChorusException.Failed(
-            "machine_failed", $"a command failed on {_name}: {(result.IsOk ? "it printed no result" : result.Reason)}");
+            "machine_failed", $"a command failed on {_name}: {(result.IsOk ? "it printed no result" : result.Reason)}",
+            result.Error.Contains("sudo:", StringComparison.Ordinal)
+                ? "Log in as root, or as a user who may run sudo without a password"
+                : "");
 }

@@ -8,8 +8,8 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>Servers as plain processes: on this machine, or on machines that ssh reaches.</summary>
-internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClusterTarget
+/// <summary>Servers on this machine, or on machines that ssh reaches: plain processes, or services.</summary>
+internal sealed class MachineTarget(LaunchContext context, TargetKind kind) : IClusterTarget
 {
     // By default, sshd drops connections when more than ten are logging in.
     private const int ConnectionsMax = 8;
@@ -21,8 +21,16 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromSeconds(3 * ProcessScripts.StopSeconds);
 
     private readonly Dictionary<int, ChorusClient> _clients = [];
+    private readonly IServerControl _control = kind switch
+    {
+        TargetKind.Systemd => new SystemdControl(context.Folder),
+        TargetKind.Ssh => new ProcessControl(MachineInstaller.Home),
+        _ => new ProcessControl(context.Folder.Path),
+    };
 
-    public TimeSpan PollInterval => TimeSpan.FromMilliseconds(isRemote ? 500 : 200);
+    public TimeSpan PollInterval => TimeSpan.FromMilliseconds(IsRemote ? 500 : 200);
+
+    private bool IsRemote => kind != TargetKind.Local;
 
     /// <summary>The console of the first node that responds, or else of one that runs; null if none does.</summary>
     public static string? PageOf(ClusterPlan plan, IEnumerable<Observation> seen)
@@ -32,7 +40,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         if (node is null)
             return null;
         string endpoint = plan.EndpointOf(node.Process, plan.PortsOf(node.Process).Http ?? 0);
-        return $"{ServerFlags.HttpScheme(plan.Flags)}://{endpoint}/";
+        return $"{(plan.HasTls ? "https" : "http")}://{endpoint}/";
     }
 
     public string NameOf(ServerProcess process) => process.Name;
@@ -40,8 +48,12 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     public string AddressOf(ClusterPlan plan, ServerProcess process) =>
         plan.EndpointOf(process, plan.PortsOf(process).Client ?? plan.PortsOf(process).Transfer);
 
-    public string DataPlace(ClusterPlan plan) =>
-        isRemote ? $"{MachineInstaller.Home} on each machine" : context.Folder.Path;
+    public string DataPlace(ClusterPlan plan) => kind switch
+    {
+        TargetKind.Systemd => $"{SystemdControl.DataFolder} on each machine",
+        TargetKind.Ssh => $"{MachineInstaller.Home} on each machine",
+        _ => context.Folder.Path,
+    };
 
     public async Task<ClusterPlan> ResolveAsync(ClusterPlan plan)
     {
@@ -50,7 +62,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             throw ChorusException.Failed(
                 "unsupported_platform", "starting servers on this machine or by ssh needs Linux or macOS, not Windows");
         }
-        if (!isRemote || plan.LoggerHosts.Count == plan.Loggers)
+        if (!IsRemote || plan.LoggerHosts.Count == plan.Loggers)
             return plan;
         List<int> places = [];
         foreach (ServerProcess logger in plan.Processes.Where(process => process.IsLogger))
@@ -64,13 +76,14 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
 
     public async Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {
-        if (isRemote)
-        {
+        if (IsRemote)
             await InstallerOf(plan).CopyProgramsAsync(ProgramsOf(plan), only).ConfigureAwait(false);
-            // A restart must not depend on the other machines. A new node does: they must trust it.
-            if (plan.MakesKeys && (only is null || only.Except(context.Folder.Read()?.Processes ?? []).Any()))
-                await InstallerOf(plan).CopyKeysAsync(new ClusterKeys(context.Folder.Keys)).ConfigureAwait(false);
-        }
+        if (plan.IsSecure)
+            await new CredentialCopier(context, plan).UpdateAsync(only ?? plan.Processes).ConfigureAwait(false);
+        // A restart must not depend on the other machines. A new node does: they must trust it.
+        if (kind == TargetKind.Ssh && plan.MakesKeys
+            && (only is null || only.Except(context.Folder.Read()?.Processes ?? []).Any()))
+            await CopyKeysAsync(plan).ConfigureAwait(false);
         ClusterPlan stored = context.Folder.Read() ?? plan;
         foreach (Observation seen in await ProbeAsync(plan, only ?? plan.Processes).ConfigureAwait(false))
         {
@@ -90,13 +103,13 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         ServerProcess first = ServerProcess.Node(0);
         string[] command =
         [
-            isRemote ? $"{MachineInstaller.ProgramFolder}/Client" : ProgramsOf(plan).PathOf("Client"), .. arguments,
+            IsRemote ? $"{InstallerOf(plan).ProgramFolder}/Client" : ProgramsOf(plan).PathOf("Client"), .. arguments,
             "-id", first.Name, "-data", DataOf(first), "-port", AddressOf(plan, first),
             "-raft", plan.EndpointOf(first, plan.PortsOf(first).Raft),
         ];
         context.Report($"its progress is in {DataOf(first)}.restore.log");
         string[] lines = await ShellOf(plan, plan.HostOf(first))
-            .RunAsync(ProcessScripts.Fill(DataOf(first), command), null, context.Stop, RestoreTimeMax)
+            .RunAsync(_control.Restore(first, command), null, context.Stop, RestoreTimeMax)
             .ConfigureAwait(false);
         return new ProgramResult(lines is [.., "0"] ? 0 : 1, string.Join('\n', lines.SkipLast(1)), "");
     }
@@ -110,11 +123,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         {
             ServerProcess contact = plan.NodesOf(process.Group).Where(node => node != process)
                 .OrderByDescending(running.Contains).FirstOrDefault(process);
-            string keyring = plan.MakesKeys ? MachineInstaller.KeyFolder : plan.Keyring;
-            List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
-            string[] command = [.. ServerFlags.EnvironmentOf(plan, process), ExecutableOf(plan, process), .. flags];
+            List<string> flags = FlagsOf(plan, process, contact);
             await ShellOf(plan, plan.HostOf(process))
-                .RunAsync(ProcessScripts.Start(DataOf(process), command), 1, context.Stop)
+                .RunAsync(_control.Start(plan, process, ExecutableOf(plan, process), flags), 1, context.Stop)
                 .ConfigureAwait(false);
             running.Add(process);
         }
@@ -123,20 +134,20 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     // A program that cannot run must not cost a node. On other machines, the installer has tried it.
     public async Task BeginUpgradeAsync(ClusterPlan plan)
     {
-        foreach (string program in isRemote ? [] : plan.Processes.Select(one => ExecutableOf(plan, one)).Distinct())
+        foreach (string program in IsRemote ? [] : plan.Processes.Select(one => ExecutableOf(plan, one)).Distinct())
             await ShellOf(plan, null).RunAsync(ProcessScripts.TryOut(program), 1, context.Stop).ConfigureAwait(false);
     }
 
     public async Task RestartAsync(ClusterPlan plan, ServerProcess process)
     {
-        await SignalAsync(plan, process, "TERM").ConfigureAwait(false);
+        await SignalAsync(plan, process, StopKind.ForRestart).ConfigureAwait(false);
         await StartAsync(plan, [process]).ConfigureAwait(false);
     }
 
     public Task EndUpgradeAsync(ClusterPlan plan) =>
-        isRemote ? InstallerOf(plan).RemoveOldProgramsAsync() : Task.CompletedTask;
+        IsRemote ? InstallerOf(plan).RemoveOldProgramsAsync() : Task.CompletedTask;
 
-    public Task RetireAsync(ClusterPlan plan, ServerProcess node) => SignalAsync(plan, node, "TERM");
+    public Task RetireAsync(ClusterPlan plan, ServerProcess node) => SignalAsync(plan, node, StopKind.ForGood);
 
     public Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments) =>
         new ExternalProgram([new ServerPrograms("", context.SearchPath).PathOf("Client")])
@@ -144,8 +155,8 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             // The variables may have been exported for another cluster.
             Variables = new Dictionary<string, string?>
             {
-                [Keyring.FolderVariable] = KeyringOf(plan) ?? (isRemote ? null : Keyring.ChosenFolder),
-                [Keyring.NameVariable] = isRemote ? null : context.Variable(Keyring.NameVariable),
+                [Keyring.FolderVariable] = KeyringOf(plan) ?? (IsRemote ? null : Keyring.ChosenFolder),
+                [Keyring.NameVariable] = IsRemote || plan.IsSecure ? null : context.Variable(Keyring.NameVariable),
             },
         }.RunAsync(arguments, default, ClientTimeout, context.Stop);
 
@@ -164,7 +175,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         return [.. seen.Select(one => one with { IsReady = IsReady(one) })];
     }
 
-    public Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => SignalAsync(plan, process, "KILL");
+    public Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => SignalAsync(plan, process, StopKind.Kill);
 
     // All at once, so that no node waits to hand the leadership to one that is stopping too.
     public async Task StopAllAsync(ClusterPlan plan)
@@ -173,7 +184,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         {
             try
             {
-                await SignalAsync(plan, process, "TERM").ConfigureAwait(false);
+                await SignalAsync(plan, process, StopKind.ForGood).ConfigureAwait(false);
                 return (process.Name, null);
             }
             catch (ChorusException error)
@@ -184,7 +195,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         List<(string Name, string? Failure)> results = [];
         foreach (IEnumerable<ServerProcess> batch in plan.Processes.GroupBy(plan.HostOf)
             .SelectMany(machine => machine.Index())
-            .GroupBy(one => isRemote ? one.Index / ConnectionsMax : 0, one => one.Item))
+            .GroupBy(one => IsRemote ? one.Index / ConnectionsMax : 0, one => one.Item))
             results.AddRange(await Task.WhenAll(batch.Select(StopAsync)).ConfigureAwait(false));
         string[] failures =
         [
@@ -201,7 +212,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         foreach (ServerProcess process in processes)
         {
             string[] result = await ShellOf(plan, plan.HostOf(process))
-                .RunAsync(ProcessScripts.Rename(DataOf(process), suffix), 1, context.Stop).ConfigureAwait(false);
+                .RunAsync(_control.SetAside(process, suffix), 1, context.Stop).ConfigureAwait(false);
             if (result is [ProcessScripts.Done])
                 context.Warn($"what {process.Name} stored during the failed boot is now in {DataOf(process)}{suffix}");
         }
@@ -210,7 +221,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
     public async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
     {
         string[] lines = await ShellOf(plan, plan.HostOf(process))
-            .RunAsync(ProcessScripts.Tail($"{DataOf(process)}.log"), null, context.Stop).ConfigureAwait(false);
+            .RunAsync(_control.LastOutput(process), null, context.Stop).ConfigureAwait(false);
         // The log continues over restarts, so an error that ended the process says more than the lines before it.
         return ProgramResult.LastLines(
             lines is [.., var last] && last.StartsWith("error: ", StringComparison.Ordinal)
@@ -224,13 +235,20 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         string Row(string node, string address, string process, string role, string applied) =>
             $"{node.PadRight(width)} {address,-22} {process,-11} {role,-10} {applied}";
         IEnumerable<string> kafka = plan.NodesOf(0).Select(node => plan.EndpointOf(node, plan.Kafka + node.Number));
+        string users = plan.IsSecure ? "operators" : "clients";
         string[] lines =
         [
             Row("NODE", "ADDRESS", "PROCESS", "ROLE", "APPLIED"),
             .. seen.Select(one => Row(
                 one.Process.Name,
                 AddressOf(plan, one.Process),
-                one.State == ProcessState.Unreachable ? "unreachable" : $"{one.ProcessId as object ?? "not running"}",
+                one.State switch
+                {
+                    ProcessState.Running => $"{one.ProcessId}",
+                    ProcessState.Stopped => "not running",
+                    ProcessState.Unreachable => "unreachable",
+                    _ => "restarting",
+                },
                 one.Process.IsLogger ? "logger"
                     : one.Status?.Role.ToLowerInvariant() ?? (one.State == ProcessState.Stopped ? "-" : "no answer"),
                 $"{one.Status?.AppliedIndex as object ?? "-"}")),
@@ -238,7 +256,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 ? $"console: {page}{ServerFlags.PageNeeds(plan)}"
                 : "console: none, because no node runs",
             .. plan.Kafka > 0 ? [$"Kafka's clients: {string.Join(',', kafka)}"] : (string[])[],
-            .. KeyringOf(plan) is { } keys ? [$"clients need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
+            .. KeyringOf(plan) is { } keys ? [$"{users} need: export {Keyring.FolderVariable}={keys}"] : (string[])[],
         ];
         return Task.FromResult(string.Join('\n', lines));
     }
@@ -251,19 +269,47 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
 
     private ServerPrograms ProgramsOf(ClusterPlan plan) => new(plan.Programs, context.SearchPath);
 
-    private MachineInstaller InstallerOf(ClusterPlan plan) =>
-        new(plan, host => ShellOf(plan, host), context.Report, context.Stop);
+    private MachineInstaller InstallerOf(ClusterPlan plan) => new(context, plan);
 
-    private string DataOf(ServerProcess process) =>
-        isRemote ? $"{MachineInstaller.Home}/{process.Name}" : context.Folder.PathOf(process.Name);
+    private string DataOf(ServerProcess process) => _control.DataOf(process);
+
+    private List<string> FlagsOf(ClusterPlan plan, ServerProcess process, ServerProcess contact)
+    {
+        string home = kind switch
+        {
+            TargetKind.Systemd => ServiceFiles.Folder,
+            TargetKind.Ssh => MachineInstaller.Home,
+            _ => context.Folder.Path,
+        };
+        string keyring = plan.MakesKeys ? $"{home}/keys" : plan.Keyring;
+        List<string> flags = ServerFlags.Of(plan, process, DataOf(process), keyring, contact);
+        if (plan.MakesCertificates)
+        {
+            string file = $"{home}/{ClusterCertificates.FileOf(plan.AddressOf(process))}";
+            flags.AddRange("-tls-cert", file, "-tls-key", file);
+        }
+        return flags;
+    }
+
+    // Plain processes can all get new keys, but only while none of them runs.
+    private async Task CopyKeysAsync(ClusterPlan plan)
+    {
+        var keys = new ClusterKeys(context.Folder.Keys);
+        if (!File.Exists(keys.SecretOf(Keyring.ServerName)) && plan.HasFormed
+            && (await FindAsync(plan).ConfigureAwait(false)).Any(one => one.State != ProcessState.Stopped))
+            keys.RequireExisting();
+        keys.EnsureAll(plan);
+        foreach (ClusterHost host in plan.Machines)
+            await InstallerOf(plan).CopyKeysAsync(keys, host).ConfigureAwait(false);
+    }
 
     private string ExecutableOf(ClusterPlan plan, ServerProcess process)
     {
         string name = process.IsLogger ? ClusterPlan.Logger : plan.Program;
-        return isRemote ? $"{MachineInstaller.ProgramFolder}/{name}" : ProgramsOf(plan).PathOf(name);
+        return IsRemote ? $"{InstallerOf(plan).ProgramFolder}/{name}" : ProgramsOf(plan).PathOf(name);
     }
 
-    private MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) => new(host, plan.Rsh, context.SearchPath);
+    private MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) => context.ShellOf(plan, host);
 
     private string? KeyringOf(ClusterPlan plan) =>
         plan.MakesKeys ? context.Folder.Keys : plan.Keyring.Length > 0 ? plan.Keyring : null;
@@ -273,7 +319,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
         if (_clients.TryGetValue(group, out ChorusClient? client))
             return client;
         // A client without keys of its own would take those that the user has exported for another cluster.
-        if (isRemote && !plan.MakesKeys && Keyring.IsChosen)
+        if (IsRemote && !plan.MakesKeys && Keyring.IsChosen)
         {
             Keyring.Choose(null, null);
             Environment.SetEnvironmentVariable(Keyring.FolderVariable, null);
@@ -284,15 +330,15 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             Timeout = StatusTimeout,
             WaitsForSlowLinks = true,
             UseSession = false,
-            Keys = KeyringOf(plan) is { } keys && (isRemote || !Keyring.IsChosen)
+            Keys = KeyringOf(plan) is { } keys && (plan.MakesKeys || !Keyring.IsChosen)
                 ? Keyring.Open(keys, Keyring.ClientName)
                 : null,
         });
     }
 
-    private async Task<bool> SignalAsync(ClusterPlan plan, ServerProcess process, string signal) =>
+    private async Task<bool> SignalAsync(ClusterPlan plan, ServerProcess process, StopKind how) =>
         await ShellOf(plan, plan.HostOf(process))
-            .RunAsync(ProcessScripts.Stop(DataOf(process), signal), 1, context.Stop, StopTimeMax)
+            .RunAsync(_control.Stop(process, how), 1, context.Stop, StopTimeMax)
             .ConfigureAwait(false) is [ProcessScripts.Done];
 
     // One command for each machine.
@@ -303,12 +349,9 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             try
             {
                 string[] states = await ShellOf(plan, machine.Key)
-                    .RunAsync(ProcessScripts.Probe(machine.Select(DataOf)), machine.Count(), context.Stop)
+                    .RunAsync(_control.Probe(machine), machine.Count(), context.Stop)
                     .ConfigureAwait(false);
-                return machine.Zip(states, (process, state) => int.TryParse(state, out int id)
-                    ? new Observation(process, ProcessState.Running) { ProcessId = id }
-                    : new Observation(process, ProcessState.Stopped) { HasData = state == ProcessScripts.Stopped })
-                    .ToArray();
+                return machine.Zip(states, ObservationOf).ToArray();
             }
             catch (ChorusException error)
             {
@@ -322,6 +365,14 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
                 .OrderBy(one => (one.Process.IsLogger, one.Process.Group, one.Process.Number)),
         ];
     }
+
+    private static Observation ObservationOf(ServerProcess process, string state) => state switch
+    {
+        SystemdControl.Queued => new(process, ProcessState.Pending) { Reason = "systemd waits for other units" },
+        SystemdControl.Restarting => new(process, ProcessState.Failing) { Reason = "its process has exited" },
+        _ when int.TryParse(state, out int id) => new(process, ProcessState.Running) { ProcessId = id },
+        _ => new(process, ProcessState.Stopped) { HasData = state == ProcessScripts.Stopped },
+    };
 
     // A node may respond although ssh does not reach its machine.
     private async Task<Observation> AskAsync(ClusterPlan plan, Observation seen)
@@ -386,7 +437,7 @@ internal sealed class MachineTarget(LaunchContext context, bool isRemote) : IClu
             try
             {
                 string[] state = await ShellOf(plan, group.Hosts[index])
-                    .RunAsync(ProcessScripts.Probe([DataOf(logger)]), 1, context.Stop).ConfigureAwait(false);
+                    .RunAsync(_control.Probe([logger]), 1, context.Stop).ConfigureAwait(false);
                 if (state is [not (ProcessScripts.Stopped or ProcessScripts.Absent)])
                     return index;
                 withData ??= state is [ProcessScripts.Stopped] ? index : null;

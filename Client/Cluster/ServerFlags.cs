@@ -1,3 +1,4 @@
+using System.Net;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -28,10 +29,13 @@ internal static class ServerFlags
         ClusterPlan plan, ServerProcess process, string data, string keyring, ServerProcess contact)
     {
         List<string> line = ["-id", process.Name];
+        // Debian and Ubuntu resolve a machine's own name to 127.0.1.1, where no other machine could connect.
+        bool listensEverywhere =
+            plan.Target == TargetKind.Systemd && !IPAddress.TryParse(plan.AddressOf(process), out _);
         void Add(string flag, ServerProcess at, int? port)
         {
             if (port is { } number)
-                line.AddRange(flag, plan.EndpointOf(at, number));
+                line.AddRange(flag, listensEverywhere && flag != "-join" ? $"*:{number}" : plan.EndpointOf(at, number));
         }
         ServerPorts ports = plan.PortsOf(process);
         // ProcessScripts recognizes a process by "-logfolder DATA -join" or "-data DATA -port".
@@ -55,6 +59,8 @@ internal static class ServerFlags
         Add("-hjoin", process, ports.Join);
         Add("-http", process, ports.Http);
         Add("-kafka", process, ports.Kafka);
+        if (listensEverywhere)
+            line.AddRange("-advertise", plan.AddressOf(process));
         if (keyring.Length > 0 && !Has(plan.Flags, "keyring"))
             line.AddRange("-keyring", keyring);
         line.AddRange(process.IsLogger ? ForLoggers(plan) : ForNodes(plan));
@@ -81,7 +87,7 @@ internal static class ServerFlags
     /// <summary>What a browser needs for the live page, as a remark after its address.</summary>
     public static string PageNeeds(ClusterPlan plan) =>
         EnvironmentOf(plan).Length == 0 && !IsOn(plan.Flags, "auth") ? ""
-        : plan.MakesKeys && !Has(plan.Flags, "tls-cert") ? " (needs a token, and -tls-cert on the servers)"
+        : plan.MakesKeys && !plan.HasTls ? " (needs a token, and -tls-cert on the servers)"
         : " (needs a token)";
 
     /// <summary>Refuses the flags that have another value on every node, which the tool sets.</summary>
@@ -106,6 +112,7 @@ internal static class ServerFlags
            where value is not null
            select $"-{(name == LoggerKeep ? "keep" : name)}={value}",
         .. IsOn(plan.Flags, BucketInsecure) ? [$"-{BucketInsecure}"] : (string[])[],
+        .. OriginsOf(plan.Flags).Select(origin => $"-http-origin={origin}"),
         .. plan.IsSharded ? ["-shards"] : (string[])[],
     ];
 
@@ -157,8 +164,25 @@ internal static class ServerFlags
         plan.Loggers > 0 || ForNodes(plan).Count == plan.Flags.Count, "-bucket and -logger-keep are flags of Loggers",
         "Add -loggers 1 before --");
 
-    /// <summary>The scheme of the servers' HTTP ports.</summary>
-    public static string HttpScheme(IReadOnlyList<string> flags) => Has(flags, "tls-cert") ? "https" : "http";
+    /// <summary>Refuses flags that contradict what the tool sets up for a secure cluster.</summary>
+    public static void RefuseInsecure(ClusterPlan plan)
+    {
+        if (!plan.IsSecure)
+            return;
+        string[] own = ["insecure", "auth", "keyring", "as", "advertise", "kafka-advertise"];
+        foreach (string name in own.Where(name => Has(plan.Flags, name)))
+        {
+            throw ChorusException.Usage(
+                $"-{name} cannot follow --: the tool sets up the keys, tokens and addresses of this cluster",
+                "Leave it out");
+        }
+        FlagChecks.Require(
+            Has(plan.Flags, "tls-cert") == Has(plan.Flags, "tls-key"), "-tls-cert and -tls-key need each other");
+    }
+
+    /// <summary>All values of <c>-http-origin</c>, which may be repeated.</summary>
+    public static IEnumerable<string> OriginsOf(IReadOnlyList<string> flags) =>
+        FindAll(flags, "http-origin").Select(found => found.Attached ?? found.Next).OfType<string>();
 
     public static bool Has(IReadOnlyList<string> flags, string name) => Find(flags, name) is not null;
 
@@ -173,14 +197,16 @@ internal static class ServerFlags
     public static string? ValueOf(IReadOnlyList<string> flags, string name) =>
         Find(flags, name) is { } found ? found.Attached ?? found.Next : null;
 
-    private static (string? Attached, string? Next)? Find(IReadOnlyList<string> flags, string name)
+    private static (string? Attached, string? Next)? Find(IReadOnlyList<string> flags, string name) =>
+        FindAll(flags, name).ToArray() is [var first, ..] ? first : null;
+
+    private static IEnumerable<(string? Attached, string? Next)> FindAll(IReadOnlyList<string> flags, string name)
     {
         for (int i = 0; i < flags.Count; i++)
         {
             string[] parts = flags[i].Split(['=', ':'], 2);
             if (parts[0] == $"-{name}" || parts[0] == $"--{name}")
-                return (parts.ElementAtOrDefault(1), flags.ElementAtOrDefault(i + 1));
+                yield return (parts.ElementAtOrDefault(1), flags.ElementAtOrDefault(i + 1));
         }
-        return null;
     }
 }

@@ -9,14 +9,38 @@ namespace Chorus.Client.Cluster;
 internal sealed class UpCommand
 {
     private const int Nodes = 3;
+    private const string Application = "app";
 
     private readonly FlagOption<string?> _port = Flag.Text(
         "port", "PORT", "client port of node0; the other ports but Kafka's lie between it and PORT + 8000, the "
             + $"console at PORT + 7000 (default {ClusterPlan.PortDefault})");
     private readonly FlagOption<string?> _kafka = Flag.Text(
         "kafka", "PORT", $"the first port for Kafka's clients; 0: none (default {ClusterPlan.KafkaPortDefault})");
+    private readonly FlagOption<bool> _secure = Flag.Switch(
+        "secure", $"use keys, TLS and tokens as in production, and admit the application '{Application}'")
+        .WithoutVariable();
+    private readonly FlagOption<IReadOnlyList<string>> _origins = Flag.List(
+        "origin", "URL", "let pages of this origin, such as http://localhost:5173, use topics; may be repeated",
+        OriginFlag.Parse).WithoutVariable();
 
-    public IEnumerable<Option> Flags => [_port, _kafka];
+    public IEnumerable<Option> Flags => [_port, _kafka, _secure, _origins];
+
+    /// <summary>Admits the application of a secure cluster once, and returns its folder.</summary>
+    public static async Task<string> AdmitAsync(LaunchContext context)
+    {
+        await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+        string path = context.Folder.PathOf(Application);
+        string grant = Path.Combine(new ClusterKeys(context.Folder.Keys).TrustedFolder, Application);
+        if (File.Exists(grant + SignerFile.End) || File.Exists(grant + Revocations.End))
+            return path;
+        var push = new GrantPush(context, launcher);
+        await push.PrepareAsync().ConfigureAwait(false);
+        var folder = new ApplicationFolder(context.Folder, Application, path);
+        folder.Admit(launcher.Plan, new Grant(KeyRole.Writer, []));
+        folder.AddSigner();
+        await push.RunAsync().ConfigureAwait(false);
+        return path;
+    }
 
     /// <summary>What a cluster that was made by <c>boot</c> lacks of those of <c>up</c>; null if nothing.</summary>
     public static string? NoteOn(ClusterPlan plan, BootRequest request)
@@ -36,15 +60,15 @@ internal sealed class UpCommand
 
     /// <summary>Commands to try.</summary>
     /// <param name="client">How the user calls this program.</param>
-    /// <param name="servers">The client addresses of the nodes.</param>
+    /// <param name="variable">The assignment that leads clients to the cluster.</param>
     /// <param name="folder">The value of -dir; null if it was not given.</param>
-    public static string NextSteps(string client, string servers, string? folder)
+    public static string NextSteps(string client, string variable, string? folder)
     {
         string dir = folder is null ? "" : $" -dir {ShellWords.Quote(folder)}";
         return $"""
 
             Try next:
-                export CHORUS_SERVERS={servers}
+                export {variable}
                 {client} set greeting hello
                 {client} get greeting
                 {client} publish news 'the cluster is up'
@@ -64,6 +88,8 @@ internal sealed class UpCommand
         return new BootRequest(Nodes)
         {
             IsUp = true,
+            IsSecure = parsed.GetValue(_secure),
+            Origins = parsed.GetValue(_origins) ?? [],
             Port = parsed.Given(_port, 1024, 59_999),
             Kafka = parsed.Given(_kafka, 0, 64_999),
             Keyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false } ? keyring : null,

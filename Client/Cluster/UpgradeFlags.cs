@@ -14,6 +14,7 @@ internal sealed class UpgradeFlags
         "manifests", "FOLDER", "your new copy of deploy/kubernetes");
     private readonly FlagOption<string?> _kafka = Flag.Text(
         "kafka", "PORT", "open or move the Kafka ports, as with boot; 0 closes them");
+    private readonly FlagOption<string?> _loggerVariables = LoggerVariables.NewFlag();
     private readonly FlagOption<string?> _on = Flag.Text(
         "on", "k8s", "only restart the pods of manifests that you have applied yourself; needs no -dir");
     private readonly FlagOption<string?> _context = Flag.Text(
@@ -27,7 +28,8 @@ internal sealed class UpgradeFlags
         Arity = ArgumentArity.ZeroOrMore,
     };
 
-    public IEnumerable<Option> All => [_programs, _image, _manifests, _kafka, _on, _context, _namespace];
+    public IEnumerable<Option> All =>
+        [_programs, _image, _manifests, _kafka, _loggerVariables, _on, _context, _namespace];
 
     /// <summary>Reads what is to change.</summary>
     /// <param name="parsed">The command line.</param>
@@ -44,6 +46,7 @@ internal sealed class UpgradeFlags
             flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null)
         {
             Kafka = parsed.Given(_kafka, 0, 64_999),
+            LoggerEnvironment = LoggerVariables.Read(parsed, _loggerVariables, folder),
         };
         return parsed.Given(_on) is null || request == new UpgradeRequest(null, null, null, null)
             ? request

@@ -8,6 +8,9 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
 {
     public int? Kafka { get; init; }
 
+    /// <summary>The content of -logger-env.</summary>
+    public string? LoggerEnvironment { get; init; }
+
     /// <summary>The changed plan.</summary>
     /// <exception cref="ChorusException">The change does not apply, or cannot be made one node at a time.</exception>
     public ClusterPlan Apply(ClusterPlan plan)
@@ -26,6 +29,8 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
             Flags = Flags is null ? plan.Flags : ServerFlags.Replace(plan.Flags, Flags),
         };
         ServerFlags.RefuseReserved(Flags ?? []);
+        ServerFlags.RefuseInsecure(changed);
+        LoggerVariables.RefuseUnused(LoggerEnvironment, plan);
         if (changed.MakesKeys != plan.MakesKeys
             || ServerFlags.ValueOf(changed.Flags, "keyring") != ServerFlags.ValueOf(plan.Flags, "keyring"))
         {

@@ -47,6 +47,9 @@ internal static class GrantAdvice
         return [.. Kinds.SelectMany(kind => Compare(kind, servers, local))];
     }
 
+    /// <summary>The digests that a server with this keyring reports.</summary>
+    public static ServerDetails DigestsOf(string keyring) => ReadLocal(keyring)?.Details ?? new ServerDetails();
+
     private static IEnumerable<Finding> Compare(GrantKind kind, List<Holder> servers, Holder? local)
     {
         uint? DigestOf(Holder holder) => kind.DigestOf(holder.Details);

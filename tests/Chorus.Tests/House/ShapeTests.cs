@@ -87,6 +87,7 @@ public sealed class ShapeTests
             // The simulated network and clock there keep the namespaces of the simulator.
             _ when Repository.IsIn(file, "Common/Testing") => null,
             _ when Repository.IsIn(file, "Common") => "Chorus.Common." + file.Split('/')[1],
+            _ when Repository.IsIn(file, "Client/Cluster") => "Chorus.Client.Cluster",
             _ when Repository.IsIn(file, "Client/Commands") => "Chorus.Client.Commands",
             _ when folder.StartsWith("Kvstore", StringComparison.Ordinal) => "Chorus." + folder,
             _ when folder.StartsWith("DiskStorage", StringComparison.Ordinal) => "Chorus." + folder,

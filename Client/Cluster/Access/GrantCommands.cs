@@ -1,0 +1,80 @@
+using System.CommandLine;
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary><c>cluster admit</c> and <c>cluster push</c>.</summary>
+internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
+{
+    private const int WaitSecondsDefault = 60;
+
+    private readonly FlagOption<double> _wait = Flag.Seconds(
+        "wait", "how long to wait until the servers confirm the grants", WaitSecondsDefault, 0, 1e6);
+
+    public Command Admit()
+    {
+        var name = new Argument<string>("NAME") { Description = "name of the application's key and token" };
+        var rights = new GrantFlags(
+            "client (data and administration), writer, consumer, reader or monitor (default: keep the present rights)");
+        FlagOption<string?> output = Flag.Text("out", "FOLDER", "the application's folder (default NAME-keys)");
+        return verbs.Define(
+            new Command(
+                "admit", "Writes a folder with all that an application needs to connect, and makes the servers trust "
+                    + "it. Repeat it to continue after a failure, to update the folder, or to change the rights.")
+            {
+                name,
+            },
+            async (parsed, context, answer) =>
+            {
+                string owner = parsed.GetRequiredValue(name);
+                Grant? wanted = rights.Read(parsed);
+                string path = Path.GetFullPath(parsed.Given(output) ?? $"{owner}-keys", terminal.Folder);
+                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+                var push = new GrantPush(context, launcher);
+                await push.PrepareAsync().ConfigureAwait(false);
+                Grant grant = new ApplicationFolder(context.Folder, owner, path).Admit(launcher.Plan, wanted);
+                context.Report($"wrote {path}, which holds the secrets of {owner}");
+                await push.RunAsync().ConfigureAwait(false);
+                answer.Tell($"{owner} is admitted as {grant}", () => new JsonObject
+                {
+                    ["name"] = owner,
+                    ["role"] = grant.RoleName,
+                    ["prefixes"] = KeyringCommands.PrefixesOf(grant),
+                    ["folder"] = path,
+                });
+                return ExitCodes.Ok;
+            },
+            [.. rights.Options, output, _wait]).WithExamples(new CommandExample(
+                "Client cluster admit shop -dir prod -role writer -prefix shop. -out shop-keys",
+                "may use the keys and topics that begin with shop."));
+    }
+
+    public Command Push()
+    {
+        FlagOption<bool> renew = Flag.Switch(
+            "renew", "replace the certificates of all machines, not only those past half their life").WithoutVariable();
+        return verbs.Define(
+            new Command(
+                "push", "Copies the folder's grants and certificates to the machines, and waits until the servers "
+                    + "confirm the grants. It restarts nothing. The exit code is 1 if a machine was left out."),
+            async (parsed, context, answer) =>
+            {
+                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+                var push = new GrantPush(context, launcher);
+                await push.PrepareAsync(parsed.GetValue(renew)).ConfigureAwait(false);
+                string[] servers = [.. (await push.RunAsync().ConfigureAwait(false)).Order(StringComparer.Ordinal)];
+                answer.Tell(
+                    servers.Length > 0
+                        ? $"the grants are in force at {string.Join(", ", servers)}"
+                        : "all machines have the grants",
+                    () => new JsonObject { ["confirmed"] = new JsonArray([.. servers.Select(one => (JsonNode)one)]) });
+                return ExitCodes.Ok;
+            },
+            renew, _wait).WithExamples(
+                new("Client cluster push -dir prod", "after Client access revoke shop -keyring prod/keys"),
+                new("Client cluster push -dir prod -renew", "new certificates"));
+    }
+}

@@ -1,0 +1,52 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>
+/// The file <c>revisions</c>, which has a line for each state of a launch folder that was sent to the machines.
+/// </summary>
+/// <remarks>
+/// An old copy of the folder would bring revoked keys back, so a folder may change a machine only if it knows that
+/// machine's last line. A counter would not do: two copies that were changed separately reach the same number.
+/// </remarks>
+internal sealed class FolderRevisions(ClusterFolder folder)
+{
+    public const string FileName = "revisions";
+
+    private string[] Lines => File.Exists(folder.PathOf(FileName)) ? File.ReadAllLines(folder.PathOf(FileName)) : [];
+
+    /// <summary>Adds a revision if the content has changed. A copy of an unchanged folder thus stays usable.</summary>
+    public void Record(string digest)
+    {
+        string[] lines = Lines;
+        if (lines is [.., var last] && last.EndsWith(digest, StringComparison.Ordinal))
+            return;
+        string line = $"{lines.Length + 1} {DateTime.UtcNow:s}Z {digest}";
+        KeyFile.Write(folder.PathOf(FileName), string.Join('\n', [.. lines, line, ""]));
+    }
+
+    /// <summary>Refuses a machine whose state has not come from this folder.</summary>
+    /// <param name="host">The machine.</param>
+    /// <param name="first">The first line of its file.</param>
+    /// <param name="last">The last line.</param>
+    public void Check(ClusterHost host, string first, string last)
+    {
+        const string Collect = "If that is lost, collect it from the machines (docs/production.md)";
+        string[] lines = Lines;
+        if (!lines.Contains(first))
+        {
+            throw ChorusException.Failed(
+                "other_cluster", $"{host.Host} belongs to a cluster that was not started from {folder.Path}",
+                $"Name the folder of that cluster with -dir. {Collect}. That page also says how to free a machine");
+        }
+        if (!lines.Contains(last))
+        {
+            throw ChorusException.Failed(
+                "stale_folder",
+                $"{folder.Path} is out of date: {host.Host} was changed from another copy of it, to revision "
+                    + ProgramResult.LastLines(last),
+                $"Use the newer copy, because this one could bring revoked keys back. {Collect}");
+        }
+    }
+}

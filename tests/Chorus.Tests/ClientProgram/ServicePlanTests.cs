@@ -1,0 +1,84 @@
+using Chorus.Client.Cluster;
+using Chorus.Common.Hosting;
+
+namespace Chorus.Tests.ClientProgram;
+
+/// <summary>What the launch tool decides for systemd. <c>scripts/test-machines launch</c> runs the servers.</summary>
+public sealed class ServicePlanTests
+{
+    private static readonly ServerProcess Logger = new(IsLogger: true, 0);
+
+    internal static BootRequest Request { get; } = new(3)
+    {
+        On = "systemd:hosts",
+        Hosts = [new("root@a", "a"), new("b", "b"), new("c", "10.0.0.3")],
+        Loggers = 1,
+        Kafka = 9092,
+    };
+
+    [Fact]
+    public void A_logger_gets_every_origin()
+    {
+        string[] flags = ["-http-origin", "http://a:1", "-history", "--http-origin=https://b"];
+        ClusterPlan plan = new BootRequest(1) { Loggers = 1, Flags = flags }.NewPlan();
+
+        Assert.Equal(["-http-origin=http://a:1", "-http-origin=https://b"], ServerFlags.ForLoggers(plan));
+    }
+
+    [Fact]
+    public void A_service_listens_everywhere_only_if_its_address_is_a_name()
+    {
+        Assert.Contains("-kafka *:9092 -advertise a", LineOf(Request.NewPlan(), 0));
+        Assert.DoesNotContain("*", LineOf(Request.NewPlan(), 2));
+    }
+
+    [Fact]
+    public void A_server_moves_alone_and_can_then_only_join()
+    {
+        static string Places(ClusterPlan plan) => string.Join(' ', plan.Processes.Select(plan.AddressOf));
+        ClusterPlan moved = ServerPlacement.With(Request.NewPlan(), ServerProcess.Node(0), new("d", "d"));
+        ClusterPlan grown = ServerPlacement.With(moved, ServerProcess.Node(3), new("e", "e"));
+
+        Assert.Equal("d b 10.0.0.3 a", Places(moved));
+        Assert.Equal("d b 10.0.0.3 e a", Places(grown));
+        Assert.Equal("d b 10.0.0.3 e b", Places(ServerPlacement.With(grown, Logger, new("b", "b"))));
+        Assert.Equal("d b 10.0.0.3 a f", Places(ServerPlacement.With(moved, new(true, 1), new("f", "f"))));
+        Assert.DoesNotContain("-peer", LineOf(moved, 0));
+    }
+
+    [Fact]
+    public void Shared_machines_and_flags_against_encryption_are_refused()
+    {
+        static string Refusal(BootRequest request) => Assert.Throws<ChorusException>(request.NewPlan).Message;
+
+        Assert.Contains("node0 and node3 would both run on a", Refusal(Request with { Count = 4 }));
+        Assert.Contains("are one machine", Refusal(Request with { Hosts = [.. Request.Hosts, new("a", "a")] }));
+        Assert.Contains("-insecure cannot", Refusal(Request with { Flags = ["-insecure"] }));
+        Assert.Contains("-logger-env", Refusal(Request with { Loggers = 0, LoggerEnvironment = "" }));
+    }
+
+    [Fact]
+    public void Systemd_expands_nothing_in_an_argument() =>
+        Assert.Equal(@"""%%i $$A \"" \\ \x0a""", SystemdControl.QuoteArgument("%i $A \" \\ \n"));
+
+    [Theory]
+    [InlineData("A=b/c+d=#e", "A='b/c+d=#e'\n")]
+    [InlineData("# key\n export A = \"b c\" # old\r\n\nB='$x\\'\nC=", "A='b c'\nB='$x\\'\nC=''\n")]
+    public void The_variables_of_loggers_are_quoted(string text, string expected)
+    {
+        Assert.Equal(expected, LoggerVariables.Normalize(text, "file"));
+        Assert.Equal(expected, LoggerVariables.Normalize(expected, "file"));
+    }
+
+    [Theory]
+    [InlineData("secret")]
+    [InlineData("A=$(secret)")]
+    [InlineData("A=secret B=c")]
+    [InlineData("A=\"it's secret\"")]
+    public void A_line_that_is_no_assignment_is_refused_without_showing_it(string line) => Assert.Equal(
+        "file:2: this line is not a plain assignment",
+        Assert.Throws<ChorusException>(() => LoggerVariables.Normalize($"\n{line}", "file")).Message);
+
+    private static string LineOf(ClusterPlan plan, int node) =>
+        string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(node), "data", "", ServerProcess.Node(1)));
+}
