@@ -122,15 +122,17 @@ is_recorded() {
   [ "$(Client members list -servers "$(Client cluster client-url -group "$1")" | grep -c ' observer  *yes ')" = "$2" ]
 }
 
-# start_minio: after isolate. Serves the bucket chorus, and exports its address and key.
+# start_minio [SECRET]: after isolate. Serves the bucket chorus, and exports its address and key.
+# shellcheck disable=SC2120 # the argument is optional
 start_minio() {
   unset "${!AWS_@}" {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
-  export AWS_ACCESS_KEY_ID=chorus-key AWS_SECRET_ACCESS_KEY=chorus-secret AWS_ENDPOINT_URL=http://10.0.0.254:9000 \
+  export AWS_ACCESS_KEY_ID=chorus-key AWS_SECRET_ACCESS_KEY=${1:-chorus-secret} AWS_ENDPOINT_URL=http://10.0.0.254:9000 \
     AWS_REGION=eu-west-1 AWS_CONFIG_FILE=$folder/aws-config AWS_SHARED_CREDENTIALS_FILE=$folder/aws-credentials
   mkdir -p minio/chorus
   MINIO_ROOT_USER=$AWS_ACCESS_KEY_ID MINIO_ROOT_PASSWORD=$AWS_SECRET_ACCESS_KEY MINIO_SITE_REGION=$AWS_REGION MINIO_UPDATE=off \
     MINIO_BROWSER=off MINIO_DOMAIN=s3.test MINIO_KMS_SECRET_KEY=test:$(head -c 32 /dev/urandom | base64) HOME=$folder \
     "$root/artifacts/minio/bin/minio" server minio >minio.log 2>&1 &
+  echo $! >minio.pid
   wait_for 90 curl -fs "$AWS_ENDPOINT_URL/minio/health/cluster" || fail "MinIO does not start: $(tail -n 3 minio.log)"
 }
 

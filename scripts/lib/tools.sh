@@ -40,6 +40,7 @@ has() {
     minio) has namespaces && [ -x "$minio/bin/minio" ] ;;
     namespaces) [ "$(id -u)" = 0 ] && command -v tc && unshare -n true ;;
     sshd) has namespaces && [ -x /usr/sbin/sshd ] && command -v ssh ;;
+    production) has sshd && has sudo && has prometheus && has kcat && has openssl ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
     image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
     linker) [ -z "$(native_obstacle)" ] ;;
@@ -85,6 +86,7 @@ install_tool() {
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;
     namespaces) apt_install iproute2 ;;
     sshd) apt_install openssh-server openssh-client ;;
+    production) bring sshd sudo prometheus kcat openssl ;;
     kubernetes)
       apt_install openssl
       micromamba create -y -p "$kubernetes" --override-channels -c conda-forge \
