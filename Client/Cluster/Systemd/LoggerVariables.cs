@@ -21,8 +21,16 @@ internal static partial class LoggerVariables
         "logger-env", "FILE", "with systemd: lines of NAME=value for the Loggers, such as the key of the bucket");
 
     /// <summary>Reads the file that the flag names; null without the flag.</summary>
-    public static string? Read(ParseResult parsed, FlagOption<string?> flag, string folder) =>
-        parsed.Given(flag) is { } name ? Normalize(SettingsFile.Read(Path.GetFullPath(name, folder)), name) : null;
+    public static string? Read(ParseResult parsed, FlagOption<string?> flag, string folder)
+    {
+        if (parsed.Given(flag) is not { } name)
+            return null;
+        string text = SettingsFile.Read(Path.GetFullPath(name, folder));
+        // A failed export of the key must not replace the key that works.
+        FlagChecks.Require(
+            !string.IsNullOrWhiteSpace(text), $"{name} is empty", "To set no variables, write a # comment into it");
+        return Normalize(text, name);
+    }
 
     /// <summary>Rewrites the assignments in a form that systemd and a shell read alike.</summary>
     /// <param name="text">The content of the file.</param>
