@@ -113,6 +113,9 @@ test_revocation() {
   "$root/scripts/lib/try-keyring" refused moved-keys shop. || fail "a client is still admitted"
   refused 1 'out of date' Client cluster push -dir stale
   refused 1 'out of date' Client cluster shutdown -dir stale -yes
+  mv prod/keys current-keys && cp -a stale/keys prod
+  refused 1 'shop.revoked' cluster push
+  rm -r prod/keys && mv current-keys prod/keys
   local address
   for address in host0:18000 host1:18001 host2:18002 host0:18500; do
     [ "$(http_status moved-keys $address)" = 401 ] || fail "$address admits the revoked token"

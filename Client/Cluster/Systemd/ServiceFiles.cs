@@ -1,5 +1,6 @@
 using System.Security.Cryptography;
 using System.Text;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -18,6 +19,7 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
 
     // The revision is checked again under the lock, and goes first, so that even an interrupted copy shuts out older
     // folders. Under two names, a machine would get two sets of secret keys, each of which deletes the other.
+    // No command deletes a list of revocations, so a keyring that lacks one is an old copy, whatever the revision says.
     private const string Install = $$"""
         fail() { echo "$1" >&2; exit 1; }
         to={{Folder}} revisions={{FolderRevisions.FileName}} PATH=$PATH:/usr/sbin
@@ -25,6 +27,10 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
           fail 'another copy of the folder has just changed this machine'
         [ ! -s $to/machine ] || ! grep -qxFf $to/machine others ||
           fail "the cluster already has this machine as $(cat $to/machine)"
+        for list in $to/keys/trusted/*{{Revocations.End}}; do
+          [ ! -e "$list" ] || [ -e "files/keys/trusted/${list##*/}" ] ||
+            fail "your keyring is out of date: it lacks $list. Use a newer one, or copy that file into it"
+        done
         id chorus >/dev/null 2>&1 ||
           useradd --system --user-group --home-dir {{SystemdControl.DataFolder}} --shell /usr/sbin/nologin chorus
         cd files
