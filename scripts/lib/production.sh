@@ -196,6 +196,8 @@ test_alert() {
 test_lost_folder() {
   step "the folder is lost"
   printf '%s\n' root@host3 root@host1 deploy@host2 >hosts.txt
+  rm prod/logger.env
+  { cluster push && ssh host3 grep -q AWS_SECRET /etc/chorus-launch/logger.env; } || fail "push has erased the bucket's key"
   rm -r prod/keys
   refused 1 'would shut out' cluster push
   rm -r prod

@@ -22,7 +22,7 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
     // No command deletes a list of revocations, so a keyring that lacks one is an old copy, whatever the revision says.
     private const string Install = $$"""
         fail() { echo "$1" >&2; exit 1; }
-        to={{Folder}} revisions={{FolderRevisions.FileName}} PATH=$PATH:/usr/sbin
+        to={{Folder}} revisions={{FolderRevisions.FileName}} variables={{LoggerVariables.FileName}} PATH=$PATH:/usr/sbin
         [ ! -s $to/$revisions ] || tail -n 1 $to/$revisions | grep -qxFf - files/$revisions ||
           fail 'another copy of the folder has just changed this machine'
         [ ! -s $to/machine ] || ! grep -qxFf $to/machine others ||
@@ -33,9 +33,10 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         done
         id chorus >/dev/null 2>&1 ||
           useradd --system --user-group --home-dir {{SystemdControl.DataFolder}} --shell /usr/sbin/nologin chorus
+        [ ! -e keep-variables ] || [ ! -e $to/$variables ] || cp $to/$variables files
         cd files
         chown -R root:chorus .
-        find . -type f ! -name {{LoggerVariables.FileName}} -exec chmod 640 {} +
+        find . -type f ! -name $variables -exec chmod 640 {} +
         find . -type f -exec sync {} +
         install -d -m 750 -g chorus $to $to/tls $to/keys $to/keys/trusted
         mv -f $revisions $to
@@ -75,7 +76,13 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         foreach (string file in FilesOf(host).Append(context.Folder.PathOf(FolderRevisions.FileName)))
             archive.AddFile($"files/{NameOf(file)}", file);
         if (plan.ProcessesOn(host).Any(process => process.IsLogger))
-            archive.AddText($"files/{LoggerVariables.FileName}", LoggerVariables.StoredIn(context.Folder));
+        {
+            // If the folder has lost this file, the machine may have the only copy of the bucket's key.
+            if (File.Exists(context.Folder.PathOf(LoggerVariables.FileName)))
+                archive.AddText($"files/{LoggerVariables.FileName}", LoggerVariables.StoredIn(context.Folder));
+            else
+                archive.AddText("keep-variables", "yes\n");
+        }
         return context.ShellOf(plan, host).SendAsync(archive, Unpack, context.Stop);
     }
 
