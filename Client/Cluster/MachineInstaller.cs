@@ -55,7 +55,9 @@ internal sealed class MachineInstaller(LaunchContext context, ClusterPlan plan)
         foreach (ClusterHost host in HostsOf(only ?? plan.Processes))
         {
             string[] installed = await RunAsync(host, Installed).ConfigureAwait(false);
-            if (only is null ? installed.Contains(package.Value.Fingerprint) : installed.Length > 0)
+            // A machine that joins the services may still have programs from before their last upgrade.
+            bool joins = IsForServices && context.Folder.Read()?.Machines.Contains(host) != true;
+            if (only is null || joins ? installed.Contains(package.Value.Fingerprint) : installed.Length > 0)
                 continue;
             context.Report($"copying the programs to {host.Host}");
             string folder = $"programs/{package.Value.Fingerprint[..16]}";

@@ -174,6 +174,8 @@ test_replacement() {
 
   step "a fourth node, and three again"
   guide 'launch 3 -dir'
+  [ "$(ssh host4 readlink /opt/chorus-launch/current)" = "$(ssh host1 readlink /opt/chorus-launch/current)" ] ||
+    fail "host4 has kept the programs of its earlier cluster"
   ! ssh host4 systemctl is-enabled chorus@node3 || fail "the removed node would return at a reboot"
 }
 
