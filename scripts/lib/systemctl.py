@@ -185,7 +185,7 @@ def systemctl(arguments: list[str]) -> int:
         case ["restart", "--no-block", name]:
             stop(name)
             enqueue(name)
-        case ["kill", "--signal=KILL", name]:
+        case ["kill", "--kill-who=main", "--signal=KILL", name]:
             return 0 if send(name, signal.SIGKILL) else 1
         case ["show" | "status", *_, name]:
             show(name)

@@ -93,7 +93,8 @@ internal sealed class SystemdControl(ClusterFolder folder) : IServerControl
     {
         string command = kind switch
         {
-            StopKind.Kill => $"[ $result = {Stopped} ] || systemctl kill --signal=KILL",
+            // Some versions of systemd report a failure when they are asked to kill the whole control group.
+            StopKind.Kill => $"[ $result = {Stopped} ] || systemctl kill --kill-who=main --signal=KILL",
             StopKind.ForRestart => "systemctl stop",
             _ => "systemctl disable --now",
         };
