@@ -12,9 +12,11 @@ internal sealed class MachineInstaller(LaunchContext context, ClusterPlan plan)
 
     private const string ServiceHome = "/opt/chorus-launch";
 
+    // Lists of revocations stay, so that an old copy of the launch folder cannot bring a revoked key back.
     private const string Revoke = $"""
         cd {KeyFolder} && touch copied || exit 1
         while IFS= read -r name; do
+          case $name in *{Revocations.End}) continue ;; esac
           grep -qxF -e "$name" copied.new || rm -f "{Keyring.TrustFolder}/$name" || exit 1
         done <copied
         mv copied.new copied

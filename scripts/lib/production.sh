@@ -114,6 +114,8 @@ test_revocation() {
   refused 1 'out of date' Client cluster push -dir stale
   refused 1 'out of date' Client cluster shutdown -dir stale -yes
   mv prod/keys current-keys && cp -a stale/keys prod
+  refused 1 'out of date' cluster push
+  cp current-keys/revisions prod/keys
   refused 1 'shop.revoked' cluster push
   rm -r prod/keys && mv current-keys prod/keys
   local address

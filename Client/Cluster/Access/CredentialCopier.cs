@@ -26,9 +26,9 @@ internal sealed class CredentialCopier(LaunchContext context, ClusterPlan plan)
     /// <param name="renews">Whether to replace all certificates of machines.</param>
     public async Task PrepareAsync(bool renews = false)
     {
-        _unreachable = await new ServiceGuard(context, plan).CheckMachinesAsync().ConfigureAwait(false);
         if (plan.HasFormed || File.Exists(context.Folder.PathOf(FolderRevisions.FileName)))
             _keys.RequireExisting();
+        _unreachable = await new ServiceGuard(context, plan).CheckMachinesAsync().ConfigureAwait(false);
         _keys.EnsureAll(plan);
         _keys.RequireTrustedClient();
         if (!plan.IsSecure)

@@ -12,7 +12,8 @@ namespace Chorus.Client.Cluster;
 /// </remarks>
 internal sealed class FolderRevisions(ClusterFolder folder)
 {
-    public const string FileName = "revisions";
+    /// <summary>It is in the keyring, so that an old keyring in a current folder is refused too.</summary>
+    public const string FileName = "keys/revisions";
 
     private string[] Lines => File.Exists(folder.PathOf(FileName)) ? File.ReadAllLines(folder.PathOf(FileName)) : [];
 

@@ -34,15 +34,17 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         id chorus >/dev/null 2>&1 ||
           useradd --system --user-group --home-dir {{SystemdControl.DataFolder}} --shell /usr/sbin/nologin chorus
         [ ! -e keep-variables ] || [ ! -e $to/$variables ] || cp $to/$variables files
+        # A copy that was killed has left its secrets behind.
+        find $to.?????? -maxdepth 0 -type d -mmin +60 -exec test -e {}/others ';' -exec rm -rf {} + || true
         cd files
         chown -R root:chorus .
         find . -type f ! -name $variables -exec chmod 640 {} +
         find . -type f -exec sync {} +
         install -d -m 750 -g chorus $to $to/tls $to/keys $to/keys/trusted
-        mv -f $revisions $to
+        mv -f $revisions $to/$revisions
         for folder in keys/trusted keys tls .; do
           for old in $to/$folder/* $to/$folder/.*; do
-            [ ! -f "$old" ] || [ -e "$folder/${old##*/}" ] || [ "$old" = $to/./$revisions ] || rm "$old"
+            [ ! -f "$old" ] || [ -e "$folder/${old##*/}" ] || [ "$old" = $to/$revisions ] || rm "$old"
           done
           [ ! -d $folder ] || find $folder -maxdepth 1 -type f -exec mv -f -t $to/$folder {} +
           sync $to/$folder

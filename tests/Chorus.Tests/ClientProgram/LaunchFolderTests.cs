@@ -59,11 +59,12 @@ public sealed class LaunchFolderTests : IDisposable
     [Fact]
     public void A_copy_with_changes_of_its_own_is_still_out_of_date()
     {
+        Keys.EnsureAll(Plan);
         var revisions = new FolderRevisions(_folder);
         var host = new ClusterHost("a", "a");
         revisions.Record("one");
         revisions.Record("one");
-        string first = Assert.Single(File.ReadAllLines(_folder.PathOf("revisions")));
+        string first = Assert.Single(File.ReadAllLines(_folder.PathOf("keys/revisions")));
         revisions.Record("two");
         revisions.Record("three");
 
