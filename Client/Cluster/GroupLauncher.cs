@@ -83,7 +83,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
             launcher.Store(Plan with { JoinedGroups = group });
             context.Report($"{GroupPlan.NameOf(group)} has joined the store");
         }
-        await launcher.CopyPlanAsync().ConfigureAwait(false);
+        await launcher.CopyPlanAsync(Plan).ConfigureAwait(false);
     }
 
     // They were started for a single group, and would miss the keys that move to others.

@@ -173,8 +173,10 @@ internal sealed class Launcher : IAsyncDisposable
         }
         // A node that restarted in between has been readmitted.
         await group.RemoveMemberAsync(name).ConfigureAwait(false);
-        Store(Plan.WithCount(node.Group, count - 1));
-        await CopyPlanAsync().ConfigureAwait(false);
+        // The plan is stored last, so that the command can be repeated until the node's key is revoked everywhere.
+        ClusterPlan smaller = Plan.WithCount(node.Group, count - 1);
+        await CopyPlanAsync(smaller).ConfigureAwait(false);
+        Store(smaller);
     }
 
     /// <summary>Stores a changed plan, and restarts all processes with it. Needs exclusive access.</summary>
@@ -217,8 +219,8 @@ internal sealed class Launcher : IAsyncDisposable
     public void Store(ClusterPlan plan) => Folder.Write(Plan = plan);
 
     /// <summary>Brings a changed plan to the machines of services. Needs exclusive access.</summary>
-    public Task CopyPlanAsync() =>
-        IsSystemd ? new CredentialCopier(_context, Plan).UpdateAsync(needed: []) : Task.CompletedTask;
+    public Task CopyPlanAsync(ClusterPlan plan) =>
+        IsSystemd ? new CredentialCopier(_context, plan).UpdateAsync(needed: []) : Task.CompletedTask;
 
     /// <summary>Stops all processes and keeps their data.</summary>
     public async Task ShutdownAsync()

@@ -179,6 +179,8 @@ test_replacement() {
   [ "$(ssh host4 readlink /opt/chorus-launch/current)" = "$(ssh host1 readlink /opt/chorus-launch/current)" ] ||
     fail "host4 has kept the programs of its earlier cluster"
   ! ssh host4 systemctl is-enabled chorus@node3 || fail "the removed node would return at a reboot"
+  ! ssh host1 test -e /etc/chorus-launch/keys/trusted/node3.key || fail "the removed node is still trusted"
+  refused 1 'has an earlier node3' cluster launch 3 -host root@host4
 }
 
 test_alert() {

@@ -64,6 +64,7 @@ internal static class ServerPlacement
         IReadOnlyList<MachineFailure> failures =
             await new ServiceGuard(context, plan).CheckMachinesAsync().ConfigureAwait(false);
         MachineFailure.ThrowIfAmong(failures, [host]);
+        await RequireNoDataAsync(context, plan, server).ConfigureAwait(false);
         if (moves)
             await RetireAsync(context, launcher, server).ConfigureAwait(false);
         return plan;
@@ -86,6 +87,20 @@ internal static class ServerPlacement
 
     private static bool IsSame(ClusterHost one, ClusterHost other) =>
         one.Host == other.Host || one.Address.Equals(other.Address, StringComparison.OrdinalIgnoreCase);
+
+    // Such data may be another cluster's, whose server would then start and respond under this name.
+    private static async Task RequireNoDataAsync(LaunchContext context, ClusterPlan plan, ServerProcess server)
+    {
+        var control = new SystemdControl(context.Folder);
+        ClusterHost host = plan.HostOf(server)!;
+        string[] state =
+            await context.ShellOf(plan, host).RunAsync(control.Probe([server]), 1, context.Stop).ConfigureAwait(false);
+        if (state is [ProcessScripts.Absent])
+            return;
+        throw ChorusException.Failed(
+            "place_in_use", $"{host.Host} has an earlier {server.Name}, or its data",
+            $"Stop {SystemdControl.UnitOf(server)} there, and move the contents of {control.DataOf(server)} away");
+    }
 
     // Only the operator can say that the data on the old machine is given up.
     private static void RequireVacancy(ServerProcess server, IEnumerable<Observation> seen)
