@@ -43,6 +43,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
                     ["name"] = owner,
                     ["role"] = grant.RoleName,
                     ["prefixes"] = KeyringCommands.PrefixesOf(grant),
+                    ["consume"] = KeyringCommands.ConsumedOf(grant),
                     ["folder"] = path,
                 });
                 return ExitCodes.Ok;
