@@ -8,9 +8,13 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import time
 
 B = os.environ.get("BENCH_WORK") or os.path.join(tempfile.gettempdir(), "chorus-bench")
 TICKS = os.sysconf("SC_CLK_TCK")
+# Servers that use less than this share of a core together count as idle.
+IDLE_SHARE = 0.15
+IDLE_SECONDS = 0.5
 
 
 def cpu(pid):
@@ -21,6 +25,17 @@ def cpu(pid):
         return (int(fields[11]) + int(fields[12])) / TICKS
     except OSError:
         return 0.0
+
+
+def exact_cpu(pid: int) -> float:
+    """The same in nanoseconds' resolution, by the clock that clock_getcpuclockid would name. The process must be running."""
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def read_bytes(pid: int) -> int:
+    """What a process has read so far, from the disk or from the page cache."""
+    with open(f"/proc/{pid}/io") as f:
+        return next(int(line.split()[1]) for line in f if line.startswith("rchar:"))
 
 
 def machine_cpu():
@@ -82,6 +97,18 @@ class Cluster:
 
     def cpu(self):
         return sum(cpu(p.pid) for p in self.procs)
+
+    def exact_cpu(self) -> float:
+        return sum(exact_cpu(process.pid) for process in self.procs)
+
+    def wait_until_idle(self, seconds: float = 300) -> bool:
+        """Returns whether the servers were busy."""
+        for waits in range(int(seconds / IDLE_SECONDS)):
+            before = self.exact_cpu()
+            time.sleep(IDLE_SECONDS)
+            if self.exact_cpu() - before < IDLE_SHARE * IDLE_SECONDS:
+                return waits > 0
+        raise RuntimeError(f"the servers are still busy after {seconds} s without a load")
 
     def complaint(self):
         """The last line that a server wrote, which mostly says why."""

@@ -1,7 +1,9 @@
 """The commands of docs/performance.md, and which of their figures the page shows."""
 from dataclasses import dataclass, field
 
+import backlog
 import kafka_peer
+import keyreads
 import queues
 from runner import parse_table
 
@@ -78,6 +80,10 @@ SUBSCRIBERS = Excerpt("subscribers", rows={
 RESUMING = Excerpt("what", "p99 of key writes before, ms", columns={"measured": "median"}, rows={
     name: name for name in (
         "p99 of key writes before, ms", "p99 of key writes while all resume, ms", "backlog delivered within that measurement, %")})
+BACKLOG = Excerpt("a minute's messages", backlog.LIVE)
+KEY_READS = Excerpt("a million messages", columns={CHORUS: keyreads.NEW, "JetStream, no flush": keyreads.JETSTREAM}, rows={
+    name: name for name in (
+        "the first read: ms", "one key: ms", "one key: CPU, ms", "a prefix: ms", "a prefix: CPU, ms", keyreads.MEMORY)})
 
 COMMANDS = {
     "stream": Command("bench/topics sustained", 1650, "--reps 1 --mib 32", [STREAM]),
@@ -85,7 +91,8 @@ COMMANDS = {
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
-    "fanout": Command("bench/fanout", 360, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING], takes_old=False),
+    "fanout": Command("bench/fanout", 480, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
+    "keys": Command("bench/topics keys", 160, "--reps 1 --messages 20000", [KEY_READS]),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
     "latency": Command("bench/observers --latency", 60, "--reps 1 --warm 1 --dur 1", [Excerpt("Logger")], takes_old=False),

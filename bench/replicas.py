@@ -119,12 +119,12 @@ class Replicas(harness.Cluster):
         with HTTP.open(f"http://127.0.0.1:{self.door('-http', i)}{path}", timeout=5) as response:
             return response.read().decode()
 
-    def wait_until_ready(self):
-        """Until the first replica, which has the door -http, serves."""
+    def wait_until_ready(self, i=0):
+        """Until replica i, which has the door -http, serves."""
         def is_ready():
             self.check_alive()
             with suppress(OSError):
-                return self.get("/readyz") is not None
+                return self.get("/readyz", i) is not None
         wait(lambda: is_ready() and self.has_leader(), "the replica does not become ready", 120, 0.05)
 
     def log(self, i):
