@@ -1,5 +1,6 @@
 import { Batcher } from "./batcher.js";
 import { printError, refuseUnknown } from "./errors.js";
+import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
 import { follow } from "./stream.js";
 import { messagesOf } from "./subscription.js";
@@ -10,6 +11,7 @@ import { work } from "./worker.js";
 import { publishTogether, writeOnce } from "./writes.js";
 
 /** @import { Handler } from "./job.js" */
+/** @import { ReadOptions } from "./reading.js" */
 /** @import { SubscribeOptions } from "./subscription.js" */
 /** @import { Schedule } from "./transaction.js" */
 /** @import { MessageOptions } from "./values.js" */
@@ -212,12 +214,21 @@ export class Chorus {
   }
 
   /**
+   * The messages that a topic has now, for a loop with `for await`. Unlike a subscription, it ends.
+   * @param {string} topic
+   * @param {ReadOptions} options
+   */
+  read(topic, options = {}) {
+    return new Reading(this.#servers, topic, options);
+  }
+
+  /**
    * The messages of a topic as they arrive. It connects when the loop over it begins, and resumes after any outage.
    * @param {string} topic
    * @param {SubscribeOptions} options
    */
   subscribe(topic, options = {}) {
-    return follow(this.#servers, () => messagesOf(topic, options), this.#onError);
+    return follow(this.#servers, () => messagesOf(this.#servers, topic, options), this.#onError);
   }
 
   /**

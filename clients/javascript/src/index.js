@@ -5,6 +5,7 @@ export { makeJob, RecordedEffects } from "./testing.js";
 /** @typedef {import("./values.js").Change} Change */
 /** @typedef {import("./values.js").Entry} Entry */
 /** @typedef {import("./values.js").Message} Message */
+/** @typedef {import("./reading.js").Reading} Reading */
 /** @typedef {import("./job.js").Job} Job */
 /** @typedef {import("./transaction.js").Transaction} Transaction */
 /** @typedef {import("./job.js").Handler} Handler */

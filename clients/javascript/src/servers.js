@@ -27,6 +27,7 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
+ * @property {(json: any) => void} [check] Throws if a successful response is of no use.
  */
 
 /** Sends requests to one server of a cluster, and moves on to the next when that fails. */
@@ -126,7 +127,9 @@ export class Servers {
     const timer = setTimeout(() => attempt.abort(new Error("it has not responded in time")), timeoutMs);
     try {
       const response = await this.open(url, request, attempt.signal);
-      return { json: await response.json(), headers: response.headers };
+      const json = await response.json();
+      request.check?.(json);
+      return { json, headers: response.headers };
     } catch (error) {
       if (signal?.aborted && performance.now() - start >= SLOW_MS) this.noteFailure(url, error);
       signal?.throwIfAborted();

@@ -18,7 +18,8 @@ const FINAL_EVENTS = ["gone", "expired", "unavailable"];
 /**
  * @template T
  * @typedef {object} Source What a subscription and a watch do differently.
- * @property {() => string} resume Returns the path for a new connection.
+ * @property {(signal: AbortSignal) => string | Promise<string>} resume Returns the path for a new connection.
+ * @property {(error: unknown) => boolean} [avoid] Returns true if the next connection will avoid this refusal.
  * @property {(event: ServerEvent) => Promise<T[]>} accept Returns what the caller gets for an event.
  * @property {() => string | Promise<string>} [ticket]
  * @property {() => unknown} [onConnect]
@@ -65,7 +66,7 @@ export function follow(servers, makeSource, onError) {
  * @param {(error: unknown) => void} onError
  * @returns {AsyncGenerator<T, void>}
  */
-async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, signal, onError) {
+async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConnect }, signal, onError) {
   /** @type {Set<string>} The servers that cannot serve this stream, although another one may. */
   const unsuited = new Set();
   let hasEverConnected = false;
@@ -73,9 +74,10 @@ async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, 
     const start = performance.now();
     const url = servers.urlExcept(unsuited);
     try {
+      const path = await resume(signal);
       const headers = ticket && (await headersOf(ticket, signal));
       let isConnected = false;
-      for await (const event of readEvents(servers, url, { path: resume(), headers }, signal)) {
+      for await (const event of readEvents(servers, url, { path, headers }, signal)) {
         if (signal.aborted) return;
         if (!isConnected) await onConnect?.();
         isConnected = true;
@@ -88,6 +90,7 @@ async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, 
       }
     } catch (error) {
       if (signal.aborted) return;
+      if (avoid?.(error)) continue;
       // Where there has been a stream before, a page in its place is probably a notice of maintenance.
       if (hasCode(error, "other_source") || (hasCode(error, "not_a_stream") && !hasEverConnected)) {
         if (unsuited.add(url).size === servers.count) throw error;
@@ -110,7 +113,7 @@ async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, 
  * @param {() => string | Promise<string>} ticket
  * @param {AbortSignal} [signal]
  */
-async function headersOf(ticket, signal) {
+export async function headersOf(ticket, signal) {
   const waiting = new AbortController();
   signal?.addEventListener("abort", () => waiting.abort(), { signal: waiting.signal });
   async function giveUp() {

@@ -1,13 +1,17 @@
 // Turns the events of a topic's stream into messages.
 
 import { ChorusError, refuseUnknown } from "./errors.js";
+import { checkLast, findStartOfLast, lacksLast } from "./last.js";
+import { checkTicket, filterOf, Pages, placeOf } from "./pages.js";
 import { Message, segmentOf } from "./values.js";
 
+/** @import { Servers } from "./servers.js" */
 /** @import { Source } from "./stream.js" */
 
 /**
  * @typedef {object} SubscribeOptions
  * @property {string | Date} [from] "end" (the default), "start", a time, an age such as "10m", or a message's cursor.
+ * @property {number} [last] In place of `from`: begins with this many of the newest messages, up to 10,000.
  * @property {string | string[]} [keys] Only the messages with these keys.
  * @property {string | string[]} [match] Or with keys that fit these patterns, such as "user/7/*".
  * @property {() => string | Promise<string>} [ticket] Gets a fresh ticket. It is called before each connection.
@@ -17,20 +21,34 @@ import { Message, segmentOf } from "./values.js";
  */
 
 /**
+ * @param {Servers} servers
  * @param {string} topic
  * @param {SubscribeOptions} options
  * @returns {Source<Message & {cursor: string}>}
  */
-export function messagesOf(topic, { from, keys, match, ticket, onGap, onConnect, signal, ...rest }) {
+export function messagesOf(servers, topic, { from, last, keys, match, ticket, onGap, onConnect, signal, ...rest }) {
   refuseUnknown(rest);
-  if (ticket !== undefined && typeof ticket !== "function") throw new TypeError("ticket must be a function");
+  checkTicket(ticket);
+  if (last !== undefined) checkLast(last, from);
   const path = `/topic/${segmentOf(topic)}/messages?stream&${filterOf(keys, match)}`;
-  let cursor = from instanceof Date ? from.toISOString() : (from ?? "end");
+  // With `last`, there is none until the first event or a search has told where those messages begin.
+  let cursor = last ? null : (placeOf(from) ?? "end");
+  let mustSearch = false;
   return {
     ticket,
     onConnect,
     signal,
-    resume: () => `${path}&from=${encodeURIComponent(cursor)}`,
+    async resume(ended) {
+      if (last && mustSearch) {
+        const pages = new Pages(servers, topic, { keys, match, ticket, onGap, signal: ended });
+        cursor ??= await findStartOfLast(pages, last);
+      }
+      return cursor === null ? `${path}&last=${last}` : `${path}&from=${encodeURIComponent(cursor)}`;
+    },
+    avoid(error) {
+      mustSearch = lacksLast(error);
+      return mustSearch;
+    },
     async accept({ event, id, data }) {
       if (event === "gap" && data) {
         const gap = new ChorusError(JSON.parse(data));
@@ -38,19 +56,8 @@ export function messagesOf(topic, { from, keys, match, ticket, onGap, onConnect,
         await onGap(gap);
       }
       cursor = id || cursor;
-      return event === "message" && data ? [Object.assign(new Message(JSON.parse(data)), { cursor })] : [];
+      if (event !== "message" || !data) return [];
+      return [Object.assign(new Message(JSON.parse(data)), { cursor: /** @type {string} */ (cursor) })];
     },
   };
-}
-
-/**
- * @param {SubscribeOptions["keys"]} keys
- * @param {SubscribeOptions["match"]} match
- */
-function filterOf(keys, match) {
-  const filter = new URLSearchParams();
-  for (const key of [keys ?? []].flat()) filter.append("key", key);
-  for (const pattern of [match ?? []].flat()) filter.append("match", pattern);
-  if ((keys || match) && `${filter}` === "") throw new TypeError("keys and match are empty; leave them out for all");
-  return filter;
 }

@@ -1,5 +1,6 @@
 // The shop of scripts/system-test --languages, which runs it beside the installed package. shop.py does the same.
 
+import assert from "node:assert/strict";
 import { Chorus } from "chorus-client";
 
 const { SERVERS, TOKEN, PREFIX } = process.env;
@@ -15,16 +16,39 @@ function placeOrder(number) {
   });
 }
 
+const numbersOf = async (reading) => (await reading.toArray()).map((message) => message.json());
+
+async function checkConfirmation(number) {
+  const reading = chorus.read(`${PREFIX}confirmations`, { keys: `order/${number}`, last: 2 });
+  assert.deepEqual(await numbersOf(reading), [number]);
+}
+
+async function checkPaging() {
+  const match = "order/*7";
+  const paged = [];
+  let before = null;
+  do {
+    const page = chorus.read(`${PREFIX}confirmations`, { match, last: 20, before });
+    paged.unshift(...(await numbersOf(page)));
+    before = page.earlier;
+  } while (before);
+  const all = await numbersOf(chorus.read(`${PREFIX}confirmations`));
+  const expected = all.filter((number) => number % 10 === 7);
+  assert.deepEqual(paged, expected);
+}
+
 async function order(first, end) {
   let next = first;
   async function sell() {
     while (next < end) {
       const number = next++;
       await placeOrder(number);
-      await chorus.publish(`${PREFIX}confirmations`, number);
+      await chorus.publish(`${PREFIX}confirmations`, number, { key: `order/${number}` });
+      if (number % 10 === 0) await checkConfirmation(number);
     }
   }
   await Promise.all(Array.from({ length: 8 }, sell));
+  await checkPaging();
 }
 
 async function bill(job, effects) {

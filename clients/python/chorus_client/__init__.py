@@ -4,6 +4,7 @@ from ._async_client import AsyncChorus
 from ._client import Chorus
 from ._errors import ChorusError, RejectJob
 from ._job import Job
+from ._reading import AsyncReading, Reading
 from ._subscription import StreamMessage
 from ._testing import RecordedEffects, make_job
 from ._transaction import Transaction
@@ -12,6 +13,7 @@ from ._watch import Change
 
 __all__ = [
     "AsyncChorus",
+    "AsyncReading",
     "Change",
     "Chorus",
     "ChorusError",
@@ -19,6 +21,7 @@ __all__ = [
     "Job",
     "Message",
     "Place",
+    "Reading",
     "RecordedEffects",
     "RejectJob",
     "StreamMessage",

@@ -9,9 +9,11 @@ from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
 from ._job import Handler, Queue
 from ._keyring import Folder, read_keyring
+from ._pages import Pages, filter_of
+from ._reading import AsyncReading
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
-from ._subscription import StreamMessage, Subscription, filter_of
+from ._subscription import StreamMessage, Subscription
 from ._transaction import Transaction, finish
 from ._values import Duration, Entry, Place, duration_of, message_of
 from ._watch import Change, Watch
@@ -172,11 +174,27 @@ class AsyncChorus:
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         await Worker(queue, concurrency, settings).run()
 
+    def read(
+        self,
+        topic: str,
+        *,
+        from_: str | datetime | None = None,
+        last: int | None = None,
+        before: str | None = None,
+        keys: str | Iterable[str] | None = None,
+        match: str | Iterable[str] | None = None,
+        ticket: Callable[[], str | Awaitable[str]] | None = None,
+        on_gap: Callable[[ChorusError], object] | None = None,
+    ) -> AsyncReading:
+        """The messages that a topic has now. Unlike a subscription, the loop over them ends."""
+        return AsyncReading(Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap), from_, last, before)
+
     def subscribe(
         self,
         topic: str,
         *,
         from_: str | datetime | None = None,
+        last: int | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
         ticket: Callable[[], str | Awaitable[str]] | None = None,
@@ -185,8 +203,8 @@ class AsyncChorus:
         stop: asyncio.Event | None = None,
     ) -> AsyncGenerator[StreamMessage, None]:
         """The messages of a topic as they arrive. To end it while it waits, cancel the task or set `stop`."""
-        stream = Subscription(self._servers, topic, filter_of(keys, match), from_, ticket, on_gap, on_connect)
-        return follow(stream, stop)
+        pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
+        return follow(Subscription(pages, from_, last, on_connect), stop)
 
 
 async def follow(stream: Stream[T], stop: asyncio.Event | None) -> AsyncGenerator[T, None]:

@@ -8,10 +8,12 @@ from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
 from ._job import Handler, Queue
 from ._keyring import Folder, read_keyring
+from ._pages import Pages, filter_of
+from ._reading import Reading
 from ._runtime import Stopped
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
-from ._subscription import StreamMessage, Subscription, filter_of
+from ._subscription import StreamMessage, Subscription
 from ._threads import ThreadRuntime, complete
 from ._transaction import Transaction, finish
 from ._values import Duration, Entry, Place, duration_of, message_of
@@ -199,11 +201,37 @@ class Chorus:
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         complete(Worker(queue, concurrency, settings).run())
 
+    def read(
+        self,
+        topic: str,
+        *,
+        from_: str | datetime | None = None,
+        last: int | None = None,
+        before: str | None = None,
+        keys: str | Iterable[str] | None = None,
+        match: str | Iterable[str] | None = None,
+        ticket: Callable[[], str] | None = None,
+        on_gap: Callable[[ChorusError], object] | None = None,
+    ) -> Reading:
+        """The messages that a topic has now. Unlike a subscription, the loop over them ends.
+
+        Args:
+            from_: "start" (the default), a time, an age such as "10m", or a cursor.
+            last: In place of `from_`: only this many of the newest messages, up to 10,000.
+            before: With `last`: the `earlier` of another read, for the messages before that one's.
+            keys: Only the messages with these keys.
+            match: Or with keys that fit these patterns, such as "user/7/*".
+            ticket: Gets a fresh ticket. It is called again when that has expired.
+            on_gap: Accepts that retention has removed messages. Otherwise that raises.
+        """
+        return Reading(Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap), from_, last, before)
+
     def subscribe(
         self,
         topic: str,
         *,
         from_: str | datetime | None = None,
+        last: int | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
         ticket: Callable[[], str] | None = None,
@@ -215,6 +243,7 @@ class Chorus:
 
         Args:
             from_: "end" (the default), "start", a time, an age such as "10m", or the cursor of a message.
+            last: In place of `from_`: begins with this many of the newest messages, up to 10,000.
             keys: Only the messages with these keys.
             match: Or with keys that fit these patterns, such as "user/7/*".
             ticket: Gets a fresh ticket. It is called before each connection.
@@ -222,8 +251,8 @@ class Chorus:
             on_connect: Is called at the start of each connection.
             stop: Ends the loop, also while it waits.
         """
-        stream = Subscription(self._servers, topic, filter_of(keys, match), from_, ticket, on_gap, on_connect)
-        return follow(stream, stop)
+        pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap, stop)
+        return follow(Subscription(pages, from_, last, on_connect), stop)
 
 
 def follow(stream: Stream[T], stop: threading.Event | None) -> Generator[T, None, None]:

@@ -25,6 +25,8 @@ class Request:
     is_stream: bool = False
     # Makes a blocking read raise Stopped. With asyncio, the task is cancelled instead.
     stop: threading.Event | None = None
+    # Gets the JSON of a successful response, and raises if that is of no use.
+    check: Callable[[Any], None] | None = None
 
 
 class Stopped(Exception):

@@ -134,7 +134,10 @@ class Servers:
         start = time.monotonic()
         try:
             with self.noting_failures(url), closing(await self.open(url, request, timeout)) as response:
-                return Reply(json.loads(await body_of(response)), response.header("X-Chorus-More"))
+                content = json.loads(await body_of(response))
+                if request.check:
+                    request.check(content)
+                return Reply(content, response.header("X-Chorus-More"))
         except asyncio.CancelledError:
             if time.monotonic() - start >= SLOW_SECONDS:
                 self._leave(url)

@@ -1,6 +1,5 @@
 """Follows server-sent events over outages."""
 
-import inspect
 import json
 import re
 import threading
@@ -8,8 +7,9 @@ import time
 from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
+from ._callbacks import call, headers_of, refuse_async
 from ._errors import ChorusError, is_outage, log
 from ._runtime import Request, Response, Stopped, backoff
 from ._servers import Servers
@@ -24,11 +24,6 @@ SILENCE_SECONDS = 45
 
 # After a stream that has lasted this long, the pauses between connections begin anew.
 STABLE_SECONDS = 10
-
-
-class AsyncCallbackError(TypeError):
-    def __init__(self) -> None:
-        super().__init__("the functions of a subscription or watch must not be async; for async code, use AsyncChorus")
 
 
 class EventParser:
@@ -96,7 +91,7 @@ class Stream(ABC, Generic[T]):
         self, servers: Servers, on_connect: Callable[[], object] | None, ticket: Callable[[], object] | None = None
     ) -> None:
         self._servers = servers
-        self._refuse_async(on_connect, ticket)
+        refuse_async(servers.runtime, on_connect, ticket)
         self._on_connect = on_connect
         self._ticket = ticket
         self._connection: Connection | None = None
@@ -125,7 +120,7 @@ class Stream(ABC, Generic[T]):
         self._connection = None
 
     @abstractmethod
-    def _resume(self) -> str:
+    async def _resume(self) -> str:
         """Returns the path for a new connection."""
 
     @abstractmethod
@@ -137,14 +132,15 @@ class Stream(ABC, Generic[T]):
         with self._servers.noting_failures(self._url):
             event = await connection.next_event()
         if self._on_connect and not connection.has_delivered:
-            await self._call(self._on_connect)
+            await call(self._servers.runtime, self._on_connect)
         connection.has_delivered = self._has_ever_connected = True
         self._items.extend(await self._accept(event))
 
     async def _connect(self, stop: threading.Event | None) -> Connection:
         self._start = time.monotonic()
         self._url = self._servers.url_except(self._unsuited)
-        request = Request(self._resume(), headers=await self._headers(), is_stream=True, stop=stop)
+        path = await self._resume()
+        request = Request(path, headers=await headers_of(self._servers.runtime, self._ticket), is_stream=True, stop=stop)
         with self._servers.noting_failures(self._url):
             return Connection(self._url, await self._servers.open(self._url, request, SILENCE_SECONDS))
 
@@ -166,30 +162,3 @@ class Stream(ABC, Generic[T]):
         if not (needs_ticket and was_stable):
             log.warning("a subscription connects again: %s", error)
         await self._servers.runtime.sleep(backoff(self._failures))
-
-    async def _headers(self) -> dict[str, str]:
-        """The application's server may be as unreachable as the cluster, so its failure counts as an outage."""
-        if self._ticket is None:
-            return {}
-        try:
-            text = (await self._call(self._ticket)).strip()
-            if not re.fullmatch(r"[\w.~+/=-]+", text, re.ASCII):
-                raise ValueError("its result is not a ticket, but perhaps an error page")
-        except AsyncCallbackError:
-            raise
-        except Exception as error:
-            detail = f"the function that gets tickets has failed: {error!r}"
-            raise ChorusError({"code": "no_ticket", "detail": detail}) from error
-        return {"Authorization": f"Bearer {text}"}
-
-    async def _call(self, function: Callable[..., object], *arguments: object) -> Any:
-        result = function(*arguments)
-        if not inspect.isawaitable(result):
-            return result
-        if not self._servers.runtime.is_async:
-            raise AsyncCallbackError
-        return await result
-
-    def _refuse_async(self, *functions: object) -> None:
-        if not self._servers.runtime.is_async and any(map(inspect.iscoroutinefunction, functions)):
-            raise AsyncCallbackError

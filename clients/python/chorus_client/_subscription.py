@@ -1,14 +1,15 @@
 """Turns the events of a topic's stream into messages."""
 
 import json
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from datetime import datetime
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
-from ._errors import ChorusError, check_type
-from ._servers import Servers
+from ._errors import ChorusError
+from ._last import check_last, find_start_of_last, lacks_last
+from ._pages import Pages, place_of
 from ._stream import Event, Stream
-from ._values import Fields, Message, segment_of
+from ._values import Fields, Message
 
 
 class StreamMessage(Message):
@@ -19,49 +20,39 @@ class StreamMessage(Message):
         self.cursor = cursor
 
 
-def filter_of(keys: str | Iterable[str] | None, match: str | Iterable[str] | None) -> str:
-    check_type("keys", keys, Iterable | None, "a string or a list of strings")
-    check_type("match", match, Iterable | None, "a string or a list of strings")
-    given = {
-        name: [values] if isinstance(values, str) else list(values)
-        for name, values in (("key", keys), ("match", match))
-        if values is not None
-    }
-    if given and not any(given.values()):
-        raise ValueError("keys and match are empty; leave them out for all")
-    return urlencode(given, doseq=True)
-
-
 class Subscription(Stream[StreamMessage]):
     def __init__(
         self,
-        servers: Servers,
-        topic: str,
-        key_filter: str,
+        pages: Pages,
         from_: str | datetime | None,
-        ticket: Callable[[], object] | None,
-        on_gap: Callable[[ChorusError], object] | None,
+        last: int | None,
         on_connect: Callable[[], object] | None,
     ) -> None:
-        if ticket is not None and not callable(ticket):
-            raise TypeError("ticket must be a function")
-        super().__init__(servers, on_connect, ticket)
-        self._refuse_async(on_gap)
-        if isinstance(from_, datetime) and from_.tzinfo:
-            from_ = from_.isoformat()
-        self._path = f"/topic/{segment_of(topic)}/messages?stream&{key_filter}"
-        self._cursor = "end" if from_ is None else str(from_)
-        self._on_gap = on_gap
+        super().__init__(pages.servers, on_connect, pages.ticket)
+        if last is not None:
+            check_last(last, from_)
+        self._pages = pages
+        self._last = last
+        # With `last`, there is none until the first event or a search has told where those messages begin.
+        self._cursor = "" if last else place_of(from_, "end")
+        self._must_search = False
 
-    def _resume(self) -> str:
-        return f"{self._path}&from={quote(self._cursor)}"
+    async def _resume(self) -> str:
+        path = f"{self._pages.path}?stream&{self._pages.key_filter}"
+        if self._last and not self._cursor:
+            if not self._must_search:
+                return f"{path}&last={self._last}"
+            self._cursor = await find_start_of_last(self._pages, self._last)
+        return f"{path}&from={quote(self._cursor)}"
+
+    async def _recover(self, error: ChorusError) -> None:
+        self._must_search = lacks_last(error)
+        if not self._must_search:
+            await super()._recover(error)
 
     async def _accept(self, event: Event) -> list[StreamMessage]:
         if event["event"] == "gap":
-            gap = ChorusError(json.loads(event["data"]))
-            if not self._on_gap:
-                raise gap
-            await self._call(self._on_gap, gap)
+            await self._pages.report_gap(ChorusError(json.loads(event["data"])))
         self._cursor = event.get("id", self._cursor)
         if event["event"] == "message" and "data" in event:
             return [StreamMessage(json.loads(event["data"]), self._cursor)]

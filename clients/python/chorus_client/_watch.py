@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 
+from ._callbacks import call, refuse_async
 from ._errors import ChorusError
 from ._servers import Servers
 from ._stream import Event, Stream
@@ -37,14 +38,14 @@ class Watch(Stream[Change]):
         on_connect: Callable[[], object] | None,
     ) -> None:
         super().__init__(servers, on_connect)
-        self._refuse_async(on_reset)
+        refuse_async(servers.runtime, on_reset)
         self._prefix = prefix
         self._cursor = from_ or ""
         self._on_reset = on_reset
         # Only the last change of a transaction has an id, and one that is cut off comes again whole.
         self._held: list[Change] = []
 
-    def _resume(self) -> str:
+    async def _resume(self) -> str:
         self._held = []
         return f"/watch?prefix={escape('prefix', self._prefix)}&from={escape('from_', self._cursor)}"
 
@@ -71,5 +72,5 @@ class Watch(Stream[Change]):
             detail = f"the watch cannot continue from its cursor ({fields['reason']})"
             cure = "Pass on_reset, and discard your copy of the keys there"
             raise ChorusError({**fields, "code": "reset", "status": 410, "detail": detail, "cure": cure})
-        await self._call(self._on_reset)
+        await call(self._servers.runtime, self._on_reset)
         self._cursor = NOWHERE

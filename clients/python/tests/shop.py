@@ -19,12 +19,28 @@ def place_order(number):
         order.set(f"{PREFIX}order/{number}", "new")
         order.publish(f"{PREFIX}orders", number)
         order.schedule(f"{PREFIX}mails", number, after="1s" if number % 2 else "1h", name=f"remind/{number}")
-    chorus.publish(f"{PREFIX}confirmations", number)
+    chorus.publish(f"{PREFIX}confirmations", number, key=f"order/{number}")
+    if number % 10 == 0:
+        assert numbers_of(chorus.read(f"{PREFIX}confirmations", keys=f"order/{number}", last=2)) == [number]
+
+
+def numbers_of(reading):
+    return [message.json() for message in reading]
+
+
+def check_paging():
+    page = chorus.read(f"{PREFIX}confirmations", match="order/*7", last=20)
+    paged = numbers_of(page)
+    while page.earlier:
+        page = chorus.read(f"{PREFIX}confirmations", match="order/*7", last=20, before=page.earlier)
+        paged = numbers_of(page) + paged
+    assert paged == [number for number in numbers_of(chorus.read(f"{PREFIX}confirmations")) if number % 10 == 7]
 
 
 def order(first, end):
     with ThreadPoolExecutor(8) as sellers:
         list(sellers.map(place_order, range(first, end)))
+    check_paging()
 
 
 def bill(job, effects):

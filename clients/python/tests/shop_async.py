@@ -18,7 +18,22 @@ async def place_order(number):
         order.set(f"{PREFIX}order/{number}", "new")
         order.publish(f"{PREFIX}orders", number)
         order.schedule(f"{PREFIX}mails", number, after="1s" if number % 2 else "1h", name=f"remind/{number}")
-    await chorus.publish(f"{PREFIX}confirmations", number)
+    await chorus.publish(f"{PREFIX}confirmations", number, key=f"order/{number}")
+    if number % 10 == 0:
+        assert await numbers_of(chorus.read(f"{PREFIX}confirmations", keys=f"order/{number}", last=2)) == [number]
+
+
+async def numbers_of(reading):
+    return [message.json() async for message in reading]
+
+
+async def check_paging():
+    page = chorus.read(f"{PREFIX}confirmations", match="order/*7", last=20)
+    paged = await numbers_of(page)
+    while page.earlier:
+        page = chorus.read(f"{PREFIX}confirmations", match="order/*7", last=20, before=page.earlier)
+        paged = await numbers_of(page) + paged
+    assert paged == [number for number in await numbers_of(chorus.read(f"{PREFIX}confirmations")) if number % 10 == 7]
 
 
 async def order(first, end):
@@ -29,6 +44,7 @@ async def order(first, end):
             await place_order(number)
 
     await asyncio.gather(*(sell() for _ in range(8)))
+    await check_paging()
 
 
 async def bill(job, effects):

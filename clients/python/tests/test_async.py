@@ -64,6 +64,23 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         await self.publish_all(range(3), idempotency_key="own")
         self.assertEqual(requests(), 4)
 
+    async def test_messages_are_read_forwards_backwards_and_from_the_last_on(self):
+        async def values_of(reading):
+            return [message.value async for message in reading]
+
+        await self.publish_all("abc", key="mine")
+        await self.publish_all("x", key="other")
+        self.assertEqual(await values_of(self.chorus.read(self.name, keys="mine")), ["a", "b", "c"])
+        newest = self.chorus.read(self.name, keys="mine", last=2)
+        self.assertEqual(await values_of(newest), ["b", "c"])
+        older = self.chorus.read(self.name, keys="mine", last=2, before=newest.earlier)
+        self.assertEqual((await values_of(older), older.earlier), (["a"], None))
+        live = self.chorus.subscribe(self.name, keys="mine", last=1)
+        self.assertEqual((await anext(live)).value, "c")
+        await self.publish_all("d", key="mine")
+        self.assertEqual((await anext(live)).value, "d")
+        self.assertEqual(await values_of(self.chorus.read(self.name, from_=newest.cursor)), ["d"])
+
     async def test_a_bad_message_fails_alone(self):
         good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": 1}))
         self.assertEqual((sorted(place.offset for place in good), bad.code), ([0, 1], "bad_request"))

@@ -1,0 +1,36 @@
+// A cursor is "ID_0.5.7": the id of a topic, and the next offset in each partition. That of a compacted topic may end
+// with "_r" or "_l". Only this file knows that form.
+
+/**
+ * Empty if the text is no cursor of all partitions.
+ * @param {string} cursor
+ */
+export function offsetsOf(cursor) {
+  const found = /^\d+_(\d+(?:\.\d+)*)(?:_[rl])?$/.exec(cursor);
+  return found ? found[1].split(".").map(Number) : [];
+}
+
+/**
+ * Another place in the same topic.
+ * @param {string} cursor
+ * @param {number[]} offsets
+ */
+export const withOffsets = (cursor, offsets) => cursor.replace(/_[\d.]+/, `_${offsets.join(".")}`);
+
+/**
+ * @param {string} cursor
+ * @param {string} other
+ */
+export function hasReached(cursor, other) {
+  const offsets = offsetsOf(cursor);
+  return offsetsOf(other).every((offset, partition) => offsets[partition] >= offset);
+}
+
+/**
+ * Whether compaction has removed messages before the cursor in favour of some that follow it.
+ * @param {string} cursor
+ */
+export const awaitsReplacements = (cursor) => cursor.endsWith("_r");
+
+/** @param {string} cursor */
+export const isOfCompactedArchive = (cursor) => cursor.endsWith("_l");

@@ -1,0 +1,123 @@
+"""Requests for the pages of a topic."""
+
+import threading
+from collections.abc import Callable, Iterable
+from datetime import datetime
+from urllib.parse import urlencode
+
+from ._callbacks import call, headers_of, refuse_async
+from ._cursor import awaits_replacements, has_reached
+from ._errors import ChorusError, check_type
+from ._runtime import Request, Stopped
+from ._servers import Servers
+from ._values import Fields, segment_of
+
+
+def filter_of(keys: str | Iterable[str] | None, match: str | Iterable[str] | None) -> str:
+    check_type("keys", keys, Iterable | None, "a string or a list of strings")
+    check_type("match", match, Iterable | None, "a string or a list of strings")
+    given = {
+        name: [values] if isinstance(values, str) else list(values)
+        for name, values in (("key", keys), ("match", match))
+        if values is not None
+    }
+    if given and not any(given.values()):
+        raise ValueError("keys and match are empty; leave them out for all")
+    return urlencode(given, doseq=True)
+
+
+def place_of(from_: str | datetime | None, default: str) -> str:
+    if isinstance(from_, datetime) and from_.tzinfo:
+        return from_.isoformat()
+    return default if from_ is None else str(from_)
+
+
+def incomplete(cause: str) -> ChorusError:
+    """Its status makes it an outage, after which another server is tried."""
+    detail = f"the Logger may lack the newest messages ({cause})"
+    cure = "Try again, or read at a replica"
+    return ChorusError({"code": "incomplete", "status": 503, "detail": detail, "cure": cure})
+
+
+def refuse_incomplete(page: Fields) -> None:
+    if "incomplete" in page:
+        raise incomplete(page["incomplete"]["cause"])
+
+
+class Pages:
+    """The messages of a topic that have certain keys. Its requests raise Stopped once `stop` is set."""
+
+    def __init__(
+        self,
+        servers: Servers,
+        topic: str,
+        key_filter: str,
+        ticket: Callable[[], object] | None,
+        on_gap: Callable[[ChorusError], object] | None,
+        stop: threading.Event | None = None,
+    ) -> None:
+        if ticket is not None and not callable(ticket):
+            raise TypeError("ticket must be a function")
+        refuse_async(servers.runtime, ticket, on_gap)
+        self.servers = servers
+        self.path = f"/topic/{segment_of(topic)}/messages"
+        self.key_filter = key_filter
+        self.ticket = ticket
+        self._on_gap = on_gap
+        self._stop = stop
+        self._headers: dict[str, str] = {}
+
+    async def get(self, parameters: Fields) -> Fields:
+        path = f"{self.path}?{self.key_filter}&{urlencode(parameters)}"
+        try:
+            return await self._send(path)
+        except ChorusError as error:
+            self._headers = {}
+            if not self.ticket or error.code != "ticket_expired":
+                raise
+        return await self._send(path)
+
+    async def get_after_gaps(self, parameters: Fields) -> Fields:
+        while True:
+            try:
+                return await self.get(parameters)
+            except ChorusError as error:
+                if error.code != "gap":
+                    raise
+                await self.report_gap(error)
+                parameters = {**parameters, "from": error.problem["cursor"]}
+
+    async def report_gap(self, gap: ChorusError) -> None:
+        if not self._on_gap:
+            raise gap
+        await call(self.servers.runtime, self._on_gap, gap)
+
+    async def find_end(self) -> str:
+        return str((await self.get({"from": "end", "limit": 1}))["cursor"])
+
+    async def _send(self, path: str) -> Fields:
+        if self._stop and self._stop.is_set():
+            raise Stopped
+        self._headers = self._headers or await headers_of(self.servers.runtime, self.ticket)
+        page: Fields = (await self.servers.send(Request(path, headers=self._headers, check=refuse_incomplete))).json
+        return page
+
+
+class Forwards:
+    """The pages from a place to the present end of the topic."""
+
+    def __init__(self, pages: Pages, place: str) -> None:
+        self.cursor = place
+        self.has_more = True
+        self._pages = pages
+        self._end = ""
+
+    async def next_page(self) -> list[Fields]:
+        page = await self._pages.get_after_gaps({"from": self.cursor})
+        self.cursor = page["cursor"]
+        self.has_more = page["more"]
+        if self.has_more:
+            # A reader that is slower than the producers would be told for ever that there is more.
+            self._end = self._end or await self._pages.find_end()
+            self.has_more = not has_reached(self.cursor, self._end) or awaits_replacements(self.cursor)
+        return list(page["messages"])
