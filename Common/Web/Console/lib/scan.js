@@ -1,5 +1,5 @@
-// Reads a topic in the order of time, forwards or backwards, with or without a filter. The API reads one partition
-// forwards, so going backwards takes one window of offsets after the other, and the partitions are merged here.
+// Reads a topic in the order of time, forwards or backwards, with or without a filter. It asks for one partition at a
+// time, goes backwards by one window of offsets after the other, and merges the partitions.
 
 import { get, topicPath } from "./api.js";
 import { untilVisible } from "./wait.js";
@@ -104,7 +104,7 @@ class ForwardScan extends PartitionScan {
   }
 }
 
-const byAge = (one, other) =>
+export const byAge = (one, other) =>
   Date.parse(one.time) - Date.parse(other.time) || one.partition - other.partition || one.offset - other.offset;
 
 export class Scan {

@@ -5,6 +5,7 @@ import { get, Problem, readMessage, sameTopic, topicPath } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
 import { count, dateAndClock, size, whole } from "../lib/format.js";
+import { KeySearch } from "../lib/key-search.js";
 import { Scan } from "../lib/scan.js";
 import { childOf, pause, untilVisible } from "../lib/wait.js";
 import { choice, field, openPanel } from "../parts/dialog.js";
@@ -19,6 +20,8 @@ const TAIL_SEARCH_MESSAGES = 1000;
 const TAIL_MS = 1_000;
 
 const keyParameterOf = (by) => (by === "key" || by === "match" ? by : null);
+const hasHistory = (page, topic) => page.access.history && !topic.compact;
+const isKeySearch = ({ from, filter }) => from === "end" && Boolean(filter?.key || filter?.match);
 
 export function messagesTab(page, element, topic) {
   const { from = "end", partition, search, by, live, open } = page.params;
@@ -27,10 +30,11 @@ export function messagesTab(page, element, topic) {
     partition: partition ? Number(partition) : undefined,
     filter: search ? { [keyParameterOf(by) ?? "contains"]: search } : undefined,
   };
+  const Reader = isKeySearch(options) ? KeySearch : Scan;
   const list = new MessageList(page, topic);
   element.append(toolbar(page, topic, list), list.element);
   if (live) follow(page, topic, options, list);
-  else browse(page, new Scan(topic, { ...options, history: page.access.history && !topic.compact }), list);
+  else browse(page, new Reader(topic, { ...options, history: hasHistory(page, topic) }), list);
   if (/^\d+:\d+$/.test(open)) openMessage(page, topic, ...open.split(":").map(Number));
 }
 
@@ -158,18 +162,19 @@ async function follow(page, { topic: name }, options, list) {
     try {
       const topic = await get(topicPath(name), {}, signal);
       const isSame = seen?.id === topic.id;
-      // A search for something rare would otherwise read the whole topic before the tail begins.
-      const recent = topic.partitions.map((range) => Math.max(range.first, range.end - TAIL_SEARCH_MESSAGES));
-      const floors = isSame ? seen.partitions.map((range) => range.end) : options.filter ? recent : undefined;
-      const scan = new Scan(topic, { ...options, floors });
-      const fresh = [];
-      await scan.take(PAGE_ROWS, fresh, signal);
-      rows = [...fresh.sort(scan.compare), ...(isSame && scan.isDone ? rows : [])].slice(0, PAGE_ROWS);
+      let isFlooded = false;
+      if (isSame) {
+        const scan = new Scan(topic, { ...options, floors: seen.partitions.map((range) => range.end) });
+        const fresh = await takeRows(scan, signal);
+        isFlooded = !scan.isDone;
+        rows = [...fresh, ...(isFlooded ? [] : rows)].slice(0, PAGE_ROWS);
+      } else {
+        rows = await firstRowsOfTail(topic, { ...options, history: hasHistory(page, topic) }, signal);
+      }
       seen = topic;
-      const text =
-        isSame && !scan.isDone
-          ? `Live. Messages arrive faster than they can be shown, so these are the newest ${PAGE_ROWS} of each moment.`
-          : "Live. New messages appear at the top.";
+      const text = isFlooded
+        ? `Live. Messages arrive faster than they can be shown, so these are the newest ${PAGE_ROWS} of each moment.`
+        : "Live. New messages appear at the top.";
       list.showStatus(h("div", { class: "progress" }, h("span", null, text)));
       list.showRows(rows, "Waiting for messages…");
     } catch (error) {
@@ -178,6 +183,19 @@ async function follow(page, { topic: name }, options, list) {
     await pause(Math.max(TAIL_MS, 4 * (performance.now() - start)), signal);
     await untilVisible(signal);
   }
+}
+
+// A search for something rare must not read the whole topic before the tail begins.
+function firstRowsOfTail(topic, options, signal) {
+  if (isKeySearch(options)) return new KeySearch(topic, options).step(PAGE_ROWS, signal);
+  const recent = topic.partitions.map((range) => Math.max(range.first, range.end - TAIL_SEARCH_MESSAGES));
+  return takeRows(new Scan(topic, { ...options, history: false, floors: options.filter && recent }), signal);
+}
+
+async function takeRows(scan, signal) {
+  const rows = [];
+  await scan.take(PAGE_ROWS, rows, signal);
+  return rows.sort(scan.compare);
 }
 
 function openMessage(page, { topic, id }, partition, offset) {
