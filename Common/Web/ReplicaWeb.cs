@@ -32,7 +32,10 @@ public static class ReplicaWeb
             return set;
         }
 
-        var probe = new ClusterProbe(() => [replica.Options.Host.AdvertisedClientEndpoint.ToString()]);
+        var probe = new ClusterProbe(() => [replica.Options.Host.AdvertisedClientEndpoint.ToString()])
+        {
+            Link = replica.Link,
+        };
         var watch = new ClusterWatch(
             replica.Options.Host.Id, async () => With(await probe.AskAsync().ConfigureAwait(false), Own(replica)),
             replica.Loggers.CreateLogger("web"))

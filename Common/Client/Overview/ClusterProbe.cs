@@ -45,6 +45,9 @@ public sealed class ClusterProbe : IAsyncDisposable
     /// <summary>The cluster, if the owner knows it; otherwise it is that of the first server that answers.</summary>
     internal Func<ByteString?>? ClusterId { get; init; }
 
+    /// <inheritdoc cref="ChorusClientOptions.Link"/>
+    internal LocalLink? Link { get; init; }
+
     /// <summary>Asks once. Takes about half a second while somebody does not answer.</summary>
     public async Task<ClusterStatus> AskAsync()
     {
@@ -55,6 +58,7 @@ public sealed class ClusterProbe : IAsyncDisposable
         {
             Servers = servers,
             Keys = _keys,
+            Link = Link,
             Timeout = Timeout,
             WaitsForSlowLinks = true,
             UseSession = false,
