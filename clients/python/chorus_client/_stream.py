@@ -140,7 +140,8 @@ class Stream(ABC, Generic[T]):
         self._start = time.monotonic()
         self._url = self._servers.url_except(self._unsuited)
         path = await self._resume()
-        request = Request(path, headers=await headers_of(self._servers.runtime, self._ticket), is_stream=True, stop=stop)
+        headers = await headers_of(self._servers.runtime, self._ticket)
+        request = Request(path, headers=headers, is_stream=True, stop=stop)
         with self._servers.noting_failures(self._url):
             return Connection(self._url, await self._servers.open(self._url, request, SILENCE_SECONDS))
 
