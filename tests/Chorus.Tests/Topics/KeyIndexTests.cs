@@ -3,6 +3,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Tests.Replica;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Topics;
@@ -154,6 +155,20 @@ public sealed class KeyIndexTests : IDisposable
         ReadResult read = _world.Fetch(route, new() { Hints = KeyReadWorld.HintsOf(Key) });
 
         Assert.Equal((ReadOutcome.Wait, WaitCause.Damaged), (read.Outcome, read.Cause));
+    }
+
+    [Fact]
+    public void At_a_logger_a_search_of_recent_messages_does_not_wait_behind_replays()
+    {
+        _world.Publish([Key]);
+        _world.Work();
+        ResourceWorld cluster = _world.Messages.Cluster;
+        var reads = new ArchiveReads(_world.Archive) { Freshness = () => new() { NowMicros = cluster.NowMicros } };
+        var fetch = new TopicFetch { Hints = KeyReadWorld.HintsOf(Key) };
+
+        Assert.Equal(ArchiveLane.Recent, reads.Plan(KeyReadWorld.Topic, fetch).Lane);
+        _world.Work(leapSeconds: 10);
+        Assert.Equal(ArchiveLane.Backlog, reads.Plan(KeyReadWorld.Topic, fetch).Lane);
     }
 
     [Fact]

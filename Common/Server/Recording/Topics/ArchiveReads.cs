@@ -174,13 +174,12 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         }
     }
 
-    private static bool IsSearch(TopicFetch fetch) =>
-        fetch.SearchTimeMs != 0 || fetch.NotBeforeMicros > 0 || HintedKeys.AreIn(fetch);
+    private static bool IsSearch(TopicFetch fetch) => fetch.SearchTimeMs != 0 || fetch.NotBeforeMicros > 0;
 
     private static List<PlannedExtent> PlanExtents(ArchivedPartition partition, TopicFetch fetch)
     {
         List<PlannedExtent> planned = [];
-        bool isSearch = IsSearch(fetch);
+        bool isSearch = IsSearch(fetch) || HintedKeys.AreIn(fetch);
         long roomBytes = fetch.BytesMax == 0 ? TopicLimits.DefaultPageBytes : (long)fetch.BytesMax;
         foreach (ArchivedExtent one in partition.Extents.Skip(partition.IndexOf(fetch.Offset)).Take(PlannedExtentsMax))
         {
