@@ -129,6 +129,22 @@ public sealed class KeyIndexRunTests
         Assert.Equal(BuildQueue.TopicCountMax + 1, taken.Count);
     }
 
+    [Fact]
+    public void Damage_after_a_full_draft_does_not_keep_the_builder_busy()
+    {
+        for (int batch = 0; batch < 12; batch++)
+            Append(Enumerable.Repeat(new string('k', 128), 3_000), valueBytes: 1, continues: batch > 0);
+        using (IStorageFile file = _files.Open(_files.Files[0], writable: true))
+            file.Write(_extents[0].Content.Bytes - 100, "damage"u8);
+        var builder = new IndexBuilder(_index);
+        builder.Build(_extents[0]);
+        Assert.NotNull(_index.Wanted.Take());
+
+        builder.Build(_extents[0]);
+
+        Assert.True(_index.Wanted.IsEmpty);
+    }
+
     // Adds one batch, as a new extent or to the last.
     private void Append(IEnumerable<string> keys, int valueBytes, bool continues = false)
     {

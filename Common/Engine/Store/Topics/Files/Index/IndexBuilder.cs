@@ -31,6 +31,9 @@ internal sealed class IndexBuilder(KeyIndex index)
         if (!extent.IsWorthIndexing(covered) || continued?.Run.Bytes >= RunBytesMax
             || !_draft.TryRead(file, covered, holdsBlocks: extent.Blocks is not null))
             return;
+        // Damage after a full draft keeps its run from being confirmed. Queuing the extent again would never end.
+        if (earlier?.Root.Find(key)?.Content == _draft.Covered)
+            return;
         if (continued is null)
             index.Add(_draft.Write);
         else
