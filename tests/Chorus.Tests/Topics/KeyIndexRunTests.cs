@@ -2,6 +2,7 @@ using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Tests.Recovery;
 using Google.Protobuf;
 
 namespace Chorus.Tests.Topics;
@@ -10,12 +11,19 @@ namespace Chorus.Tests.Topics;
 public sealed class KeyIndexRunTests
 {
     private readonly MessageDisk _files = new(new MemoryStorage());
-    private readonly MessageDisk _folder = new(new MemoryStorage());
+    private readonly MemoryStorage _indexDisk = new();
+    private readonly MessageDisk _folder;
+    private readonly ManualClock _clock = new();
+    private readonly List<Exception> _failures = [];
     private readonly List<SearchedExtent> _extents = [];
     private readonly List<string> _keys = [];
     private KeyIndex _index;
 
-    public KeyIndexRunTests() => _index = new KeyIndex(_folder);
+    public KeyIndexRunTests()
+    {
+        _folder = new MessageDisk(_indexDisk);
+        _index = new KeyIndex(_folder);
+    }
 
     [Theory]
     [InlineData(false)]
@@ -145,6 +153,27 @@ public sealed class KeyIndexRunTests
         Assert.True(_index.Wanted.IsEmpty);
     }
 
+    [Fact]
+    public void The_index_gives_up_its_space_at_once_after_a_build_has_met_a_full_disk()
+    {
+        long spareBytes = 1 << 20;
+        IndexKeeper keeper = NewKeeper(firstKept: _ => 0, () => spareBytes);
+        Append(["a"], valueBytes: 1);
+        Check("a");
+        keeper.Work();
+        Append(["b"], valueBytes: 1);
+        Check("b");
+        _indexDisk.CapacityBytes = 0;
+        keeper.Work();
+        Assert.Single(_failures);
+        Assert.NotEqual(0, keeper.ReclaimableBytes);
+
+        spareBytes = 0;
+        keeper.Work();
+
+        Assert.Empty(_folder.List());
+    }
+
     // Adds one batch, as a new extent or to the last.
     private void Append(IEnumerable<string> keys, int valueBytes, bool continues = false)
     {
@@ -175,6 +204,14 @@ public sealed class KeyIndexRunTests
         }
     }
 
+    private IndexKeeper NewKeeper(Func<ulong, ulong> firstKept, Func<long> spareBytes) =>
+        new(_index, new IndexedMessages(_extents, firstKept), new InlineDiskExecutor(), _clock)
+        {
+            SpareBytes = spareBytes,
+            MarginBytes = 1,
+            Failed = _failures.Add,
+        };
+
     private ReadResult Fetch(TopicFetch fetch)
     {
         var page = new PageBuilder();
@@ -200,5 +237,12 @@ public sealed class KeyIndexRunTests
             pattern.EndsWith('*') ? key.StartsWith(pattern[..^1], StringComparison.Ordinal) : key == pattern;
         Assert.Equal(Enumerable.Range(0, _keys.Count).Where(offset => Matches(_keys[offset])), found);
         return _files.ReadBytes - before;
+    }
+
+    private sealed class IndexedMessages(List<SearchedExtent> extents, Func<ulong, ulong> firstKept) : IIndexedMessages
+    {
+        public SearchedExtent? Find(ExtentKey key) => extents.Find(extent => extent.Content.Key == key);
+
+        public ulong FirstKept(ulong files, int partition) => firstKept(files);
     }
 }

@@ -36,8 +36,9 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     // The fields that are not volatile belong to the executor while this is set, and otherwise to the caller of Work.
     private volatile bool _isRunning;
     private volatile bool _isLoaded;
-    private volatile bool _hasFailed;
+    private volatile bool _cannotMakeRoom;
     private volatile bool _isSweepWanted;
+    private bool _hasFailed;
     private IndexBuilder? _builder;
     private ulong _buildingFiles;
     private long _bytesMax;
@@ -54,7 +55,7 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     public required Action<Exception> Failed { get; init; }
 
     /// <summary>The space that is about to be freed if the disk is short of it. Any thread.</summary>
-    public long ReclaimableBytes => _hasFailed ? 0 : index.Bytes;
+    public long ReclaimableBytes => _cannotMakeRoom ? 0 : index.Bytes;
 
     private bool MustMakeRoom => index.Bytes > _bytesMax;
 
@@ -113,6 +114,7 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     void IDiskJob.Sync()
     {
         _hasFailed = false;
+        _cannotMakeRoom = false;
         _isRunning = false;
     }
 
@@ -123,6 +125,8 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
         _buildAtMicros = clock.MonotonicMicros + RetryMicros;
         _sweepAtMicros = clock.MonotonicMicros + SweepMicros;
         _hasFailed = true;
+        // A failed build does not mean that deletions fail too. The disk may just have filled up.
+        _cannotMakeRoom = MustMakeRoom;
         _isRunning = false;
     }
 
