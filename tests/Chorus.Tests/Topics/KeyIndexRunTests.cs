@@ -174,6 +174,29 @@ public sealed class KeyIndexRunTests
         Assert.Empty(_folder.List());
     }
 
+    [Fact]
+    public void A_run_that_cannot_be_shortened_does_not_keep_the_keys_of_a_deleted_topic()
+    {
+        for (int extent = 0; extent < 9; extent++)
+            Append(["a"], valueBytes: 1);
+        Check("a");
+        Build();
+        string other = new IndexRun(new ExtentKey(2, 0, 0), end: 1, extentCount: 1, bytes: 6).Name;
+        _folder.Replace(other, "copy", "secret"u8);
+        ulong otherKeptFrom = 0;
+        IndexKeeper keeper = NewKeeper(firstKept: files => files == 1 ? 1ul : otherKeptFrom, () => 1 << 20);
+        keeper.Work();
+        Assert.True(_folder.Exists(other));
+
+        otherKeptFrom = ulong.MaxValue;
+        _indexDisk.CapacityBytes = 0;
+        _clock.MonotonicMicros += 6 * TimeSpan.MicrosecondsPerMinute;
+        keeper.Work();
+
+        Assert.Single(_failures);
+        Assert.False(_folder.Exists(other));
+    }
+
     // Adds one batch, as a new extent or to the last.
     private void Append(IEnumerable<string> keys, int valueBytes, bool continues = false)
     {

@@ -157,27 +157,27 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     {
         _sweepAtMicros = nowMicros + SweepMicros;
         bool deletesAll = MustMakeRoom;
+        List<(IndexRun Run, ulong KeptFrom)> due = [];
         foreach (IndexRun[] runs in index.Partitions)
         {
             ulong keptFrom = messages.FirstKept(runs[0].Start.Files, runs[0].Start.Partition);
             foreach (IndexRun run in runs)
             {
-                if (deletesAll || run.IsDamaged || run.End <= keptFrom)
+                if (run.Start.First < keptFrom)
+                    run.StaleSinceMicros ??= nowMicros;
+                long staleMicros = run.Start.First < keptFrom ? nowMicros - run.StaleSinceMicros!.Value : 0;
+                // A run that cannot be written again in time, for whatever reason, is given up.
+                if (deletesAll || run.IsDamaged || run.End <= keptFrom || staleMicros >= StaleMicrosMax * 3 / 2)
                     index.Delete(run);
-                else if (run.Start.First < keptFrom)
-                    Shorten(run, keptFrom, nowMicros);
+                else if (staleMicros >= StaleMicrosMax)
+                    due.Add((run, keptFrom));
             }
         }
-    }
-
-    private void Shorten(IndexRun run, ulong keptFrom, long sweepMicros)
-    {
-        run.StaleSinceMicros ??= sweepMicros;
-        long overdueMicros = sweepMicros - run.StaleSinceMicros.Value - StaleMicrosMax;
-        // A run that cannot be written again in time, for whatever reason, is given up.
-        if (overdueMicros >= StaleMicrosMax / 2)
-            index.Delete(run);
-        else if (overdueMicros >= 0 && HasRoomToBuild && clock.MonotonicMicros - sweepMicros < SweepMicros / 4)
-            Builder.Rewrite([run], keptFrom);
+        // These come last, because a failure ends the step, and must not hold up the deletions.
+        foreach ((IndexRun run, ulong keptFrom) in due)
+        {
+            if (HasRoomToBuild && clock.MonotonicMicros - nowMicros < SweepMicros / 4)
+                Builder.Rewrite([run], keptFrom);
+        }
     }
 }
