@@ -293,6 +293,29 @@ public sealed class KeyIndexTests : IDisposable
         Assert.NotEmpty(disk.List());
     }
 
+    [Fact]
+    public void Runs_do_not_count_as_free_space_while_nobody_would_delete_them()
+    {
+        Fill();
+        _world.Warm();
+
+        _world.Messages.Cluster.Clock.MonotonicMicros += 20_000_000;
+        Assert.Equal(0, _world.LoggerKeeper.ReclaimableBytes);
+        _world.Work();
+        Assert.NotEqual(0, _world.LoggerKeeper.ReclaimableBytes);
+    }
+
+    [Fact]
+    public void Only_uploaded_files_can_make_room_in_place_of_the_index()
+    {
+        Fill();
+        List<ArchivedExtent> extents = _world.Archive.Partitions.Single(partition => partition.Number == 0).Extents;
+        extents.ForEach(extent => extent.UploadedBytes = extent.Bytes);
+        extents[1].UploadedBytes = 0;
+
+        Assert.Equal(extents[0].Bytes, _world.Archive.CountUploadedBytes());
+    }
+
     private static bool HasSecret(MessageDisk index) =>
         index.List().Any(name => index.Read(name).AsSpan().IndexOf("secret"u8) >= 0);
 

@@ -211,7 +211,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             long lackingBytes = _remote.ShortageBytes;
             if (lackingBytes == 0)
                 return freeBytes;
-            return Math.Min(freeBytes, Math.Max(0, IndexMarginBytes + _archive.Bytes - lackingBytes));
+            return Math.Min(freeBytes, Math.Max(0, IndexMarginBytes + _archive.CountUploadedBytes() - lackingBytes));
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

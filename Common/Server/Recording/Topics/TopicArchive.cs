@@ -344,6 +344,17 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         return _garbage.Values.Sum(bytes => (long)bytes);
     }
 
+    /// <summary>The length of the files that <see cref="Trim"/> could remove now, because a bucket has them.</summary>
+    public long CountUploadedBytes()
+    {
+        lock (Lock)
+        {
+            return Partitions
+                .SelectMany(one => one.Extents.SkipLast(1).TakeWhile(extent => extent.UploadedBytes >= extent.Bytes))
+                .Sum(extent => (long)extent.Bytes);
+        }
+    }
+
     /// <summary>Deletes the files of the topics that were added to <see cref="Erased"/>.</summary>
     public void Erase()
     {

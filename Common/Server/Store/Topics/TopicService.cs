@@ -357,8 +357,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             _consumers.Work(_node.Role == Role.Leader);
             _outlines.Work();
             _backlog.Work();
-            _store.IndexBytes = _indexKeeper?.ReclaimableBytes ?? 0;
             _indexKeeper?.Work();
+            _store.IndexBytes = _indexKeeper?.ReclaimableBytes ?? 0;
             _store.Work(LogIndex.Min(StoredCommit, _node.DurableIndex), applied);
             HasWork = Reads.HasWork || _disk.HasResult || _freshness.HasWork || Cleaner.HasWork;
             HasWork |= _notices.Work();

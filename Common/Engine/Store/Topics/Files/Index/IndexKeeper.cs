@@ -30,6 +30,9 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     private const long SweepMicros = 10_000_000;
     private const long RetryMicros = 60_000_000;
 
+    // If no step could be posted for this long, one hangs or the caller has ended, and nobody will delete the runs.
+    private const long StallMicros = 15_000_000;
+
     // A topic at its size limit loses extents all the time, and its oldest run is not written again for each.
     private const long StaleMicrosMax = 5 * TimeSpan.MicrosecondsPerMinute;
 
@@ -42,6 +45,7 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     private IndexBuilder? _builder;
     private ulong _buildingFiles;
     private long _bytesMax;
+    private long _checkedAtMicros;
     private long _buildAtMicros = long.MinValue;
     private long _sweepAtMicros = long.MinValue;
 
@@ -55,7 +59,9 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
     public required Action<Exception> Failed { get; init; }
 
     /// <summary>The space that is about to be freed if the disk is short of it. Any thread.</summary>
-    public long ReclaimableBytes => _cannotMakeRoom ? 0 : index.Bytes;
+    public long ReclaimableBytes => index.Bytes == 0 || _cannotMakeRoom || IsStalled ? 0 : index.Bytes;
+
+    private bool IsStalled => clock.MonotonicMicros - Volatile.Read(ref _checkedAtMicros) > StallMicros;
 
     private bool MustMakeRoom => index.Bytes > _bytesMax;
 
@@ -69,6 +75,7 @@ internal sealed class IndexKeeper(KeyIndex index, IIndexedMessages messages, IDi
         if (_isRunning || (_isLoaded && index.Bytes == 0 && index.Wanted.IsEmpty))
             return;
         long now = clock.MonotonicMicros;
+        Volatile.Write(ref _checkedAtMicros, now);
         // A disk in memory reports the highest number.
         _bytesMax = index.Bytes + Math.Min(SpareBytes(), long.MaxValue / 2) - MarginBytes;
         if (_isSweepWanted || (MustMakeRoom && ReclaimableBytes > 0))
