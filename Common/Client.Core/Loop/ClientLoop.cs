@@ -32,6 +32,9 @@ internal sealed class ClientLoop
     private readonly OperationPool _pool;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly ZmqMessage _message = new();
+
+    // A message that alternated between the link and libzmq would allocate at each change.
+    private readonly ZmqMessage _localMessage = new();
     private readonly ZmqContext _context;
     private readonly Connections _connections;
     private readonly ClusterChoice _cluster;
@@ -299,14 +302,15 @@ internal sealed class ClientLoop
 
     private bool Receive(Connection connection, long nowMs)
     {
+        ZmqMessage message = connection.Local is null ? _message : _localMessage;
         int frames = 0;
-        while (frames < FramesPerRoundMax && connection.TryReceive(_message))
+        while (frames < FramesPerRoundMax && connection.TryReceive(message))
         {
             frames++;
-            bool whole = !_message.More;
+            bool whole = !message.More;
             if (whole)
-                _dispatcher.Answer(connection, _message.Span, nowMs);
-            connection.Socket.SkipRest(_message);
+                _dispatcher.Answer(connection, message.Span, nowMs);
+            connection.Socket.SkipRest(message);
         }
 
         // The poller finds what is left in a socket, but not what is left in the link.
@@ -412,5 +416,6 @@ internal sealed class ClientLoop
         IsFinished = true;
         _connections.Dispose();
         _message.Dispose();
+        _localMessage.Dispose();
     }
 }
