@@ -18,11 +18,13 @@ from replicas import wait
 
 FLUSHED, DEFAULT = "Kafka, flush.messages=1", "Kafka, default (not flushed)"
 TOPIC_SETTINGS: dict[str, dict[str, str]] = {FLUSHED: {"flush.messages": "1"}, DEFAULT: {}}
+# Of node 0. They differ from those of the other peers, which start and stop while Kafka runs.
+CLIENT_PORT, CONTROLLER_PORT, TLS_PORT = (port + 5 for port in (peers.CLIENT_PORT, peers.PEER_PORT, peers.THIRD_PORT))
 CLUSTER_ID = "Y2hvcnVzLWJlbmNobWFyaw"
 SETTINGS = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
-    "controller.quorum.voters": ",".join(f"{n}@{peers.loopback(peers.PEER_PORT + n)}" for n in peers.SERVERS),
+    "controller.quorum.voters": ",".join(f"{n}@{peers.loopback(CONTROLLER_PORT + n)}" for n in peers.SERVERS),
     "min.insync.replicas": "2",
     "auto.create.topics.enable": "false",
     # Kafka's own buffers of 64 and 100 KiB would limit a stream; -1 lets the kernel size them.
@@ -62,7 +64,7 @@ def array(*items: bytes) -> bytes:
 def request(kind: tuple[int, int], body: bytes) -> bytes:
     """The response after its throttle time. Kafka's own tools would start a JVM for each request."""
     message = struct.pack(">hhi", *kind, 0) + string("bench") + body
-    with peers.connect(peers.CLIENT_PORT, peers.TIMEOUT_S) as connection, connection.makefile("rb") as response:
+    with peers.connect(CLIENT_PORT, peers.TIMEOUT_S) as connection, connection.makefile("rb") as response:
         connection.sendall(struct.pack(">i", len(message)) + message)
         return response.read(int.from_bytes(response.read(4), "big"))[8:]
 
@@ -77,11 +79,13 @@ def change_topic(kind: tuple[int, int], name: str, fields: bytes = b"", flags: b
 class Kafka(peers.System):
     """Each node is a broker and a controller. What SETTINGS does not name has Kafka's default."""
 
-    address = peers.loopback(peers.CLIENT_PORT)
+    address = peers.loopback(CLIENT_PORT)
+    tls_address = peers.loopback(TLS_PORT)
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, encrypted: bool = False) -> None:
         super().__init__("kafka")
         self.home = home
+        self.certificate = peers.make_certificate(self.dir) if encrypted else None
         self.topic_numbers = itertools.count()
 
     def version(self) -> str:
@@ -97,12 +101,28 @@ class Kafka(peers.System):
         wait(self.has_all_brokers, "Kafka's three brokers do not come up", 2 * peers.TIMEOUT_S, 0.5)
 
     def write_settings(self, number: int) -> Path:
-        client, controller = (peers.loopback(port + number) for port in (peers.CLIENT_PORT, peers.PEER_PORT))
+        client, controller = (peers.loopback(port + number) for port in (CLIENT_PORT, CONTROLLER_PORT))
         own = {"node.id": number, "log.dirs": f"{self.dir}/node{number}",
                "listeners": f"PLAINTEXT://{client},CONTROLLER://{controller}"}
+        if self.certificate:
+            # The plain listener stays for the requests that create and delete topics.
+            own["listeners"] = f"{own['listeners']},SSL://{peers.loopback(TLS_PORT + number)}"
+            own |= self.tls_settings()
         path = Path(self.dir, f"node{number}.properties")
         path.write_text("".join(f"{name}={value}\n" for name, value in (SETTINGS | own).items()))
         return path
+
+    def tls_settings(self) -> dict[str, str]:
+        """TLS for clients, replication and the controllers."""
+        keystore = Path(f"{self.certificate}.pem")
+        if not keystore.exists():
+            keystore.write_text("".join(keystore.with_suffix(suffix).read_text() for suffix in (".key", ".crt")))
+        return {"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:SSL",
+                "inter.broker.listener.name": "SSL",
+                "ssl.keystore.type": "PEM", "ssl.keystore.location": str(keystore),
+                "ssl.truststore.type": "PEM", "ssl.truststore.location": f"{self.certificate}.crt",
+                # Java may look the address up, and then expects its name in the certificate.
+                "ssl.endpoint.identification.algorithm": ""}
 
     def has_all_brokers(self) -> bool:
         self.check_alive()
@@ -168,13 +188,17 @@ class Kafka(peers.System):
         raise RuntimeError(f"Kafka's rate is not steady after {WARM_SECONDS_MAX} s; measure on an idle machine")
 
 
-@functools.cache
-def cluster() -> Kafka:
+def cluster(encrypted: bool = False) -> Kafka:
     """One cluster runs until the command ends, because new JVMs need minutes to warm up."""
+    return start_once(encrypted)
+
+
+@functools.cache
+def start_once(encrypted: bool) -> Kafka:
     home = Path(os.environ["KAFKA_HOME"]).resolve()
     if not (home / "bin/kafka-server-start.sh").exists():
         raise SystemExit(f"KAFKA_HOME: {home} has no bin/kafka-server-start.sh; name the folder of a release")
-    kafka = Kafka(home)
+    kafka = Kafka(home, encrypted)
     stack = contextlib.ExitStack()
     atexit.register(stack.close)
     stack.enter_context(kafka.running())
@@ -182,10 +206,10 @@ def cluster() -> Kafka:
     return kafka
 
 
-def warm_variants(measure: Callable[[str], object]) -> list[str]:
+def warm_variants(measure: Callable[[str], object], encrypted: bool = False) -> list[str]:
     """Warms Kafka up with a measurement of each variant, and returns their names. Without Kafka there are none."""
     if not os.environ.get("KAFKA_HOME"):
         print("skipped Kafka: set KAFKA_HOME to the folder of a release, 4.0 or later", file=sys.stderr)
         return []
-    cluster().warm_up(lambda: [measure(variant) for variant in TOPIC_SETTINGS])
+    cluster(encrypted).warm_up(lambda: [measure(variant) for variant in TOPIC_SETTINGS])
     return list(TOPIC_SETTINGS)

@@ -55,6 +55,16 @@ def connect(port: int, timeout_s: float = 3) -> socket.socket:
     return socket.create_connection(("127.0.0.1", port), timeout_s)
 
 
+def make_certificate(folder: str) -> str:
+    """Writes a self-signed certificate for loopback and its key. Returns their path without .crt and .key."""
+    path = f"{folder}/tls"
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+         "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{path}.key", "-out", f"{path}.crt"],
+        check=True, capture_output=True, timeout=TIMEOUT_S)
+    return path
+
+
 def extract(pattern: str, text: str) -> str:
     found = re.search(pattern, text, re.MULTILINE)
     if not found:
@@ -138,8 +148,19 @@ class Chorus(Replicas, System):
 class Peer(System):
     """Another system. A subclass gives the command of each server, and says whether it leads."""
 
-    def __init__(self) -> None:
+    def __init__(self, encrypted: bool = False) -> None:
+        """encrypted: mutual TLS for clients and among the servers; only for etcd and NATS."""
         super().__init__("compare")
+        self.encrypted = encrypted
+        self.certificate = make_certificate(self.dir) if encrypted else ""
+
+    def loadgen(self) -> list[str]:
+        return [*super().loadgen(), *(["-tls", self.certificate] if self.encrypted else [])]
+
+    def tls_context(self) -> ssl.SSLContext:
+        context = ssl.create_default_context(cafile=f"{self.certificate}.crt")
+        context.load_cert_chain(f"{self.certificate}.crt", f"{self.certificate}.key")
+        return context
 
     def command(self, number: int, data: Path) -> list[object]:
         """The command line of a server. Writes the files that it needs; `data` is its empty directory."""
@@ -172,19 +193,6 @@ class Peer(System):
 class Etcd(Peer):
     protocol = "etcd"
 
-    def __init__(self, encrypted: bool = False) -> None:
-        super().__init__()
-        self.encrypted, self.certificate = encrypted, f"{self.dir}/tls"
-
-    def launch(self) -> None:
-        if self.encrypted:
-            subprocess.run(
-                ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                 "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1",
-                 "-keyout", f"{self.certificate}.key", "-out", f"{self.certificate}.crt"],
-                check=True, capture_output=True, timeout=TIMEOUT_S)
-        super().launch()
-
     def url(self, port: int) -> str:
         return f"{'https' if self.encrypted else 'http'}://{loopback(port)}"
 
@@ -202,15 +210,10 @@ class Etcd(Peer):
             "--listen-client-http-urls", self.url(THIRD_PORT + number),
             *(f"--{side}{flag}" for side in ("", "peer-") for flag in tls)]
 
-    def loadgen(self) -> list[str]:
-        return [*super().loadgen(), *(["-tls", self.certificate] if self.encrypted else [])]
-
     def metric(self, number: int, name: str) -> float:
         handlers: list[urllib.request.BaseHandler] = [urllib.request.ProxyHandler({})]
         if self.encrypted:
-            context = ssl.create_default_context(cafile=f"{self.certificate}.crt")
-            context.load_cert_chain(f"{self.certificate}.crt", f"{self.certificate}.key")
-            handlers.append(urllib.request.HTTPSHandler(context=context))
+            handlers.append(urllib.request.HTTPSHandler(context=self.tls_context()))
         with urllib.request.build_opener(*handlers).open(f"{self.url(THIRD_PORT + number)}/metrics", timeout=3) as page:
             return float(extract(rf"^{name} (\S+)", page.read().decode()))
 
@@ -265,24 +268,34 @@ class Nats(Peer):
 
     protocol = "nats"
 
-    def __init__(self, sync: bool = False, program: str = NATS, subjects: str = "bench.>") -> None:
-        super().__init__()
+    def __init__(self, sync: bool = False, program: str = NATS, subjects: str = "bench.>", encrypted: bool = False) -> None:
+        super().__init__(encrypted)
         self.sync, self.program, self.subjects = sync, program, subjects
         self.stream_settings: dict[str, object] = {}
 
     def command(self, number: int, data: Path) -> list[object]:
         settings = data.with_suffix(".conf")
-        settings.write_text(json.dumps({
+        values: dict[str, Any] = {
             "server_name": f"n{number}",
             "listen": loopback(CLIENT_PORT + number),
             "jetstream": {"store_dir": str(data), **({"sync_interval": "always"} if self.sync else {})},
             "cluster": {"name": "bench", "listen": loopback(PEER_PORT + number),
                         "routes": [f"nats-route://{loopback(PEER_PORT + n)}" for n in SERVERS]},
-        }, indent=2))
+        }
+        if self.encrypted:
+            tls = {"cert_file": f"{self.certificate}.crt", "key_file": f"{self.certificate}.key",
+                   "ca_file": f"{self.certificate}.crt", "verify": True}
+            values["cluster"]["tls"] = tls
+            # Otherwise the server greets its clients in plain text before the handshake.
+            values["tls"] = {**tls, "handshake_first": True}
+        settings.write_text(json.dumps(values, indent=2))
         return [self.program, "-c", settings]
 
     def stream_request(self, number: int, verb: str, body: str = "", timeout_s: float = 3) -> Any:
-        with connect(CLIENT_PORT + number, timeout_s) as connection, connection.makefile("rb") as lines:
+        connection = connect(CLIENT_PORT + number, timeout_s)
+        if self.encrypted:
+            connection = self.tls_context().wrap_socket(connection, server_hostname="127.0.0.1")
+        with connection, connection.makefile("rb") as lines:
             connection.sendall(f'CONNECT {{"verbose":false}}\r\nSUB {verb} 1\r\n'
                                f"PUB $JS.API.STREAM.{verb}.bench {verb} {len(body)}\r\n{body}\r\n".encode())
             return next((json.loads(lines.readline()) for line in lines if line.startswith(b"MSG")), {})

@@ -164,7 +164,7 @@ class Replicas(harness.Cluster):
 
     def applied(self, i):
         """The last index that a replica has applied; -1 if it does not answer."""
-        node = zmtp.status_of(self.addresses[i])
+        node = self.status_of(self.addresses[i])
         return node["applied"] if node else -1
 
     def answers(self):
@@ -189,7 +189,7 @@ class Replicas(harness.Cluster):
         if not self.keyring:
             return zmtp.status_of(address)
         node = client_status(address, *self.keyring, programs=self.programs)  # zmtp.py cannot encrypt
-        return node and {**node, "commit": node["commit_index"]}
+        return node and {**node, "commit": node["commit_index"], "applied": node["applied_index"]}
 
     def observe(self, count=1, *flags, wrapper=()):
         """Starts Loggers and waits until they follow. wrapper: a command that runs each."""

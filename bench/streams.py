@@ -105,6 +105,7 @@ def publish_and_replay(cluster: harness.Cluster, command: list[str], total_bytes
         "publish, MB/s": publish_rate,
         "publish, servers' CPU s/GB": (cpu_between - cpu_at_start) / (total_bytes / 1e9),
         "replay, MB/s": replay_rate,
+        "replay, servers' CPU s/GB": replay_cpu / (total_bytes / 1e9),
         "replay, servers' CPU against the client's": replay_cpu / max(client_cpu, 0.01),
     }
 

@@ -30,7 +30,8 @@ func dial(address, certificate string) *link {
 		roots := x509.NewCertPool()
 		roots.AddCert(leaf)
 		conn = tls.Client(conn, &tls.Config{
-			Certificates: []tls.Certificate{own}, RootCAs: roots, ServerName: "127.0.0.1", NextProtos: []string{"h2"},
+			Certificates: []tls.Certificate{own}, RootCAs: roots, ServerName: "127.0.0.1",
+			NextProtos: []string{"h2", "http/1.1"},
 		})
 	}
 	l := &link{conn: conn}

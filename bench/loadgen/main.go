@@ -45,6 +45,7 @@ var drivers = map[[2]string]func(*link) driver{
 	{"etcd", "fill"}:      newEtcdPut,
 	{"etcd", "get"}:       newEtcdGet,
 	{"frames", "put"}:     newFrames,
+	{"http", "put"}:       newHTTP,
 	{"nats", "put"}:       newNats,
 	{"zookeeper", "put"}:  newZooKeeperSet,
 	{"zookeeper", "fill"}: newZooKeeperCreate,
@@ -69,7 +70,7 @@ type tally struct {
 }
 
 func main() {
-	protocol := flag.String("protocol", "", "chorus, etcd, frames, nats or zookeeper")
+	protocol := flag.String("protocol", "", "chorus, etcd, frames, http, nats or zookeeper")
 	address := flag.String("addr", "", "address of the leader")
 	certificate := flag.String("tls", "", "use mutual TLS with `PATH`.crt and PATH.key")
 	mode := flag.String("mode", "put", "put; get (etcd); fill (etcd, zookeeper) creates every key and exits")
