@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Client;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Google.Protobuf;
@@ -190,8 +191,9 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
         if (hints?.EndOffset > 0)
             page.Next = Math.Min(page.Next, hints.EndOffset);
         int countMax = fetch.BytesMax == 1 ? 1 : PageMessages;
-        IEnumerable<Published> range = _lanes[fetch.Partition]
-            .SkipWhile(one => one.Offset < fetch.Offset || one.TimeMicros < fetch.NotBeforeMicros);
+        List<Published> lane = _lanes[fetch.Partition];
+        IEnumerable<Published> range = lane.Skip(lane.CountWhile(
+            fetch, static (one, from) => one.Offset < from.Offset || one.TimeMicros < from.NotBeforeMicros));
         foreach ((int index, Published one) in range.TakeWhile(one => one.Offset < page.Next).Index())
         {
             if (page.Batches.Count == countMax || index == ScanMessages)

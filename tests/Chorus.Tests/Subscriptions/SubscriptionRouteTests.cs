@@ -130,6 +130,37 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
         Assert.Equal("a3", messages.Current.Key);
     }
 
+    [Fact]
+    public async Task Paging_backwards_gives_the_same_keys_before_and_after_the_index_is_built()
+    {
+        await SendAsync("PUT topic/indexed", """{"partitions":2}""").JsonAsync(201);
+        string[] keys = [.. Enumerable.Range(0, 6_000).Select(i => $"u/{i % 500}/{i}")];
+        string value = new('x', 2_000);
+        foreach ((int index, string[] batch) in keys.Chunk(400).Index())
+        {
+            IEnumerable<string> lines =
+                batch.Select(key => $$"""{"key":"{{key}}","value":"{{value}}","partition":{{index / 12}} }""");
+            await SendAsync("POST topic/indexed/messages?batch", string.Join('\n', lines)).JsonAsync();
+        }
+        string expected = string.Join(' ', keys.Where((_, i) => i % 500 == 7));
+        async Task<bool> CompareAsync()
+        {
+            bool isIndexed = Directory.EnumerateDirectories(server.Running.Folder, "index", SearchOption.AllDirectories)
+                .SelectMany(Directory.EnumerateFiles).Any();
+            string found = "";
+            for (string? before = ""; before is not null;)
+            {
+                JsonNode page = await ReadAsync("indexed", $"match=u/7/*&last=5{before}");
+                found = $"{page.Keys()} {found}".Trim();
+                before = page["earlier"] is { } earlier ? $"&before={earlier}" : null;
+            }
+            Assert.Equal(expected, found);
+            return isIndexed;
+        }
+
+        await Waiting.UntilAsync(CompareAsync, "a read with the index");
+    }
+
     [Theory]
     [InlineData("last=0", "from 1 to 10000")]
     [InlineData("last=10001", "from 1 to 10000")]
