@@ -71,7 +71,10 @@ internal sealed record LastRequest(int Count, TopicPlace Before)
         {
             int number = ends.PartitionAt(i);
             ulong firstKept = await FirstKeptAsync(pages, name, topic, number, cancellation).ConfigureAwait(false);
-            partitions[i] = new SearchedPartition(number, floor.Offsets[i], firstKept, ends.Offsets[i]);
+            // The previous page may be from a server with a longer history. If this one moved the cursor up to its
+            // own first offset, that server would send the messages in between again.
+            ulong oldest = Before.IsEnd ? floor.Offsets[i] : Math.Min(floor.Offsets[i], ends.Offsets[i]);
+            partitions[i] = new SearchedPartition(number, oldest, firstKept, ends.Offsets[i]);
         }
         return (floor, partitions);
     }

@@ -73,6 +73,20 @@ public sealed class KeyReadTests
     }
 
     [Fact]
+    public async Task A_server_with_a_shorter_history_does_not_move_earlier_forwards()
+    {
+        var topic = new ModelPages(2);
+        topic.Publish("k", 5, partition: 0);
+        topic.Publish("k", 5, partition: 1);
+        topic.Firsts[1] = 4;
+
+        JsonNode page = await new ModelReader(topic, "k").PageAsync(last: 1, before: "1_5.2");
+
+        Assert.Equal(("k", "1_5.2", true), Summary(page));
+        Assert.Equal("1_4.2", (string?)page["earlier"]);
+    }
+
+    [Fact]
     public async Task Loggers_are_asked_only_if_trimmed_messages_could_change_the_result()
     {
         var topic = new ModelPages(2) { ServesHistory = true };
