@@ -345,10 +345,10 @@ internal sealed class MessageResponse(
         {
             if (Places.Any(place => place.Cursor is not null))
                 throw TopicProblems.Gone(topic);
-            // All its messages will be new.
-            Last = null;
-            if (From.IsEnd)
+            // All its messages will be new, so it is a gap if any are trimmed before the reader gets them.
+            if (From.IsEnd || (Last is not null && From.IsStart))
                 From = TopicPlace.Parse("0");
+            Last = null;
             return;
         }
         // The topic may be old, or may be created while the client reconnects. Only a time is right in both cases.

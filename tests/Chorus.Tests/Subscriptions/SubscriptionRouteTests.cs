@@ -101,6 +101,8 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
     public async Task A_request_for_the_last_messages_waits_for_a_topic_or_a_first_match()
     {
         using var stream = new EventStream(await SendAsync("GET topic/coming/messages?stream&last=1"));
+        // A client that resumed from "start" would not hear of messages that were trimmed while it was away.
+        Assert.Equal("0", (string?)(await stream.NextAsync("position"))["cursor"]);
         await PublishAsync("coming", "b", "c");
         Assert.Equal("b", await stream.NextKeyAsync());
 
