@@ -229,6 +229,7 @@ internal sealed class MessageResponse(
             NeedsFloor = NeedsStart,
             HasFixedEnds = !last.Before.IsEnd,
             IsTimeUp = () => HasExpired || (!_isStream && Stopwatch.GetElapsedTime(startedAt) >= SearchTime),
+            MayStopAtLoggers = !_isStream,
             OnHeldBytes = bytes => budget.Hold(context, bytes),
         }.RunAsync();
         if (_isStream)

@@ -103,6 +103,21 @@ public sealed class KeyReadTests
     }
 
     [Fact]
+    public async Task While_the_logger_is_down_only_the_page_of_trimmed_messages_fails()
+    {
+        var topic = new ModelPages { ServesHistory = true, IsLoggerDown = true };
+        topic.Publish("k", 7);
+        topic.Firsts[0] = 5;
+        var reader = new ModelReader(topic, "k");
+
+        JsonNode page = await reader.PageAsync(last: 3);
+
+        Assert.Equal(["0:5", "0:6"], ModelReader.PlacesOf(page));
+        await Assert.ThrowsAsync<TopicException>(() => reader.PageAsync(3, (string?)page["earlier"]));
+        Assert.Equal("unavailable", Assert.Single(await reader.EventsAsync(last: 3)).EventType);
+    }
+
+    [Fact]
     public async Task A_probe_takes_no_message_of_another_key_for_an_old_one()
     {
         var topic = new ModelPages { ServesHistory = true };

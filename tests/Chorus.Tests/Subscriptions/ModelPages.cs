@@ -42,6 +42,8 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
     /// <summary>Whether a Logger has the trimmed messages.</summary>
     public bool ServesHistory { get; init; }
 
+    public bool IsLoggerDown { get; init; }
+
     /// <summary>Offsets that every partition lacks, although it has older ones.</summary>
     public OffsetRange Hole { get; init; } = new();
 
@@ -119,6 +121,8 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
     ValueTask<ReadResult> ITopicServers.ReadAtAsync(string address, TopicFetch fetch, CancellationToken cancellation)
     {
         LoggerFetches++;
+        if (IsLoggerDown)
+            return new(ReadResult.Silence(fetch));
         return new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch, first: 0).ToByteArray())));
     }
 

@@ -51,6 +51,9 @@ internal sealed class BackwardSearch(
     /// <summary>Ends the search with the matches that are certain, as soon as it has made any progress.</summary>
     public Func<bool>? IsTimeUp { get; init; }
 
+    /// <summary>Whether it also ends in that way if the trimmed messages cannot be read, instead of failing.</summary>
+    public bool MayStopAtLoggers { get; init; }
+
     /// <summary>Is told after each page how much memory the matches hold, and may throw.</summary>
     public Action<long>? OnHeldBytes { get; init; }
 
@@ -60,6 +63,29 @@ internal sealed class BackwardSearch(
         (ulong)Math.Max(((count - 1) / partitions.Length) + 1, Filter is null ? 1 : FilteredRangeLengthMin);
 
     public async Task<LastMatches> RunAsync()
+    {
+        try
+        {
+            await ReadRoundsAsync().ConfigureAwait(false);
+        }
+        catch (ChorusClientException) when (MayStopAtLoggers && NeedsOnlyLoggers() && HasMoved())
+        {
+            // The search that continues this one meets the problem.
+        }
+        foreach (SearchedPartition partition in partitions)
+        {
+            // After an early stop, a partition without matches must not keep those of the others uncertain.
+            if (IsOpen(partition) && !partition.IsCeilingExact && Newest.Messages.Any())
+                await ProbeAsync(partition).ConfigureAwait(false);
+            if (!HasFixedEnds)
+                await ExtendAsync(partition).ConfigureAwait(false);
+        }
+        return Conclude();
+    }
+
+    private static long? FirstTimeIn(ReadResult read) => read.Page.HasMessages ? read.Page.Batches[0].TimeMicros : null;
+
+    private async Task ReadRoundsAsync()
     {
         while (ChooseRound() is { Length: > 0 } round && !MustStop())
         {
@@ -71,18 +97,9 @@ internal sealed class BackwardSearch(
             }
             _hasFinishedRound = true;
         }
-        foreach (SearchedPartition partition in partitions)
-        {
-            // If time has run out, a partition without matches must not keep those of the others uncertain.
-            if (IsOpen(partition) && !partition.IsCeilingExact && Newest.Messages.Any())
-                await ProbeAsync(partition).ConfigureAwait(false);
-            if (!HasFixedEnds)
-                await ExtendAsync(partition).ConfigureAwait(false);
-        }
-        return Conclude();
     }
 
-    private static long? FirstTimeIn(ReadResult read) => read.Page.HasMessages ? read.Page.Batches[0].TimeMicros : null;
+    private bool NeedsOnlyLoggers() => !partitions.Any(partition => IsOpen(partition) && partition.HasKeptOffsets);
 
     private bool CanChangeResult(SearchedPartition partition) => Newest.Cut.IsBefore(partition.Ceiling);
 
@@ -100,11 +117,11 @@ internal sealed class BackwardSearch(
             : [.. open.OrderByDescending(partition => partition.Ceiling, MessageRank.Order).Take(PartitionsAtOnce)];
     }
 
+    private bool MustStop() => _hasFinishedRound && IsTimeUp?.Invoke() == true && HasMoved();
+
     // A reader that got its own ends back would repeat the same request for ever.
-    private bool MustStop()
+    private bool HasMoved()
     {
-        if (!_hasFinishedRound || IsTimeUp?.Invoke() != true)
-            return false;
         LastMatches result = Conclude();
         return result.Earlier?.SequenceEqual(result.Ends) != true;
     }
