@@ -45,7 +45,7 @@ public sealed class LoggerReadTableTests : IDisposable
             "b c", Same, Starting, Behind, "a b cut_off", Diverged, "404 shard"),
         new("the last of a trimmed key", ports => ports.Page("key=a&last=1"),
             "", "a", Starting, Behind, "a cut_off", Diverged, "404 shard"),
-        new("the last since an offset", ports => ports.Page("from=0&last=5"),
+        new("the last since an offset", ports => ports.Page("from=0&last=5", followsEarlier: true),
             "410", "a b c", Starting, Behind, "a b cut_off", Diverged, "404 shard"),
         new("the page before the last", ports => ports.EarlierPage("last=1"),
             "b more", Same, Starting, Behind, "a more cut_off", Diverged, "404 shard"),

@@ -14,10 +14,13 @@ internal sealed class ReadingPorts(string topic, HttpClient http, string kafka, 
     private static readonly string[] Causes = ["starting", "cut off", "catching up", "diverged", "shard", "Unix time"];
 
     /// <summary>The keys of a page, and what it says about further messages.</summary>
-    public string Page(string query, string? otherTopic = null)
+    public string Page(string query, string? otherTopic = null, bool followsEarlier = false)
     {
         using HttpResponseMessage response = Get($"topic/{otherTopic ?? topic}/messages?{query}");
         JsonNode json = JsonNode.Parse(response.Content.ReadAsStream())!;
+        // On a busy machine, a search runs out of time before a gap, and leaves that to the next page.
+        if (followsEarlier && json["earlier"] is { } earlier)
+            return Page($"{query}&before={earlier}", otherTopic);
         return response.IsSuccessStatusCode
             ? Words(json.Keys(), (bool)json["more"]! ? "more" : null, DoubtOf(json))
             : ProblemOf(json);
