@@ -20,9 +20,6 @@ internal sealed class MessageResponse(
     private const int JsonBytesMax = 4 << 20;
     private const int LimitDefault = 1_000;
 
-    // A keep-alive waits this long for the current step of a scan, after which it can carry the position.
-    private static readonly TimeSpan ScanGrace = TimeSpan.FromSeconds(2);
-
     private readonly PieceWriter _writer = new(context.Response, stop);
     private readonly long _startedAt = Stopwatch.GetTimestamp();
 
@@ -30,6 +27,8 @@ internal sealed class MessageResponse(
     private TableGuard? _table;
     private ArchiveDoubt? _doubt;
     private LastMatches? _found;
+    private MessageEvents? _events;
+    private bool _hasWrittenMessage;
     private bool _isStream;
     private bool _waits;
     private long? _limit;
@@ -39,9 +38,6 @@ internal sealed class MessageResponse(
     // Whether the messages that are left out do not count towards the limits.
     private bool _countsOnlyMatches;
     private bool _hasAdvanced;
-
-    // The progress of the last id. Keeping its text would leave one more object for each stream to the collector.
-    private ulong? _sentProgress;
 
     // Until then, a reader of the oldest messages misses nothing by a gap.
     private bool _hasLeftStart;
@@ -66,7 +62,9 @@ internal sealed class MessageResponse(
     public int? Shorten { get; init; }
 
     /// <summary>Whether a part of the body is written, so that the status cannot change.</summary>
-    public bool HasBegun { get; private set; }
+    public bool HasBegun => _hasWrittenMessage || _events is { HasBegun: true };
+
+    private MessageEvents Events => _events ??= new MessageEvents(_writer, TextOf);
 
     private TopicPlace[] Places => Last is null ? [From] : [From, Last.Before];
 
@@ -156,15 +154,15 @@ internal sealed class MessageResponse(
             while (reader is null && !HasExpired)
             {
                 if (!HasBegun)
-                    WritePosition(From.Resume);
-                await FlushEventsAsync(null).ConfigureAwait(false);
+                    Events.WritePosition(From.Resume);
+                await Events.FlushAsync(null).ConfigureAwait(false);
                 reader = await TryOpenLaterAsync().ConfigureAwait(false);
             }
             if (reader is not null)
                 await FollowAsync(reader).ConfigureAwait(false);
             // Without the position, a client that reconnects would pass the same messages again, and never get further.
             if (IsFull)
-                WritePositionIfMoved(reader?.Cursor);
+                Events.WritePositionIfMoved(reader?.Cursor);
             else
                 WriteEnd("expired", TicketGate.ProblemOf(TicketException.Expired()), reader?.Cursor);
         }
@@ -267,7 +265,7 @@ internal sealed class MessageResponse(
         foreach (StoredMessage message in messages)
         {
             _writer.Write(PageSeparator);
-            HasBegun = true;
+            _hasWrittenMessage = true;
             await _writer.WriteAsync(JsonOf(message)).ConfigureAwait(false);
         }
         budget.Hold(context, 0);
@@ -277,8 +275,8 @@ internal sealed class MessageResponse(
     {
         // A limit also counts the messages that are left out, which a subscriber never sees.
         using Subscriber? subscriber = Filter is not null && _limit is null ? Subscribe(reader, Filter) : null;
-        WritePositionIfMoved(reader.Cursor);
-        await FlushEventsAsync(reader.Cursor).ConfigureAwait(false);
+        Events.WritePositionIfMoved(reader.Cursor);
+        await Events.FlushAsync(reader.Cursor).ConfigureAwait(false);
         while (!IsFull && !HasExpired)
         {
             TimeSpan wait = WithinLifetime(_writer.UntilKeepAlive);
@@ -291,7 +289,7 @@ internal sealed class MessageResponse(
                 await subscriber.SleepAsync(wait, stop).ConfigureAwait(false);
                 await DeliverAsync(subscriber, reader, TimeSpan.Zero).ConfigureAwait(false);
             }
-            await FlushEventsAsync(reader.Cursor).ConfigureAwait(false);
+            await Events.FlushAsync(reader.Cursor).ConfigureAwait(false);
         }
     }
 
@@ -423,31 +421,6 @@ internal sealed class MessageResponse(
         return true;
     }
 
-    // These keep-alives carry no position, because the scan owns the cursor until it ends.
-    private async ValueTask<T> KeepAliveDuringAsync<T>(Task<T> scan)
-    {
-        try
-        {
-            while (true)
-            {
-                // Clients give up a server that sends no headers.
-                TimeSpan wait = HasBegun ? _writer.UntilKeepAlive : TimeSpan.Zero;
-                await ((Task)scan).WaitAsync(wait + ScanGrace, dispatchers.Options.Time)
-                    .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-                if (scan.IsCompleted)
-                    return await scan.ConfigureAwait(false);
-                HasBegun = true;
-                _writer.Write(":\n\n");
-                await _writer.FlushAsync().ConfigureAwait(false);
-            }
-        }
-        finally
-        {
-            // After a failed write too, the subscriber must not be disposed during its scan.
-            await ((Task)scan).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-    }
-
     // Other readers fetch small pages when memory is short, but a subscriber gets those of the window. Without a copy,
     // each slow subscriber would be charged for a whole page, until the budget refused all others.
     private static MatchedPage CopyFirstMatches(MatchedPage page)
@@ -470,15 +443,10 @@ internal sealed class MessageResponse(
         budget.Hold(context, pageBytes + json.Length);
         Pass(message, cursor, index, json.Length);
         if (_isStream)
-        {
-            _sentProgress = cursor.Progress;
-            _writer.Write($"id: {TextOf(cursor)}\ndata: ");
-        }
+            Events.BeginMessage(cursor);
         else
-        {
             _writer.Write(PageSeparator);
-        }
-        HasBegun = true;
+        _hasWrittenMessage = true;
         await _writer.WriteAsync(json).ConfigureAwait(false);
         _writer.Write(_isStream ? "\n" : "");
     }
@@ -513,8 +481,7 @@ internal sealed class MessageResponse(
             Problem gap = WithCure(TopicProblems.Gap(topic, index, cursor, after, afterAll));
             if (!_isStream)
                 throw new ProblemException(gap);
-            _sentProgress = after.Progress;
-            _writer.Write($"event: gap\nid: {after}\ndata: {gap.ToJson()}\n\n");
+            Events.WriteGap(gap, after);
         }
         cursor.Offsets[index] = until;
     }
@@ -523,41 +490,10 @@ internal sealed class MessageResponse(
         ? gap with { Cure = "The topic is compacted, so keys may be missing here. Read it from a replica" }
         : gap;
 
-    // With data, because many libraries ignore an id without it.
-    private void WritePosition(string position)
-    {
-        HasBegun = true;
-        _writer.Write($"event: position\nid: {position}\ndata: {{\"cursor\":\"{position}\"}}\n\n");
-    }
+    // A request for the last messages has come without an id, and any id would override it at the next server.
+    private void WriteEnd(string name, Problem problem, TopicCursor? cursor) =>
+        Events.WriteEnd(name, problem, cursor, firstId: Last is null ? From.Resume : null);
 
-    private void WritePositionIfMoved(TopicCursor? cursor)
-    {
-        if (cursor is null || cursor.Progress == _sentProgress)
-            return;
-        _sentProgress = cursor.Progress;
-        WritePosition(TextOf(cursor));
-    }
-
-    // The position saves the next server from scanning what was left out here.
-    private void WriteEnd(string name, Problem problem, TopicCursor? cursor)
-    {
-        WritePositionIfMoved(cursor);
-        // A first event without an id would make an EventSource forget the id with which it has come. A request
-        // for the last messages has come with none, and any id would override that request at the next server.
-        string id = HasBegun || Last is not null ? "" : $"id: {From.Resume}\n";
-        _writer.Write($"event: {name}\n{id}data: {problem.ToJson()}\n\n");
-    }
-
-    // Sends what was written, or else a keep-alive if one is due. An empty flush would only postpone that.
-    private ValueTask FlushEventsAsync(TopicCursor? cursor)
-    {
-        if (_writer.HasUnflushed)
-            return _writer.FlushAsync();
-        if (_writer.UntilKeepAlive > TimeSpan.Zero)
-            return default;
-        WritePositionIfMoved(cursor);
-        if (!_writer.HasUnflushed)
-            _writer.Write(":\n\n");
-        return _writer.FlushAsync();
-    }
+    private ValueTask<T> KeepAliveDuringAsync<T>(Task<T> scan) =>
+        Events.KeepAliveDuringAsync(scan, dispatchers.Options.Time);
 }
