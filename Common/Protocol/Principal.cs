@@ -55,7 +55,7 @@ internal sealed class Principal
     /// <summary>The refusal of a key, or of a listing or watch, that the prefixes do not cover.</summary>
     public Denial OutsidePrefixes => new(
         $"{Description} is limited to keys that begin with {_limit}",
-        "Use only keys and topics with such names; a listing or a watch must name such a prefix");
+        "Use only keys, topics and Kafka groups with such names; a listing or a watch must name such a prefix");
 
     /// <summary>Whether it has all of these rights.</summary>
     public bool Has(Rights needed) => (_rights & needed) == needed;

@@ -85,6 +85,8 @@ test_first_write() {
   guide 'boot 3 -on systemd'
   guide 'admit shop'
   guide 'kcat -F'
+  guide 'admit billing'
+  ! Client publish shop.orders forged -keyring billing-keys || fail "a service can publish to the topic that it consumes"
   export CHORUS_KEYRING=prod/keys
   Client status || fail "the operator's keyring does not lead to the cluster"
   [ "$(ssh host0 stat -c %a /etc/chorus-launch/logger.env)" = 600 ] || fail "host0 shows the bucket's key"

@@ -61,7 +61,7 @@ internal sealed class CredentialCopier(LaunchContext context, ClusterPlan plan)
         IReadOnlyList<MachineFailure> failures = await CopyAsync().ConfigureAwait(false);
         MachineFailure.ThrowIfAmong(failures, needed.Select(plan.HostOf));
         foreach (MachineFailure failure in failures)
-            context.Warn($"{failure.Error.Message}. It keeps its previous keys, so run push if it returns");
+            context.Warn($"{failure.Error.Message}. It keeps its previous keys, so run push if it stays in use");
     }
 
     private async Task<MachineFailure?> CopyToAsync(ClusterHost host)

@@ -9,7 +9,8 @@ internal sealed class GrantFlags
 {
     private readonly FlagOption<KeyRole?> _role;
     private readonly FlagOption<IReadOnlyList<string>> _prefixes = Flag.List(
-        "prefix", "TEXT", "allow only keys with this prefix, and neither the log nor administration; may be repeated",
+        "prefix", "TEXT",
+        "allow only keys and topics with this prefix, and neither the log nor administration; may be repeated",
         text => text.Length > 0 ? text : throw ChorusException.Usage(
             "-prefix is empty", "Name a prefix, or leave the flag out to allow all keys"));
     private readonly FlagOption<IReadOnlyList<string>> _consumed = Flag.List(

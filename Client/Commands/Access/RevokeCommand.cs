@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
+using Chorus.Client.Cluster;
 using Chorus.Client.CommandLine;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -43,6 +44,8 @@ internal static class RevokeCommand
                 context.AnswerFor(parsed).Tell(
                     string.Join('\n', names.Select(file => $"revoked {file}")),
                     () => new JsonObject { ["revoked"] = new JsonArray([.. names.Select(file => (JsonNode)file)]) });
+                if (File.Exists(Path.Combine(keyring.Root, ConnectionFiles.Addresses)))
+                    context.Terminal.Error.WriteLine("Servers on other machines learn of it by Client cluster push.");
                 return Task.FromResult(ExitCodes.Ok);
             });
     }

@@ -78,7 +78,9 @@ internal static class ProtocolProbe
         catch (Exception error)
             when (error is SocketException or IOException or AuthenticationException or OperationCanceledException)
         {
-            return ofCertificate ?? fault;
+            return ofCertificate ?? (error is OperationCanceledException
+                ? fault with { Cure = $"If the machines are busy, it may only be slow, so try again. {Cure}" }
+                : fault);
         }
     }
 

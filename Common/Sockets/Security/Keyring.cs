@@ -128,6 +128,12 @@ public sealed class Keyring
     /// </remarks>
     internal (string Message, string Cure)? Objection(SocketEventKind happened, Endpoint endpoint) => happened switch
     {
+        // The folder of every admitted application calls its key "client", as the operator's keyring calls the
+        // operator's. Trusting it under that name would replace the latter.
+        SocketEventKind.HandshakeFailedAuthentication when Name == ClientName => (
+            $"{endpoint} does not trust the CURVE key of {Name} in {Folder}",
+            "It may have been revoked. If Client cluster admit has made that folder, admit the application again. "
+                + "Otherwise trust its public key on all servers (Client access trust FILE -role ROLE)"),
         SocketEventKind.HandshakeFailedAuthentication => (
             $"{endpoint} does not trust the CURVE key of {Name}",
             $"Trust it on all servers (Client access trust {Name}{KeyFile.PublicEnd} -role ROLE)"),

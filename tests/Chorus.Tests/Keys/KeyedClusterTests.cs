@@ -96,7 +96,7 @@ public sealed class KeyedClusterTests : IDisposable
         ClientResult refused = default;
         await Waiting.UntilAsync(
             async () => !(refused = await client.GetAsync("key")).IsSuccess, "the key to be refused");
-        Assert.Contains("does not trust the CURVE key of client", refused.Message, StringComparison.Ordinal);
+        Assert.Contains($"does not trust the CURVE key of client in {_keys.Path}", refused.Message);
     }
 
     internal static SocketEventKind Greet(ZmqContext context, HostEndpoint port, bool isFeed = false)
