@@ -86,7 +86,7 @@ test_first_write() {
   guide 'admit shop'
   guide 'kcat -F'
   guide 'admit billing'
-  ! Client publish shop.orders forged -keyring billing-keys || fail "a service can publish to the topic that it consumes"
+  refused 1 "but not publish" Client publish shop.orders forged -keyring billing-keys
   export CHORUS_KEYRING=prod/keys
   Client status || fail "the operator's keyring does not lead to the cluster"
   [ "$(ssh host0 stat -c %a /etc/chorus-launch/logger.env)" = 600 ] || fail "host0 shows the bucket's key"
