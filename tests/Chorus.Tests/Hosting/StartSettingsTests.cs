@@ -53,9 +53,12 @@ public sealed class StartSettingsTests
             Chorus.Logger.LoggerProgram.Create(new ToolContext { Output = Stream.Null }, (_, _) => 0),
         ];
         RootCommand client = Chorus.Client.ClientProgram.Create(new(Terminal.OfProcess(), null!));
-        string[] variables = [.. servers.Append(client).SelectMany(VariablesOf)];
+        // No program reads this one, and whoever sets it must learn that it secures nothing.
+        const string Unread = "CHORUS_SECURE";
+        string[] variables = [.. servers.Append(client).SelectMany(VariablesOf).Except([Unread])];
 
         Assert.Empty(servers.SelectMany(server => MisspeltVariables.Find(server, variables)));
+        Assert.Single(MisspeltVariables.Find(Kvstore, [Unread]));
     }
 
     private static IEnumerable<string> VariablesOf(Command command) => command.Options.OfType<IFlag>()
