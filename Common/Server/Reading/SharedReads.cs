@@ -42,8 +42,11 @@ internal sealed class SharedReads(ITopicPages pages, TimeProvider time, Cancella
         var key = new TopicFetch(fetch) { Hints = new FetchHints { OnlyIndexed = true } };
         var offered = new Lazy<Task<ReadResult>>(() => RunAsync(topic, own, key));
         Lazy<Task<ReadResult>> first = _running.GetOrAdd((topic, key), offered);
-        ReadResult read = await first.Value.ConfigureAwait(false);
-        return first == offered || !read.Page.Head.Narrowed ? read : await ReadAsync(topic, own).ConfigureAwait(false);
+        // Of several that await one task directly, all but the first would be queued to the thread pool.
+        ReadResult read = await first.Value.WaitAsync(stop).ConfigureAwait(false);
+        if (first == offered || !read.Page.Head.Narrowed)
+            return read;
+        return await ReadAsync(topic, own).WaitAsync(stop).ConfigureAwait(false);
     }
 
     /// <summary>Waits for up to half a second, and then says whether a topic exists.</summary>
