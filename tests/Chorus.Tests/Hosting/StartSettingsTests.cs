@@ -53,7 +53,7 @@ public sealed class StartSettingsTests
             Chorus.Logger.LoggerProgram.Create(new ToolContext { Output = Stream.Null }, (_, _) => 0),
         ];
         RootCommand client = Chorus.Client.ClientProgram.Create(new(Terminal.OfProcess(), null!));
-        // No program reads this one, and whoever sets it must learn that it secures nothing.
+        // No program reads this one, and a user who sets it must learn that it secures nothing.
         const string Unread = "CHORUS_SECURE";
         string[] variables = [.. servers.Append(client).SelectMany(VariablesOf).Except([Unread])];
 
