@@ -21,13 +21,14 @@ internal static class DoorTls
         byte[] first = new byte[1];
         if (await socket.ReceiveAsync(first, SocketFlags.Peek, timeout.Token).ConfigureAwait(false) == 0)
             return null;
+        var plain = new NetworkStream(socket);
         if (first[0] != ServerTls.FirstByte)
         {
             tls.LogPlainText(flag, socket.RemoteEndPoint);
-            await RefuseAsync(new NetworkStream(socket), UseTls, socket, timeout.Token).ConfigureAwait(false);
+            await RefuseAsync(plain, UseTls, socket, timeout.Token).ConfigureAwait(false);
             return null;
         }
-        var stream = new GatheringSslStream(socket);
+        var stream = new SslStream(plain);
         bool isAccepted = false;
         try
         {
