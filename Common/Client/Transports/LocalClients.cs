@@ -14,8 +14,8 @@ namespace Chorus.Common.Messaging;
 internal sealed class LocalClients(LocalLink link, ConnectionLimits limits, Action<ConnectionTraffic, string> cut)
     : IDisposable
 {
-    /// <summary>What the access log shows as the address of these clients.</summary>
-    public const string Address = "this process";
+    // What the access log shows for these clients. Programs that read it expect an IP address and a port.
+    private const string Address = "127.0.0.1:0";
 
     // Compared by reference, so no routing id equals it.
     private static readonly byte[] Identity = [0];

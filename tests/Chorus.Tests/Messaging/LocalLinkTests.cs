@@ -30,7 +30,7 @@ public sealed class LocalLinkTests : IDisposable
         ClientConnection connection = Ask(Connect(keys.Open("app")));
         Assert.Equal("app", connection.Caller!.Name);
         Assert.Equal("writer", connection.Caller.Role);
-        Assert.Equal(LocalClients.Address, connection.Traffic!.Address);
+        Assert.Equal("127.0.0.1:0", connection.Traffic!.Address);
     }
 
     [Fact]
