@@ -15,12 +15,15 @@ internal sealed class ConnectionTable
     // When all are busy, looking through all of them again is worth it only after a while.
     private const int RefusalsBetweenSweeps = 64;
 
+    private const int ArrivalsBetweenSweepsMin = 64;
+
     private readonly int _connectionsMax;
     private readonly Dictionary<byte[], ClientConnection> _byIdentity = new(new BytesComparer());
     private readonly Dictionary<byte[], ClientConnection>.AlternateLookup<ReadOnlySpan<byte>> _lookup;
     private readonly List<ClientConnection> _idle = [];
     private readonly List<ClientConnection> _large = [];
     private int _refusalsUntilSweep;
+    private int _arrivalsUntilSweep;
 
     internal ConnectionTable(int connectionsMax)
     {
@@ -64,6 +67,8 @@ internal sealed class ConnectionTable
             before.IsReplaced = true;
             _byIdentity.Remove(connection.Identity);
         }
+        if (--_arrivalsUntilSweep <= 0)
+            ForgetEnded();
         if (_byIdentity.Count >= _connectionsMax && !MakeRoom())
             return false;
         connection = new ClientConnection(identity.ToArray(), delimited: false) { Traffic = traffic };
@@ -99,6 +104,18 @@ internal sealed class ConnectionTable
         }
 
         _large.Clear();
+    }
+
+    // Each client keeps the buffer of its responses, so a table full of clients that have left could hold a gigabyte.
+    // The sweeps become rarer as the table grows, which keeps their cost for each new client constant.
+    private void ForgetEnded()
+    {
+        foreach (ClientConnection connection in _byIdentity.Values)
+        {
+            if (connection.Traffic!.IsEnded && IsIdle(connection))
+                _byIdentity.Remove(connection.Identity);
+        }
+        _arrivalsUntilSweep = Math.Max(ArrivalsBetweenSweepsMin, _byIdentity.Count / 4);
     }
 
     private bool MakeRoom()
