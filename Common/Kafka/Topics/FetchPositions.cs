@@ -25,8 +25,15 @@ internal sealed class FetchPositions
     private (string Topic, Dictionary<int, Position> Positions)? _latest;
 
     /// <summary>Whether the name has meant another topic, to which an offset beyond the end then belongs.</summary>
-    public bool IsReplaced(TopicInfo topic) =>
-        !_firstFiles.TryAdd(topic.Name, topic.Files) && _firstFiles[topic.Name] != topic.Files;
+    public bool IsReplaced(TopicInfo topic)
+    {
+        if (_firstFiles.TryGetValue(topic.Name, out ulong files))
+            return files != topic.Files;
+        if (_firstFiles.Count >= EntriesMax)
+            _firstFiles.Clear();
+        _firstFiles.Add(topic.Name, topic.Files);
+        return false;
+    }
 
     /// <summary>Whether a client must learn the topic's epoch first. It then asks where its own has ended.</summary>
     public bool IsFenced(TopicInfo topic, int epoch, long nowMs)

@@ -14,6 +14,9 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
 {
     private const string NotListed = "the Logger has not listed its bucket yet";
 
+    // At the limit all are forgotten. Readers that are under way keep theirs.
+    private const int SourcesMax = 16_384;
+
     // Shorter than the five seconds after which Kafka's tools give up a lookup.
     private static readonly TimeSpan SettleTime = TimeSpan.FromSeconds(4);
 
@@ -122,8 +125,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
         return Math.Min(latest, gap.GapEnd ?? throw TopicException.Unavailable(NotListed));
     }
 
-    public TieredPartition Open(string topic) =>
-        new(_sources.GetOrAdd(topic, _ => new ArchiveSource(view, record, topic)));
+    public TieredPartition Open(string topic) => new(_sources.GetValueOrDefault(topic) ?? AddSource(topic));
 
     // Any message of a compacted topic may be the newest of its key, so its readers must meet a gap if the archive
     // begins later than the replicas do.
@@ -145,6 +147,13 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             Age = ageMicros is { } micros ? TimeSpan.FromMicroseconds(micros) : null,
             IsSettling = freshness.IsSettling,
         };
+    }
+
+    private ArchiveSource AddSource(string topic)
+    {
+        if (_sources.Count >= SourcesMax)
+            _sources.Clear();
+        return _sources.GetOrAdd(topic, new ArchiveSource(view, record, topic));
     }
 
     private ArchiveReads? HolderOf(string topic) => view.Archives(record)
