@@ -98,7 +98,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
             return DoubtOf(holder, topic);
         ArchiveDoubt? doubt = DoubtAboutList();
         // A topic whose shard is recorded here will appear as soon as it is created, so a reader may wait for it.
-        if (doubt == ArchiveDoubt.OtherShards && view.Archives(record).Any(one => one.Freshness().IsShardOf(topic)))
+        if (doubt == ArchiveDoubt.OtherShards && view.Archives(record).Any(one => one.Freshness().MayHold(topic)))
             return null;
         return doubt;
     }

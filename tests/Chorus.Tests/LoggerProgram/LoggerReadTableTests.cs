@@ -208,6 +208,16 @@ public sealed class LoggerReadTableTests : IDisposable
         await CheckLoggerAsync(logger.View, row => row.OtherShard);
     }
 
+    [Fact]
+    public void A_logger_expects_any_topic_if_its_replicas_are_too_old_to_name_their_slots()
+    {
+        var besideOldReplicas = new ArchiveFreshness { ServedSlots = ByteString.Empty };
+        var withoutSlots = new ArchiveFreshness { ServedSlots = ByteString.CopyFrom(new byte[ShardSlots.Count / 8]) };
+
+        Assert.True(besideOldReplicas.MayHold(Topic));
+        Assert.False(withoutSlots.MayHold(Topic));
+    }
+
     private static void AwaitState(RunningLogger logger, ArchiveState state) =>
         Waiting.Poll(() => logger.View.Archives(null).Any(one => one.Freshness().State == state), $"it is {state}");
 

@@ -46,11 +46,14 @@ internal readonly record struct ArchiveFreshness
     /// <summary>The slots of its shard, as in <see cref="TopicCatalog.ServedSlots"/>.</summary>
     public ByteString? ServedSlots { get; init; }
 
-    /// <summary>Whether a topic of this name is known to belong to its shard, so that no other can have it.</summary>
-    public bool IsShardOf(string topic)
+    /// <summary>
+    /// False if a topic of this name is known to belong to another shard. Replicas before 0.9.0 do not name their
+    /// slots, and beside them a subscriber must still be able to wait for a topic that does not exist yet.
+    /// </summary>
+    public bool MayHold(string topic)
     {
         if (ServedSlots is not { Length: ShardSlots.Count / 8 } bits)
-            return false;
+            return true;
         int slot = ShardSlots.Of(Encoding.UTF8.GetBytes(topic));
         return (bits[slot / 8] & (1 << (slot % 8))) != 0;
     }
