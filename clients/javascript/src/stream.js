@@ -69,7 +69,6 @@ export function follow(servers, makeSource, onError) {
 async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConnect }, signal, onError) {
   /** @type {Set<string>} The servers that cannot serve this stream, although another one may. */
   const unsuited = new Set();
-  let hasEverConnected = false;
   for (let failures = 1; !signal.aborted; failures++) {
     const start = performance.now();
     const url = servers.urlExcept(unsuited);
@@ -81,7 +80,6 @@ async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConn
         if (signal.aborted) return;
         if (!isConnected) await onConnect?.();
         isConnected = true;
-        hasEverConnected = true;
         for (const item of await accept(event)) {
           if (signal.aborted) return;
           unsuited.clear();
@@ -91,8 +89,7 @@ async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConn
     } catch (error) {
       if (signal.aborted) return;
       if (avoid?.(error)) continue;
-      // Where there has been a stream before, a page in its place is probably a notice of maintenance.
-      if (hasCode(error, "other_source") || (hasCode(error, "not_a_stream") && !hasEverConnected)) {
+      if (hasCode(error, "other_source")) {
         if (unsuited.add(url).size === servers.count) throw error;
         continue;
       }

@@ -380,9 +380,16 @@ test("a subscription outlasts bad tickets and the wrong server, and reads any li
 test("a page can name its proxy by a path, and learns of a login page there", async (t) => {
   globalThis.location = { href: `${URL}/app/` };
   t.after(() => delete globalThis.location);
-  const login = async () => new Response("<html>", { headers: { "Content-Type": "text/html" } });
-  const messages = connect({ fetch: login }, "/chorus").subscribe("t");
-  await assert.rejects(messages.next(), { code: "not_a_stream", message: /\d\/chorus responds with text\/html/ });
+  const responses = [
+    new Response("<html>", { headers: { "Content-Type": "text/html" } }),
+    Response.json({ code: "topic_gone" }, { status: 410 }),
+  ];
+  const errors = [];
+  const client = connect({ fetch: async () => responses.shift(), onError: (error) => errors.push(error) }, "/chorus");
+  // The page may be a notice of maintenance, so the subscription goes on.
+  await assert.rejects(client.subscribe("t").next(), { code: "topic_gone" });
+  assert.equal(errors[0].code, "not_a_stream");
+  assert.match(errors[0].message, /\d\/chorus responds with text\/html/);
 });
 
 test("a watch repeats no half of a transaction, and resumes no half of a reset", async () => {

@@ -98,7 +98,6 @@ class Stream(ABC, Generic[T]):
         self._items: deque[T] = deque()
         # The servers that cannot serve this stream, although another one may.
         self._unsuited: set[str] = set()
-        self._has_ever_connected = False
         self._failures = 0
 
     async def next(self, stop: threading.Event | None = None) -> T:
@@ -133,7 +132,7 @@ class Stream(ABC, Generic[T]):
             event = await connection.next_event()
         if self._on_connect and not connection.has_delivered:
             await call(self._servers.runtime, self._on_connect)
-        connection.has_delivered = self._has_ever_connected = True
+        connection.has_delivered = True
         self._items.extend(await self._accept(event))
 
     async def _connect(self, stop: threading.Event | None) -> Connection:
@@ -147,8 +146,7 @@ class Stream(ABC, Generic[T]):
 
     async def _recover(self, error: ChorusError) -> None:
         """Waits until the next connection is due, or raises the error."""
-        # Where there has been a stream before, a page in its place is probably a notice of maintenance.
-        if error.code == "other_source" or (error.code == "not_a_stream" and not self._has_ever_connected):
+        if error.code == "other_source":
             self._unsuited.add(self._url)
             if len(self._unsuited) == len(self._servers.urls):
                 raise error

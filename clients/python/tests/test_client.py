@@ -490,8 +490,12 @@ class ClientTests(unittest.TestCase):
         other = self.serve_streams('event: gone\ndata: {"code":"other_source","status":409}\n\n')
         since = datetime.now().astimezone() - timedelta(hours=1)
         self.assertEqual(next(self.connect_in_order(other, URL).subscribe(self.name, from_=since)).value, "a")
+        # The page may be a notice of maintenance, so the subscription goes on until it is stopped.
         login = Chorus(self.serve_streams("<html>", content_type="text/html"))
-        self.assertEqual(self.failure_of(next, login.subscribe("t")).code, "not_a_stream")
+        stop = threading.Event()
+        with patch("chorus_client._stream.log.warning", side_effect=lambda *_: stop.set()) as warning:
+            self.assertEqual(list(login.subscribe("t", stop=stop)), [])
+        self.assertEqual(warning.call_args.args[1].code, "not_a_stream")
 
     def test_neither_an_error_page_nor_a_broken_token_is_sent(self):
         url = self.serve_streams('event: gone\ndata: {"code":"topic_gone","status":410}\n\n')
