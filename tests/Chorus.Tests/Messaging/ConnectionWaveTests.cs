@@ -17,6 +17,7 @@ namespace Chorus.Tests.Messaging;
 public sealed class ConnectionWaveTests : IDisposable
 {
     private const int Connections = 2_000;
+    private const byte TlsHandshakeRecord = 22;
 
     private readonly TemporaryDirectory _folder = new();
     private readonly Dictionary<string, ReplicaProcess> _replicas = [];
@@ -64,14 +65,14 @@ public sealed class ConnectionWaveTests : IDisposable
         }
         foreach (int port in _tlsPorts[first.Leader])
         {
-            await ConnectAllByTlsAsync(port);
+            ConnectAllByTls(port);
             Assert.Equal(first.Term, await TermAtAsync(witness));
         }
 
         leader.Kill();
         Status second = await _client.UntilStatusAsync(
             witness, status => status.Leader.Length > 0 && status.Leader != first.Leader, "a new leader");
-        Task byTls = Task.WhenAll(_tlsPorts[second.Leader].Select(ConnectAllByTlsAsync));
+        Task byTls = Task.Run(() => ConnectAllByTls(_tlsPorts[second.Leader]));
         ConnectAll(_replicas[second.Leader].Client, isFeed: false);
         await byTls;
 
@@ -89,38 +90,44 @@ public sealed class ConnectionWaveTests : IDisposable
     private async Task<ulong> TermAtAsync(string address) =>
         (await _client.UntilStatusAsync(address, status => status.Leader.Length > 0, "a leader")).Term;
 
-    private async Task ConnectAllByTlsAsync(int port)
+    // Returns when the server has done its costly part of each handshake, the key exchange and the signature. Real
+    // callers compute their part on other machines. Here it would starve the replicas, so all send one recorded hello.
+    private void ConnectAllByTls(params int[] ports)
     {
-        TcpClient[] callers = [.. Enumerable.Range(0, Connections).Select(_ => new TcpClient())];
+        byte[] hello = RecordClientHello();
+        List<Socket> callers = [];
         try
         {
-            bool[] outcomes = await Task.WhenAll(callers.Select(caller => TryShakeHandsAsync(caller, port)));
-            Assert.InRange(outcomes.Count(succeeded => succeeded), Connections / 10, Connections);
+            for (int i = 0; i < Connections * ports.Length; i++)
+            {
+                var caller = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
+                callers.Add(caller);
+                caller.Connect(IPAddress.Loopback, ports[i % ports.Length]);
+                caller.Send(hello);
+            }
+            // On a busy machine, a part of a wave exceeds the server's time limit for a handshake.
+            Assert.InRange(callers.Count(GetsServerHello), Connections / 10, callers.Count);
         }
         finally
         {
-            Array.ForEach(callers, caller => caller.Dispose());
+            callers.ForEach(caller => caller.Dispose());
         }
     }
 
-    // On a busy machine, a part of a wave exceeds the server's time limit for a handshake.
-    private async Task<bool> TryShakeHandsAsync(TcpClient caller, int port)
+    private byte[] RecordClientHello()
     {
-        SslClientAuthenticationOptions options = _authority.Trusting();
-        // Otherwise most callers would spare the server its signature.
-        options.AllowTlsResume = false;
-        using var patience = new CancellationTokenSource(Waiting.Patience);
-        try
-        {
-            await caller.ConnectAsync(IPAddress.Loopback, port, patience.Token);
-            using var stream = new SslStream(caller.GetStream(), leaveInnerStreamOpen: true);
-            await stream.AuthenticateAsClientAsync(options, patience.Token);
-            return true;
-        }
-        catch (Exception error) when (error is IOException or SocketException or OperationCanceledException)
-        {
-            return false;
-        }
+        using var sent = new MemoryStream();
+        using var stream = new SslStream(sent);
+        // It writes its hello, and then finds the end of the stream in place of a response.
+        Assert.Throws<IOException>(() => stream.AuthenticateAsClient(_authority.Trusting()));
+        return sent.ToArray();
+    }
+
+    private static bool GetsServerHello(Socket caller)
+    {
+        Assert.True(caller.Poll(Waiting.Patience, SelectMode.SelectRead), "the server neither responds nor closes");
+        Span<byte> first = stackalloc byte[1];
+        return caller.Receive(first, SocketFlags.None, out _) == 1 && first[0] == TlsHandshakeRecord;
     }
 
     // Returns when the last connections have finished their handshakes. A monitor for each would exceed the sockets of
