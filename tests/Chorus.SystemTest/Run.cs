@@ -18,8 +18,8 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Limit of every request. It is long so that a loaded machine fails no run.</summary>
     public static readonly TimeSpan Deadline = TimeSpan.FromSeconds(60);
 
-    // Reaching a state may take several requests and the start of a process.
-    private static readonly TimeSpan WaitMax = 3 * Deadline;
+    /// <summary>Limit of reaching a state, which may take several requests and the start of a process.</summary>
+    public static readonly TimeSpan WaitMax = 3 * Deadline;
 
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly CancellationTokenSource _stop = new();
@@ -81,8 +81,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     public bool IsUnattended { get; init; }
 
     /// <summary>Whether the ports do without TLS and tokens.</summary>
-    public bool HasPlainPorts =>
-        HasBucket || HasStreamiz || HasTransactions || HasLargeBatches || (HasKafka && seed % 2 == 0);
+    public bool HasPlainPorts => HasStreamiz
+        ? PortAccess.Token is null
+        : HasBucket || HasTransactions || HasLargeBatches || (HasKafka && seed % 2 == 0);
 
     /// <summary>Whether <see cref="IsolationScenario"/> runs alone.</summary>
     public bool IsIsolationOnly { get; init; }

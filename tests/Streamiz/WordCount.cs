@@ -1,7 +1,7 @@
 // Counts the words of the topic "lines" with Streamiz, for scripts/system-test --streamiz. It is a file-based program
 // outside the solution, because Streamiz brings RocksDB and its own version of Confluent.Kafka.
 //
-//     WordCount BROKERS STATE-FOLDER COUNTS-FILE at-least-once|exactly-once
+//     WordCount BROKERS STATE-FOLDER COUNTS-FILE at-least-once|exactly-once [CERTIFICATE-FILE TOKEN-FILE]
 //
 // While it runs, it keeps writing its table to COUNTS-FILE as JSON. SIGTERM stops it.
 #:package Streamiz.Kafka.Net@1.8.2
@@ -43,6 +43,16 @@ if (args[3] == "exactly-once")
     config.Guarantee = ProcessingGuarantee.EXACTLY_ONCE;
     // The successor of a killed instance waits for this long.
     config.SessionTimeoutMs = 10_000;
+}
+if (args is [_, _, _, _, var certificateFile, var tokenFile])
+{
+    config.SecurityProtocol = SecurityProtocol.SaslSsl;
+    config.SslCaLocation = certificateFile;
+    // The certificate names localhost, and the brokers advertise 127.0.0.1.
+    config.SslEndpointIdentificationAlgorithm = SslEndpointIdentificationAlgorithm.None;
+    config.SaslMechanism = SaslMechanism.Plain;
+    config.SaslUsername = "wordcount";
+    config.SaslPassword = File.ReadAllText(tokenFile).Trim();
 }
 var changelogSettings = new Dictionary<string, string> { ["max.compaction.lag.ms"] = "1000" };
 var builder = new StreamBuilder();

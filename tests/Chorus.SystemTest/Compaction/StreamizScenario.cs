@@ -6,8 +6,8 @@ namespace Chorus.SystemTest;
 
 /// <summary>
 /// Streamiz counts words while leaders are killed and its changelog is compacted. After each round it loses its local
-/// state, and must restore the same counts. With transactions it is also killed in the middle of its work.
-/// The application is tests/Streamiz/WordCount.cs.
+/// state, and must restore the same counts. With transactions it is also killed in the middle of its work, and its
+/// token may only consume the input. The application is tests/Streamiz/WordCount.cs.
 /// </summary>
 internal sealed class StreamizScenario(Run run, World world)
 {
@@ -68,7 +68,8 @@ internal sealed class StreamizScenario(Run run, World world)
         Directory.CreateDirectory(StateFolder);
         string program = Path.Combine(run.Root, "artifacts", "streamiz", "WordCount.dll");
         string guarantee = run.HasTransactions ? "exactly-once" : "at-least-once";
-        _counter.Start([program, _cluster.KafkaPorts, StateFolder, CountsFile, guarantee]);
+        string[] access = run.HasPlainPorts ? [] : [PortAccess.Pem, Path.Combine(run.Folder, "wordcount.token")];
+        _counter.Start([program, _cluster.KafkaPorts, StateFolder, CountsFile, guarantee, .. access]);
     }
 
     // Its successor is another instance, which has only what was committed.
