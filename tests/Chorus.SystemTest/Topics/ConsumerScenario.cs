@@ -30,7 +30,8 @@ internal sealed class ConsumerScenario(Run run, Programs programs, Cluster home,
         Server[] workers = [.. Enumerable.Range(0, 2).Select(
             i => new Server(run, programs, $"worker{i}", Environment.ProcessPath!, 0))];
         Start(workers[0]);
-        await using var store = new KeyValueStore(home.Options with { Timeout = Run.Deadline });
+        // The group has a single replica, so a request may have to wait for the start of its process.
+        await using var store = new KeyValueStore(home.Options with { Timeout = Run.WaitMax });
         TopicClient topic = store.Topic(_topic);
         await topic.CreateAsync(new TopicOptions { Partitions = 4 });
         Task publishing = run.Spawn("the jobs", () => PublishAsync(topic));
