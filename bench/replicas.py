@@ -189,7 +189,10 @@ class Replicas(harness.Cluster):
         if not self.keyring:
             return zmtp.status_of(address)
         node = client_status(address, *self.keyring, programs=self.programs)  # zmtp.py cannot encrypt
-        return node and {**node, "commit": node["commit_index"], "applied": node["applied_index"]}
+        if node is None:
+            return None
+        members = [{**member, "active": member["recently_active"], "lag": member["lag_entries"]} for member in node["members"]]
+        return {**node, "members": members, "commit": node["commit_index"], "applied": node["applied_index"]}
 
     def observe(self, count=1, *flags, wrapper=()):
         """Starts Loggers and waits until they follow. wrapper: a command that runs each."""
@@ -197,7 +200,7 @@ class Replicas(harness.Cluster):
             port = PORT + OBSERVERS + n
             self.names[f"log{n}"] = self.sp(
                 *wrapper, self.program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
-                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *flags)
+                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *self.keyring, *flags)
         wait(lambda: self.following() == count, "an observer does not follow", 60)
 
     def following(self):
