@@ -53,6 +53,7 @@ class Command:
 
 MEASURED = Excerpt("what", columns={"measured": "this version"})
 CHORUS, FLUSHING_KAFKA, DEFAULT_KAFKA = "Chorus", "Kafka, flushing each write", "Kafka's default, no flush"
+FLUSHING_JETSTREAM, UNFLUSHED_JETSTREAM = "JetStream, flushing each write", "JetStream, no flush"
 BESIDE_KAFKA = {CHORUS: "this version", FLUSHING_KAFKA: kafka_peer.FLUSHED, DEFAULT_KAFKA: kafka_peer.DEFAULT}
 PUBLISH, REPLAY = "publish, MB/s", "replay from the page cache, MB/s"
 STREAM = Excerpt("one stream", columns=BESIDE_KAFKA | {"floor": "floor"}, rows={
@@ -63,14 +64,14 @@ STEADY = Excerpt("from publish to delivery", columns=MEASURED.columns, rows={
 BESIDE_JETSTREAM = {
     CHORUS: "Chorus",
     "Chorus, Kafka port": "Chorus by librdkafka, linger.ms=0",
-    "JetStream, flushing each write": queues.JETSTREAM,
+    FLUSHING_JETSTREAM: queues.JETSTREAM,
     "JetStream's default, no flush": "JetStream, default (not flushed)",
 }
 SIZES = {"128 B": "128 B", "1 KiB": "1 KiB"}
 PIPELINE = Excerpt("publishes a second", "one producer, acknowledged a second", BESIDE_JETSTREAM, SIZES)
 DELIVERY = Excerpt("from publish to delivery, p50 in µs", "publish to delivery, p50 in µs", BESIDE_JETSTREAM, SIZES)
 JOBS = Excerpt("jobs a second", columns={"1 handler": "1", "16": "16", "256": "256"},
-               rows={CHORUS: queues.PLAIN, queues.KEYED: queues.KEYED, "JetStream, flushing each write": queues.JETSTREAM})
+               rows={CHORUS: queues.PLAIN, queues.KEYED: queues.KEYED, FLUSHING_JETSTREAM: queues.JETSTREAM})
 SUBSCRIBERS = Excerpt("subscribers", rows={
     "50 at a follower": "50 at a follower",
     "5,000 at a follower": "all at a follower",
@@ -81,11 +82,25 @@ RESUMING = Excerpt("what", "p99 of key writes before, ms", columns={"measured": 
     name: name for name in (
         "p99 of key writes before, ms", "p99 of key writes while all resume, ms", "backlog delivered within that measurement, %")})
 BACKLOG = Excerpt("a minute's messages", backlog.LIVE)
-KEY_READS = Excerpt("a million messages", columns={CHORUS: keyreads.NEW, "JetStream, no flush": keyreads.JETSTREAM}, rows={
+KEY_READS = Excerpt("a million messages", columns={CHORUS: keyreads.NEW, UNFLUSHED_JETSTREAM: keyreads.JETSTREAM}, rows={
     name: name for name in (
         "the first read: ms", "one key: ms", "one key: CPU, ms", "a prefix: ms", "a prefix: CPU, ms", keyreads.MEMORY)})
+ENCRYPTED_PEERS = Excerpt("callers", rows={
+    callers: f"key writes, {callers} at a time, per second" for callers in ("1", "64", "256")
+}, columns={
+    CHORUS: "Chorus",
+    "etcd": "etcd",
+    FLUSHING_JETSTREAM: "JetStream, flushed",
+    UNFLUSHED_JETSTREAM: "JetStream, default (not flushed)",
+})
+ENCRYPTION_COST = Excerpt("what", columns={name: name for name in ("encrypted", "plain", "ratio")}, rows={
+    name: name for name in (
+        "key writes, 64 at a time, per second", "HTTP writes, 64 at a time, per second", "publish, MB/s",
+        "publish, servers' CPU s/GB", "replay, MB/s", "replay, servers' CPU s/GB")})
 
 COMMANDS = {
+    "encrypted": Command("bench/encrypted peers", 220, "--reps 1 --dur 1", [ENCRYPTED_PEERS], takes_old=False),
+    "ciphers": Command("bench/encrypted cost", 150, "--reps 1 --dur 1 --mib 32", [ENCRYPTION_COST], takes_old=False),
     "stream": Command("bench/topics sustained", 1650, "--reps 1 --mib 32", [STREAM]),
     "events": Command("bench/events", 150, "--reps 1 --seconds 1.5 --records 20000", [MEASURED]),
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
