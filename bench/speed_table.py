@@ -3,7 +3,14 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 import performance
-from performance import CHORUS, FLUSHING_JETSTREAM, MISSING, UNFLUSHED_JETSTREAM, Table, figure
+from performance import (
+    CHORUS,
+    FLUSHING_JETSTREAM,
+    MISSING,
+    UNFLUSHED_JETSTREAM,
+    Table,
+    figure,
+)
 
 NOTABLE_CHANGE = 0.1
 UNFLUSHED_NATS = "NATS that does not flush"
