@@ -7,6 +7,7 @@ using Chorus.Common.Protocol;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
 using Chorus.Tests.Web;
+using SocketType = System.Net.Sockets.SocketType;
 
 namespace Chorus.Tests.Messaging;
 
