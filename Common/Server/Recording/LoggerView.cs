@@ -83,9 +83,9 @@ public sealed class LoggerView
     {
         if (record is not null || !HasSeveralStores)
             return Archives(record);
-        // It does not wait for a bucket, a cluster or an unreadable folder, which would stop the readers of all others.
+        // It does not wait for a bucket or a cluster, whose outage would then stop the readers of all others.
         string? unopened = _clusters.Where(cluster => cluster.Failure is null).Select(cluster => cluster.Options.Id)
-            .FirstOrDefault(id => Archives(id).All(one => one.IsOpening));
+            .FirstOrDefault(id => !Archives(id).Any(one => one.IsOpen));
         if (unopened is not null)
         {
             throw TopicException.Unavailable(

@@ -96,21 +96,6 @@ public sealed class AmbiguousTopicTests : IDisposable
         Assert.Contains("the archive of log1", await response.Content.ReadAsStringAsync());
     }
 
-    [Fact]
-    public async Task An_archive_that_cannot_be_read_does_not_stop_the_readers_of_another_cluster()
-    {
-        using var west = new RunningReplica("a", Folder("west"));
-        using (RunningLogger first = Record(_east.Join, west.Join))
-            Waiting.Poll(() => first.Durable("log0") > 0 && first.Durable("log1") > 0, "it records both");
-        // Permissions would not stop root, but no user can open a link to itself.
-        File.CreateSymbolicLink(Path.Combine(Folder("log1"), "diverged"), "diverged");
-        using RunningLogger logger = Record(_east.Join, west.Join);
-        await PublishAsync(_east, "orders", "from-east");
-
-        await UntilServedAsync(Orders, "from-east");
-        Assert.False(_view.Archives("log1").Single().IsLoaded);
-    }
-
     private RunningLogger Record(params HostEndpoint[] joins)
     {
         LoggerCluster[] clusters =

@@ -36,9 +36,6 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Says how it compares with its cluster now.</summary>
     public Func<ArchiveFreshness> Freshness { get; init; } = () => default;
 
-    /// <summary>Whether its folder cannot be read, or its thread has ended with an error.</summary>
-    public Func<bool> HasFailed { get; init; } = () => false;
-
     /// <summary>Whether it knows all its topics, and where they begin.</summary>
     public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
 
@@ -48,8 +45,8 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Whether it does not know yet which old messages it has.</summary>
     public bool AwaitsListing => old is { IsListed: false };
 
-    /// <summary>Whether it is reading its own folder for the first time. That does not include its bucket.</summary>
-    public bool IsOpening => !archive.IsLoaded && !HasFailed();
+    /// <summary>Whether it has read its own folder, although it may not have listed its bucket.</summary>
+    public bool IsOpen => archive.IsLoaded;
 
     /// <summary>Whether it knows a topic with this name, even one that it cannot describe yet.</summary>
     public bool Has(string name)

@@ -75,7 +75,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         Reads = new ArchiveReads(_archive, remote?.OldMessages)
         {
             Freshness = () => Contact.Judge(_worker),
-            HasFailed = () => _trouble.Length > 0,
             Index = index,
         };
         Actions = new ArchiveActions(_archive, remote, _indexKeeper);
