@@ -108,11 +108,14 @@ internal sealed class ConnectionTable
 
     // Each client keeps the buffer of its responses, so a table full of clients that have left could hold a gigabyte.
     // The sweeps become rarer as the table grows, which keeps their cost for each new client constant.
+    //
+    // A routing id that the client has chosen stays. A response to it may still be under way, although the entry looks
+    // idle, and only the entry keeps that response from the next client with the same id.
     private void ForgetEnded()
     {
         foreach (ClientConnection connection in _byIdentity.Values)
         {
-            if (connection.Traffic!.IsEnded && IsIdle(connection))
+            if (connection.Traffic!.IsEnded && IsIdle(connection) && !IsChosen(connection.Identity))
                 _byIdentity.Remove(connection.Identity);
         }
         _arrivalsUntilSweep = Math.Max(ArrivalsBetweenSweepsMin, _byIdentity.Count / 4);

@@ -23,6 +23,20 @@ public sealed class ConnectionTableTests
         Assert.Same(waiting, Admit(1));
     }
 
+    [Fact]
+    public void A_client_that_takes_the_routing_id_of_one_that_has_left_does_not_get_its_responses()
+    {
+        var ended = new ConnectionTraffic { IsKnown = true, IsEnded = true };
+        _table.TryGet("chosen"u8, ended, out _, out _);
+        for (int number = 0; number < 1_000; number++)
+            Admit(number);
+
+        _table.TryGet("chosen"u8, new ConnectionTraffic { IsKnown = true }, out _, out bool isReplaced);
+
+        Assert.True(isReplaced);
+        Assert.True(ended.IsReplaced);
+    }
+
     private ClientConnection Admit(int number)
     {
         // The routing ids that libzmq makes begin with a zero.
