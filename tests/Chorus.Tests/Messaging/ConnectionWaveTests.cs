@@ -73,9 +73,8 @@ public sealed class ConnectionWaveTests : IDisposable
         leader.Kill();
         Status second = await _client.UntilStatusAsync(
             witness, status => status.Leader.Length > 0 && status.Leader != first.Leader, "a new leader");
-        Task byTls = Task.Run(() => ConnectAllByTls(_tlsPorts[second.Leader]));
-        ConnectAll(_replicas[second.Leader].Client, isFeed: false);
-        await byTls;
+        ConnectAll(
+            _replicas[second.Leader].Client, isFeed: false, meanwhile: () => ConnectAllByTls(_tlsPorts[second.Leader]));
 
         Assert.Equal(second.Term, await TermAtAsync(witness));
     }
@@ -133,7 +132,7 @@ public sealed class ConnectionWaveTests : IDisposable
 
     // Returns when the last connections have finished their handshakes. A monitor for each would exceed the sockets of
     // a context.
-    private void ConnectAll(string address, bool isFeed)
+    private void ConnectAll(string address, bool isFeed, Action? meanwhile = null)
     {
         using var context = new ZmqContext(_keys);
         ZmqSocket[] sockets = new ZmqSocket[Connections];
@@ -144,6 +143,7 @@ public sealed class ConnectionWaveTests : IDisposable
             using var last = new SocketMonitor(sockets[^1]);
             foreach (ZmqSocket socket in sockets)
                 socket.Connect(Endpoint.Parse(address));
+            meanwhile?.Invoke();
             Waiting.Poll(
                 () => last.TryReceive(out SocketEvent news) && news.Kind == SocketEventKind.HandshakeSucceeded,
                 $"the handshakes with {address}");
