@@ -73,7 +73,8 @@ def key_reads(table: Table) -> Iterator[Comparison]:
 
 
 def verdict(ratio: float) -> str:
-    if abs(ratio - 1) <= NOTABLE_CHANGE:
+    # It judges the printed figure, so that equal figures get the same word.
+    if round(abs(ratio - 1), 1) <= NOTABLE_CHANGE:
         return "level"
     return "faster" if ratio > 1 else "slower"
 
