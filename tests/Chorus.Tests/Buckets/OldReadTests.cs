@@ -303,6 +303,7 @@ public sealed class OldReadTests : IDisposable
     {
         for (ulong first = 0; first < LocalFirst; first += 10)
             Upload(first, first + 10, messageKey: $"key{first}");
+        Upload(0, 40, files: Files + 1);
         List();
         var index = new KeyIndex(new MemoryStorage());
         using var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), null);
@@ -331,6 +332,9 @@ public sealed class OldReadTests : IDisposable
         }
 
         Assert.Equal((10, 10), ReadKey("key0"));
+        // Which extents are still cached depends on the timing of the downloads, so another topic displaces them all.
+        _clock.MonotonicMicros += 11 * Second;
+        Assert.Equal("to 40", Read(0, files: Files + 1));
         Assert.Equal((0, 0), ReadKey("absent"));
         Assert.Equal((10, 1), ReadKey("key10"));
 
