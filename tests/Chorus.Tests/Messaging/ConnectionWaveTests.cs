@@ -106,7 +106,8 @@ public sealed class ConnectionWaveTests : IDisposable
                 caller.Send(hello);
             }
             // On a busy machine, a part of a wave exceeds the server's time limit for a handshake.
-            Assert.InRange(callers.Count(GetsServerHello), Connections / 10, callers.Count);
+            foreach (var ofOnePort in callers.Index().GroupBy(one => one.Index % ports.Length, one => one.Item))
+                Assert.InRange(ofOnePort.Count(GetsServerHello), Connections / 10, Connections);
         }
         finally
         {
