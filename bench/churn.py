@@ -1,7 +1,7 @@
 """bench/encrypted memory: whether the servers' memory levels off while connections, streams, topics and groups come and go.
 
-Every round uses new names and new connections, and deletes what it has created. The state therefore stays the same,
-and whatever grows with the number of rounds is either a cache that is still filling, or a leak.
+Every round uses new names and new connections, and deletes its key and its topic. Its empty Kafka group stays, up to
+the limit of groups, and the Logger keeps every topic. Any other growth is a cache that is still filling, or a leak.
 """
 import http.client
 import json
