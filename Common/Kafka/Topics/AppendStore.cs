@@ -19,7 +19,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     public static readonly Appended StaleEpoch =
         new(new(KafkaError.InvalidProducerEpoch, "the producer has a newer epoch"));
 
-    // A change of settings at another replica takes effect here within this time.
+    // A change of settings at another replica takes effect here within this time, unless lookups are slow.
     private static readonly TimeSpan RulesLifetime = TimeSpan.FromSeconds(1);
     private const int RulesMax = 16_384;
 
@@ -62,7 +62,9 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         if (_rules.Count >= RulesMax)
             _rules.Clear();
         var rules = new ProduceRules(info.Settings, time);
-        _rules[topic] = (rules, now);
+        // If a slow result were too old on arrival, every append would ask again, and so keep the store slow.
+        long halfLifetime = (long)(RulesLifetime.TotalSeconds / 2 * time.TimestampFrequency);
+        _rules[topic] = (rules, Math.Max(now, time.GetTimestamp() - halfLifetime));
         // The lookup may have been answered before a change.
         if (Interlocked.Read(ref _changes) != changes)
             _rules.TryRemove(topic, out _);

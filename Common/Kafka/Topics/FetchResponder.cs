@@ -10,7 +10,7 @@ namespace Chorus.Kafka.Topics;
 /// <summary>Answers one Fetch by the rules of <see cref="KafkaFetch"/>: reads the backlogs, and writes.</summary>
 internal sealed class FetchResponder(
     FetchRequest request, FetchResponseWriter response, KafkaCall call, KafkaTopics finder, RecentTopics recent,
-    TimeProvider time)
+    SharedLookups lookups, TimeProvider time)
 {
     // After this time a response takes no further partitions, so that a slow source does not make the client give up.
     private const int FillMs = 1_000;
@@ -63,8 +63,9 @@ internal sealed class FetchResponder(
         }
     }
 
-    private Task<FoundTopic> LookUpAsync(FetchTopic topic) =>
-        request.HasTopicIds ? finder.FindAsync(call, topic.Uuid) : finder.FindAsync(call, topic.Name);
+    private Task<FoundTopic> LookUpAsync(FetchTopic topic) => request.HasTopicIds
+        ? finder.FindAsync(call, topic.Uuid, shared: lookups)
+        : finder.FindAsync(call, topic.Name, shared: lookups);
 
     private Task<ReadResult> ReadAsync(FetchSlot slot, TopicFetch fetch) =>
         _port.Store.Open(slot.Topic.Name).ReadAsync(fetch, _port.Stop).AsTask();

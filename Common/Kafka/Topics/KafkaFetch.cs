@@ -34,7 +34,9 @@ internal sealed class KafkaFetch(FetchRequest request, FetchHistory history, Sha
             topic.Found = history.Recent.LatestOf(known);
         if (Suffices(topic, nowMs))
             return topic.Found;
-        topic.Found = await lookUp(topic).ConfigureAwait(false) with { AtMs = nowMs };
+        FoundTopic found = await lookUp(topic).ConfigureAwait(false);
+        // If a slow result were too old on arrival, every fetch would ask again, and so keep the store slow.
+        topic.Found = found with { AtMs = Math.Max(nowMs, time.NowMs() - (LookupMs / 2)) };
         history.Recent.Note(topic.Found);
         return topic.Found;
     }

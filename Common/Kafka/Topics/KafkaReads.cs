@@ -18,7 +18,9 @@ internal static class KafkaReads
             port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
         var reads = new SharedReads(port.Store, TimeProvider.System, port.Stop);
         var recent = new RecentTopics();
+        var lookups = new SharedLookups(topic => port.Store.FindAsync(topic, port.Stop));
         port.AddFetch((request, response, call) =>
-            new FetchResponder(request, response, call, topics, recent, TimeProvider.System).AnswerAsync(reads));
+            new FetchResponder(request, response, call, topics, recent, lookups, TimeProvider.System)
+                .AnswerAsync(reads));
     }
 }

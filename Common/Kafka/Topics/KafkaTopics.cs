@@ -65,27 +65,31 @@ internal sealed class KafkaTopics(IKafkaStore store)
     }
 
     /// <summary>Finds a topic by a UUID that was resolved.</summary>
-    public async Task<FoundTopic> FindAsync(KafkaCall call, Guid uuid, Rights needed = Rights.Read)
+    public async Task<FoundTopic> FindAsync(
+        KafkaCall call, Guid uuid, Rights needed = Rights.Read, SharedLookups? shared = null)
     {
         if (!_names.TryGetValue(uuid, out string? name))
             return new(KafkaError.UnknownTopicId);
-        FoundTopic found = await FindAsync(call, name, needed).ConfigureAwait(false);
+        FoundTopic found = await FindAsync(call, name, needed, shared).ConfigureAwait(false);
         return found.Error == KafkaError.UnknownTopicOrPartition || (found.Info is { } info && UuidOf(info) != uuid)
             ? new(KafkaError.UnknownTopicId)
             : found;
     }
 
     /// <summary>Finds a topic by its name, linearizably, if the caller has the rights.</summary>
-    public async Task<FoundTopic> FindAsync(KafkaCall call, string name, Rights needed = Rights.Read)
+    public async Task<FoundTopic> FindAsync(
+        KafkaCall call, string name, Rights needed = Rights.Read, SharedLookups? shared = null)
     {
         if (!call.Allows(needed, name))
             return new(KafkaError.TopicAuthorizationFailed);
+        if (TopicRules.CheckName("topic", name) is not null)
+            return new(KafkaError.UnknownTopicOrPartition);
         try
         {
-            return TopicRules.CheckName("topic", name) is null
-                && await store.FindAsync(name, call.Closed).ConfigureAwait(false) is { } info
-                    ? new(KafkaError.None, info)
-                    : new(KafkaError.UnknownTopicOrPartition);
+            TopicInfo? info = shared is null
+                ? await store.FindAsync(name, call.Closed).ConfigureAwait(false)
+                : await shared.FindAsync(name, call.Closed).ConfigureAwait(false);
+            return info is null ? new(KafkaError.UnknownTopicOrPartition) : new(KafkaError.None, info);
         }
         catch (Exception error) when (KafkaCall.IsStoreFailure(error))
         {

@@ -28,6 +28,25 @@ public sealed class AppendStoreTests : ICommandClient
         Assert.Equal(changes, store.KnownRulesOf("t") is null);
     }
 
+    [Theory]
+    [InlineData(100, 900)]
+    [InlineData(3_000, 500)]
+    public async Task Settings_are_used_for_a_while_even_after_a_slow_lookup(int lookupMs, int usedMs)
+    {
+        var time = new ManualTime();
+        var store = new AppendStore(this, new MemoryBudget(1 << 20), time);
+        Task lookup = store.RulesOfAsync("t").AsTask();
+        time.Advance(TimeSpan.FromMilliseconds(lookupMs));
+        var found = new TopicList { Topics = { new TopicInfo { Settings = new TopicSettings() } } };
+        _answer.SetResult(new ClientResult(Code.Ok, found.ToByteArray(), 0, "", ""));
+        await lookup;
+
+        time.Advance(TimeSpan.FromMilliseconds(usedMs - 1));
+        Assert.NotNull(store.KnownRulesOf("t"));
+        time.Advance(TimeSpan.FromMilliseconds(1));
+        Assert.Null(store.KnownRulesOf("t"));
+    }
+
     ValueTask<ClientResult> ICommandClient.ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation) =>
         new(_answer.Task);
 

@@ -22,16 +22,16 @@ public sealed class WideFetchTests : IDisposable
 
     private readonly DistantTopics _store = new();
     private readonly Stopwatch _clock = Stopwatch.StartNew();
+    private readonly HostEndpoint _endpoint = FreePorts.Endpoints(1)[0];
     private readonly KafkaPort _port;
     private readonly KafkaWire _wire;
 
     public WideFetchTests()
     {
-        HostEndpoint endpoint = FreePorts.Endpoints(1)[0];
         _port = new KafkaPort(_store, null, NullLoggerFactory.Instance);
         KafkaReads.AddTo(_port, new KafkaTopics(_store));
-        _port.Listen(endpoint, null);
-        _wire = new KafkaWire($"{endpoint}");
+        _port.Listen(_endpoint, null);
+        _wire = new KafkaWire($"{_endpoint}");
     }
 
     [Fact]
@@ -138,6 +138,36 @@ public sealed class WideFetchTests : IDisposable
     }
 
     [Fact]
+    public void Consumers_do_not_pile_up_lookups_at_a_slow_store()
+    {
+        _store.SilentTopic = "a";
+        KafkaWire[] consumers = [.. Enumerable.Range(0, 10).Select(_ => new KafkaWire($"{_endpoint}"))];
+
+        // The lookup of its second topic shows that a consumer has asked for the first.
+        for (int i = 0; i < consumers.Length; i++)
+            SendFetch(consumers[i], ["a", $"own{i}"], LongWaitMs);
+        Waiting.Until(() => _store.LookedUp.Count(topic => topic != "a") == consumers.Length, "all have asked");
+
+        Assert.Single(_store.LookedUp, "a");
+        Array.ForEach(consumers, consumer => consumer.Dispose());
+    }
+
+    [Fact]
+    public async Task The_result_of_a_slow_lookup_is_used_for_a_while()
+    {
+        (var history, var time) = (new FetchHistory(new RecentTopics()), new StoppedTime());
+        _store.OnLookup = () => time.Seconds += 3;
+
+        await OpenAsync(history, time);
+        await OpenAsync(history, time);
+        Assert.Equal(1, _store.Lookups);
+
+        time.Seconds++;
+        await OpenAsync(history, time);
+        Assert.Equal(2, _store.Lookups);
+    }
+
+    [Fact]
     public async Task The_lookup_of_another_consumer_takes_no_end_back()
     {
         var recent = new RecentTopics();
@@ -185,10 +215,12 @@ public sealed class WideFetchTests : IDisposable
         Waiting.Until(() => _store.Lookups > 3 * Topics.Length, "the fetch waits");
     }
 
-    private void SendFetch(int waitMs) => _wire.Send(
+    private void SendFetch(int waitMs) => SendFetch(_wire, Topics, waitMs);
+
+    private static void SendFetch(KafkaWire wire, string[] topics, int waitMs) => wire.Send(
         KafkaApi.Fetch, 4,
         request => request.Int32(-1).Int32(waitMs).Int32(1).Int32(50 << 20).Int8(0).Array(
-            Topics,
+            topics,
             topic => request.String(topic).Array(
                 [.. Enumerable.Range(0, Partitions)], index => request.Int32(index).Int64(0).Int32(1 << 20))));
 
@@ -239,13 +271,15 @@ public sealed class WideFetchTests : IDisposable
     {
         public const int FilledPartition = 77;
 
-        private int _lookups;
-
         public bool MayLag => false;
 
-        public int Lookups => Volatile.Read(ref _lookups);
+        public int Lookups => LookedUp.Count;
 
         public ConcurrentQueue<int> Reads { get; } = [];
+
+        public ConcurrentQueue<string> LookedUp { get; } = [];
+
+        public Action? OnLookup { get; set; }
 
         public ulong Id { get; set; } = 1;
 
@@ -261,7 +295,8 @@ public sealed class WideFetchTests : IDisposable
 
         public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
         {
-            Interlocked.Increment(ref _lookups);
+            LookedUp.Enqueue(topic);
+            OnLookup?.Invoke();
             if (topic == SilentTopic)
             {
                 HasHung = true;
