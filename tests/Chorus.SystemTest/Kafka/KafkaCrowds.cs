@@ -137,17 +137,27 @@ internal sealed class KafkaCrowds(Run run, KafkaLoad load, Cluster cluster)
     public async Task ProduceAtOnceAsync()
     {
         const int Producers = 64;
-        string value = new('p', 900_000);
         await load.CreateTopicsAsync(cluster, partitions: 1, Topic);
-        await _bystander.GoOnDuringAsync(OnThreadsAsync(Producers, i =>
+        IProducer<Null, string>[] producers =
+            [.. Enumerable.Range(0, Producers).Select(i => load.NewProducer(cluster, $"large{i}"))];
+        try
         {
-            using IProducer<Null, string> producer = load.NewProducer(cluster, $"large{i}");
-            PublishAsync(producer, Topic, partitions: 1, eachPartition: 1, value).GetAwaiter().GetResult();
-        }));
+            // They connect first. On a busy machine, the TLS handshakes of their many threads would leave the servers
+            // no processor for the bystander, and would spread the large requests over many seconds.
+            await PublishFromAllAsync("small");
+            await _bystander.GoOnDuringAsync(PublishFromAllAsync(new string('p', 900_000)));
+        }
+        finally
+        {
+            await OnThreadsAsync(Producers, i => producers[i].Dispose());
+        }
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
         long end = (await store.Topic(Topic).DescribeAsync())!.Partitions[0].End;
-        Run.Expect(end == Producers, $"{Producers} producers have sent a message each, and the topic has {end}");
+        Run.Expect(end == 2 * Producers, $"{Producers} producers have sent two messages each, and the topic has {end}");
         await DeleteAsync(Topic);
+
+        Task PublishFromAllAsync(string value) =>
+            Task.WhenAll(producers.Select(one => PublishAsync(one, Topic, partitions: 1, eachPartition: 1, value)));
     }
 
     /// <summary>Short-lived idempotent producers take every entry of the table of producers and partitions.</summary>
