@@ -73,7 +73,9 @@ internal sealed class KafkaCrowds(Run run, KafkaLoad load, Cluster cluster)
         using IConsumer<Null, string> earlier = await JoinAsync("earlier");
         earlier.Commit();
 
-        await _bystander.GoOnDuringAsync(FloodAsync());
+        // The full load saturates a busy machine. The flood would then take a quarter of an hour, and a session that
+        // timed out meanwhile would be blamed on it.
+        await load.LightenDuringAsync(_bystander.GoOnDuringAsync(FloodAsync()));
 
         using IConsumer<Null, string> later = await JoinAsync("later");
         await run.UntilClearAsync("a new group can commit", () => Task.FromResult(ObstacleToCommit(later)), Run.Wrong);

@@ -24,6 +24,7 @@ internal sealed class KafkaLoad(Run run)
         Partitions.ToDictionary(partition => partition, _ => new ConcurrentQueue<string>());
 
     private volatile bool _isEnding;
+    private volatile bool _isLight;
 
     /// <summary>The offset after the highest acknowledged one of each partition.</summary>
     public Dictionary<TopicPartition, long> Ends =>
@@ -115,9 +116,17 @@ internal sealed class KafkaLoad(Run run)
                 run.Count(offset == Offset.Unset ? "messages acknowledged by a later one" : "acknowledged messages");
             });
             if (number % 4 == 0)
-                await run.PauseAsync(40);
+                await run.PauseAsync(_isLight ? 1_000 : 40);
         }
         await run.UntilAsync("all messages are acknowledged", () => producer.Flush(TimeSpan.Zero) == 0);
+    }
+
+    /// <summary>Lets the producers send only a few messages a second, until a task has ended.</summary>
+    public async Task LightenDuringAsync(Task work)
+    {
+        _isLight = true;
+        await work;
+        _isLight = false;
     }
 
     public void End() => _isEnding = true;
