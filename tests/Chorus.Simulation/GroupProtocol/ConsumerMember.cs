@@ -81,12 +81,15 @@ internal sealed class ConsumerMember : ModelMember
 
     private async Task BeatAsync(DoorConnection connection)
     {
+        // A script may change the topics while the request is under way.
+        string[] topics = Topics;
         Response? response = await SendAsync(connection, NewRequest());
         World.Trace.Add(Name, "hears", (ulong)(response?.MemberEpoch ?? 0), detail: $"{response?.ErrorCode}");
         switch (response?.ErrorCode)
         {
             case KafkaError.None:
                 connection.LosesClose = HasHiddenCloses;
+                _sentTopics = topics;
                 Accept(response);
                 CheckNothingUnread();
                 break;
@@ -112,7 +115,6 @@ internal sealed class ConsumerMember : ModelMember
     {
         Caller = new KafkaCaller(Caller) { Generation = response.MemberEpoch };
         _nextBeatMicros = World.Events.Now + (response.HeartbeatIntervalMs * 1_000L);
-        _sentTopics = Topics;
         _mustSendAll = _mustList = false;
         if (response.Assignment is null)
             return;
