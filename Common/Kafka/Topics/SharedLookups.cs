@@ -19,7 +19,7 @@ internal sealed class SharedLookups(Func<string, ValueTask<TopicInfo?>> lookUp)
 {
     private readonly Lock _lock = new();
 
-    // A topic has an entry while it is being looked up. The value is null until somebody waits for the next lookup.
+    // A topic has an entry while it is being looked up. The value is null until a caller waits for the next lookup.
     private readonly Dictionary<string, Lookup?> _next = [];
 
     /// <summary>Describes a topic; null if it does not exist. A caller that gives up does not end the lookup.</summary>
