@@ -176,6 +176,24 @@ public sealed class KafkaPortTests
         });
     }
 
+    // Requests that each held a part could all wait for more. A load shows that only if its requests happen to overlap.
+    [Fact]
+    public void A_request_takes_all_its_memory_before_its_body_arrives()
+    {
+        const int Size = 7 << 20;
+        var budget = new MemoryBudget(32 << 20);
+        using var port = new KafkaPort(new OneTopic(), null, NullLoggerFactory.Instance) { Budget = budget };
+        port.Listen(_endpoint, null);
+
+        using (var wire = new KafkaWire($"{_endpoint}"))
+        {
+            wire.SendOnlySize(Size);
+            Waiting.Until(() => budget.UsedBytes >= Size, "the request has all its memory");
+        }
+
+        Waiting.Until(() => budget.UsedBytes == 0, "all memory is given back");
+    }
+
     // Its one message is larger than the buffers of a socket.
     private sealed class OneTopic : IKafkaStore, IPageSource
     {

@@ -21,6 +21,10 @@ internal sealed class KafkaWire : IDisposable
     public void Send(KafkaApi api, int version, Action<KafkaWriter> write) =>
         SendFrame(request => write(request.Int16(api.Key).Int16(version).Int32(0).String(ClientId)));
 
+    /// <summary>Begins a request, and withholds the rest of it.</summary>
+    public void SendOnlySize(int size) =>
+        _client.GetStream().Write(BitConverter.GetBytes(IPAddress.HostToNetworkOrder(size)));
+
     /// <summary>The body of the next response.</summary>
     public KafkaReader Receive() => new(ReceiveFrame().AsMemory(sizeof(int)), isFlexible: false);
 
