@@ -48,7 +48,8 @@ public sealed class RecoveryOfReplicasTests : IDisposable
         await Waiting.UntilAsync(
             async () =>
             {
-                await WriteAsync(first, 300);
+                // Thousands of writes fill a segment. One at a time, they would take over a minute on a busy machine.
+                await WriteAsync(first, 300, atOnce: 50);
                 return LogFolder.Open(Folder("a")).Extent.First.Value > 1;
             },
             "the log is cut");
@@ -155,16 +156,18 @@ public sealed class RecoveryOfReplicasTests : IDisposable
         return JsonNode.Parse(output.ToString())!.AsObject();
     }
 
-    private static async Task WriteAsync(RunningReplica replica, int keys)
+    private static async Task WriteAsync(RunningReplica replica, int keys, int atOnce = 1)
     {
         await using var client = new ChorusClient(Waiting.PatientOptions(replica.ClientAddress));
         var store = new KvClient(client);
-        for (int i = 0; i < keys; i++)
+        await Parallel.ForAsync(0, keys, new ParallelOptions { MaxDegreeOfParallelism = atOnce }, async (i, stop) =>
         {
             byte[] key = Encoding.UTF8.GetBytes(i.ToString(System.Globalization.CultureInfo.InvariantCulture));
-            ClientResult result = i % 5 == 4 ? await store.DeleteAsync(key) : await store.SetAsync(key, new byte[100]);
+            ClientResult result = i % 5 == 4
+                ? await store.DeleteAsync(key, stop)
+                : await store.SetAsync(key, new byte[100], stop);
             Assert.True(result.IsSuccess, result.Message);
-        }
+        });
     }
 
     private string Folder(string name) => Path.Combine(_folder.Path, name);
