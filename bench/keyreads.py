@@ -40,10 +40,8 @@ RATIOS = [
     ("one key, against JetStream", "one key: CPU, ms", NEW, JETSTREAM),
     ("a prefix, against JetStream", "a prefix: CPU, ms", NEW, JETSTREAM),
     ("one key among ten times the messages", "one key: CPU, ms", TENFOLD, NEW),
-    ("the first read, against the old version", "the first read: CPU, ms", NEW, OLD),
-    ("publishing, against the old version", PUBLISH_CPU, NEW, OLD),
-    ("memory, against the old version", MEMORY, NEW, OLD),
 ]
+COMPARED_WITH_OLD = [PUBLISH_RATE, PUBLISH_CPU, "the first read: CPU, ms", "one key: ms", "one key: CPU, ms", MEMORY]
 
 
 class Inbox:
@@ -264,8 +262,11 @@ def compare(options: Options, partitions: int) -> None:
 
     runner.print_table([f"{options.messages:,} messages; partitions: {partitions}", *(f"{variant}:" for variant in found)], (
         [field, *(cell(results, field) for results in found.values())] for field in found[NEW][0] if field not in ("variant", "rep")))
-    runner.print_table(["the servers' CPU, or memory", "ratio:"], (
+    runner.print_table(["the servers' CPU", "ratio:"], (
         [name, found[own].ratio(found[base], field, 3)] for name, field, own, base in RATIOS if own in found and base in found))
+    if options.old:
+        titles = {field: f"reads by key, {field}" for field in COMPARED_WITH_OLD}
+        runner.print_versions({version: found[version].renamed(titles) for version in (NEW, OLD)})
 
 
 def measure_all(options: Options) -> None:
