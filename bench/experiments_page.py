@@ -202,8 +202,8 @@ def loggers(page, store):
     groups = {count: [r for r in found if r["key"]["clusters"] == count] for count in counts}
     page.heading("One Logger for several clusters")
     page.text(f"One Logger records {counts[-1]} clusters, some or all of them under load. Each has a single replica with its log in memory, "
-              "and 16 clients that write 1 KiB. The clusters share the cores, so the total falls as more are busy. The Logger "
-              "keeps up where both bars are equal.")
+              "and 16 clients that write 1 KiB. The clusters share the cores, so the total does not grow as more are busy. "
+              "The Logger keeps up where both bars are equal.")
     page.chart("loggers", "Commands that one Logger records, by the number of clusters", plot.bars(
         "One Logger for several clusters", BARS, "clusters under load", "commands per second, all clusters",
         [(name, series(found, "clusters", field)) for name, field in (("committed", "committed_s"), ("durable at the Logger", "logged_s"))]))

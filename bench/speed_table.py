@@ -64,7 +64,7 @@ def streams(table: Table) -> Iterator[Comparison]:
 def subscribers(table: Table) -> Iterator[Comparison]:
     own_delay = figure(table, "5,000 at a follower", "p50, ms")
     other_delay = figure(table, "5,000 at JetStream, no flush", "p50, ms")
-    yield Comparison("delivery to one of 5,000 subscribers", UNFLUSHED_NATS, other_delay, own_delay)
+    yield Comparison("median delivery to one of 5,000 subscribers", UNFLUSHED_NATS, other_delay, own_delay)
 
 
 def key_reads(table: Table) -> Iterator[Comparison]:
