@@ -95,5 +95,7 @@ public sealed record PublishOptions
 /// <summary>Where a message was published.</summary>
 /// <param name="Partition">Its partition.</param>
 /// <param name="Offset">Its offset; -1 for a duplicate whose offset is no longer known.</param>
-/// <param name="IsDuplicate">Whether the named producer had published it before, so that nothing was added.</param>
+/// <param name="IsDuplicate">
+/// Whether nothing was added, because the partition already had this sequence of the named producer, or a higher one.
+/// </param>
 public readonly record struct PublishResult(int Partition, long Offset, bool IsDuplicate = false);
