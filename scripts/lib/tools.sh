@@ -32,7 +32,7 @@ has() {
     aiohttp) "$aiohttp/bin/python3" -c 'import aiohttp' ;;
     keyring-clients) has libzmq && has openssl && has node && has aiohttp ;;
     postgresql) compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
-    frameworks) has postgresql && has node && [ -x "$frameworks/bin/pytest" ] && [ -x "$jest/node_modules/.bin/jest" ] ;;
+    frameworks) has postgresql && has node && "$frameworks/bin/python" -c 'import pytest, sqlalchemy' && [ -x "$jest/node_modules/.bin/jest" ] ;;
     wheel) /usr/bin/python3 -c 'import setuptools.config.pyprojecttoml, wheel, pip' ;;
     nginx) command -v nginx || [ -x /usr/sbin/nginx ] ;;
     browser) has chromium && has nginx && has kcat && has openssl && has libzmq && /usr/bin/python3 -c 'import jwt, cryptography' ;;
@@ -80,7 +80,7 @@ install_tool() {
       bring postgresql node
       npm install --prefix "$jest" --ignore-scripts --no-audit --no-fund jest@29.7.0
       micromamba create -y -p "$frameworks" --override-channels -c conda-forge \
-        python=3.12 pip aiohttp fastapi uvicorn httpx 'django>=5.1' psycopg psycopg-pool pytest ;;
+        python=3.12 pip aiohttp fastapi uvicorn httpx 'django>=5.1' psycopg psycopg-pool sqlalchemy pytest ;;
     wheel) apt_install python3-pip python3-setuptools python3-wheel ;;
     seaweedfs) micromamba create -y -p "$seaweedfs" --override-channels -c conda-forge seaweedfs=4.18 ;;
     minio) micromamba create -y -p "$minio" --override-channels -c conda-forge minio-server ;;

@@ -183,7 +183,7 @@ class Chorus:
         lease: float = 30,
         dead_letters: str | None = None,
     ) -> None:
-        """Calls `handler(job, effects)` for each job of a work queue, on threads that it uses again.
+        """Calls `handler(job, effects)` for each job of a work queue, on threads that last until a call fails.
 
         Returning acknowledges the job, in one transaction with its effects. Raising retries it.
 

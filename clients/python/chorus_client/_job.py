@@ -156,8 +156,9 @@ class Attempt:
         if outcome is None:
             outcome = TimeoutError(f"the handler has taken longer than its timeout of {self._queue.timeout} seconds")
         if isinstance(outcome, BaseException):
-            self._abandon(job)
+            # This comes first, so that a handler that returns at `job.cancelled` loses its thread too.
             cancel()
+            self._abandon(job)
         return outcome
 
     async def _call_handler(self, job: Job) -> Fields | BaseException:
@@ -203,6 +204,8 @@ class Attempt:
 
     async def _fail(self, cause: BaseException) -> None:
         log.warning("%s has failed in attempt %d", self._name, self._fields["attempt"], exc_info=cause)
+        description = describe(cause)
+        self._queue.handlers.clean_up_after(cause)
         if isinstance(cause, ChorusError) and cause.code in ("lease_lost", "settled"):
             return
         # The next jobs would fail in the same way, until all are dead letters.
@@ -212,11 +215,11 @@ class Attempt:
             denial = ChorusError({**cause.problem, "detail": f"{detail}: {cause.problem.get('detail')}"})
             self._queue.fatal_errors.append(denial)
         if isinstance(cause, RejectJob):
-            await self._settle("reject", {"error": describe(cause)})
+            await self._settle("reject", {"error": description})
         else:
             # An outage says nothing about the job, and neither does a failure while the program shuts down.
             refund = is_outage(cause) or self._queue.is_stopping()
-            await self._settle("release", {"error": describe(cause), "refund": refund})
+            await self._settle("release", {"error": description, "refund": refund})
 
     async def _renew_lease(self) -> None:
         interval = self._queue.lease / 3

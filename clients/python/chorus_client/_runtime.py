@@ -65,6 +65,9 @@ class Runner(Protocol):
     def start(self, work: Coroutine[Any, Any, object], outcomes: Mailbox | None = None) -> Callable[[], object]:
         """Puts the result or the exception into `outcomes`. Returns a function that cancels it, if that is possible."""
 
+    def clean_up_after(self, failure: BaseException) -> None:
+        """Frees what failed work still holds. The exception may lose its traceback."""
+
     def close(self) -> None:
         """Cancels the tasks, or lets each thread end once it is idle."""
 

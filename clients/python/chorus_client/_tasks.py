@@ -59,6 +59,9 @@ class TaskRunner:
         task.add_done_callback(report)
         return task.cancel
 
+    def clean_up_after(self, failure: BaseException) -> None:
+        """A task has no thread-local values of its own."""
+
     def close(self) -> None:
         for task in self._tasks:
             task.cancel()

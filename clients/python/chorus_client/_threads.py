@@ -7,15 +7,25 @@ import time
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from dataclasses import dataclass
 from queue import SimpleQueue
 from typing import Any, TypeVar, cast
 
 from ._connections import Connections, Exchange
+from ._leftovers import Collector, close_django_connections, drop_tracebacks
 from ._runtime import Mailbox, Request, Work
 
 T = TypeVar("T")
 
-Assignment = tuple[Coroutine[Any, Any, object], Mailbox | None]
+
+@dataclass
+class Assignment:
+    work: Coroutine[Any, Any, object]
+    outcomes: Mailbox | None
+    is_cancelled: bool = False
+
+    def cancel(self) -> None:
+        self.is_cancelled = True
 
 
 def complete(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -50,6 +60,9 @@ class ThreadMailbox:
 class ThreadRunner:
     """Starts a thread only if none is idle, because libraries such as Django keep a connection for each thread.
 
+    A thread ends if its work fails or is cancelled. Otherwise the next job would inherit its thread-local values, and
+    could commit the rows that the failed one has written.
+
     ThreadPoolExecutor would not do: a handler that hangs would keep the program from ending.
     """
 
@@ -57,6 +70,7 @@ class ThreadRunner:
         self._lock = threading.Lock()
         self._idle: list[SimpleQueue[Assignment | None]] = []
         self._is_closed = False
+        self._collector = Collector()
 
     def start(self, work: Coroutine[Any, Any, object], outcomes: Mailbox | None = None) -> Callable[[], object]:
         with self._lock:
@@ -64,8 +78,13 @@ class ThreadRunner:
         if inbox is None:
             inbox = SimpleQueue()
             threading.Thread(target=self._serve, args=[inbox], daemon=True).start()
-        inbox.put((work, outcomes))
-        return lambda: None
+        assignment = Assignment(work, outcomes)
+        inbox.put(assignment)
+        return assignment.cancel
+
+    def clean_up_after(self, failure: BaseException) -> None:
+        drop_tracebacks(failure)
+        self._collector.collect_soon()
 
     def close(self) -> None:
         with self._lock:
@@ -74,19 +93,32 @@ class ThreadRunner:
                 self._idle.pop().put(None)
 
     def _serve(self, inbox: SimpleQueue[Assignment | None]) -> None:
-        for work, outcomes in iter(inbox.get, None):
+        for assignment in iter(inbox.get, None):
             try:
-                outcome = contextvars.Context().run(complete, work)
+                outcome = contextvars.Context().run(complete, assignment.work)
             except BaseException as error:  # noqa: BLE001 - the reader of the outcomes handles it
                 outcome = error
+            if isinstance(outcome, BaseException) or assignment.is_cancelled:
+                close_django_connections()
+                arguments = [threading.current_thread(), assignment, outcome]
+                threading.Thread(target=self._report_after_end, args=arguments, daemon=True).start()
+                return
             # It must be idle before its outcome is known, or the next job would start another thread.
             with self._lock:
                 if self._is_closed:
                     inbox.put(None)
                 else:
                     self._idle.append(inbox)
-            if outcomes:
-                outcomes.put(outcome)
+            if assignment.outcomes:
+                assignment.outcomes.put(outcome)
+
+    def _report_after_end(self, thread: threading.Thread, assignment: Assignment, outcome: object) -> None:
+        thread.join()
+        if assignment.is_cancelled:
+            drop_tracebacks(outcome if isinstance(outcome, BaseException) else None)
+            self._collector.collect_soon()
+        elif assignment.outcomes:
+            assignment.outcomes.put(outcome)
 
 
 class ThreadRuntime:

@@ -1,6 +1,7 @@
 """Runs the programs of the guides, beside which scripts/checks/test-frameworks has put this file."""
 
 import http.client
+import logging
 import os
 import re
 import shutil
@@ -8,14 +9,17 @@ import signal
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
 import pytest
+from sqlalchemy import create_engine, text
+from sqlalchemy.orm import scoped_session, sessionmaker
 
-from chorus_client import Chorus
+from chorus_client import Chorus, RejectJob
 
 # Runs a program, and kills it just after its Nth statement, commit or request.
 CRASHING = """
@@ -129,14 +133,46 @@ def test_a_django_worker_needs_no_more_connections_than_its_concurrency(chorus, 
     guide = Path("shop/management/commands/bill.py")
     guide.with_stem("careless").write_text(guide.read_text().replace("close_old_connections()", "pass"))
     database.execute("CREATE TABLE shop_bill (id bigint PRIMARY KEY, due integer)")
+    # Each of these fails after it has taken a connection, and loses its thread.
+    for number in range(200, 220):
+        chorus.publish("shop/orders", {"id": number, "total": 1 << 40})
     for number in range(200):
         chorus.publish("shop/orders", {"id": number, "total": 1})
     command = ["python", "-m", "django", "bill" if returns_connections else "careless", "--settings", "settings"]
-    worker = start(*command, stderr=subprocess.PIPE, text=True)
+    with open("worker.log", "w") as log:
+        worker = start(*command, stderr=log)
     until(lambda: database.execute("SELECT sum(due) FROM shop_bill").fetchone() == (200,))
     worker.terminate()
-    assert "has failed" not in worker.communicate(timeout=60)[1]
-    assert worker.returncode == 0
+    assert worker.wait(60) == 0
+    failed = re.findall(r"job (\d+) of .* has failed", Path("worker.log").read_text())
+    assert set(map(int, failed)) == set(range(20))
+
+
+def test_a_failed_job_leaves_nothing_in_the_scoped_session_of_sqlalchemy(chorus, database, monkeypatch):
+    # pytest would keep each record with its traceback.
+    monkeypatch.setattr(logging.getLogger("chorus_client"), "propagate", False)
+    session = scoped_session(sessionmaker(create_engine("postgresql+psycopg://")))
+    database.execute("CREATE TABLE bills (id integer PRIMARY KEY)")
+    stop, billed = threading.Event(), []
+
+    def bill(job, effects):
+        session.execute(text("INSERT INTO bills VALUES (:id)"), {"id": job.json()})
+        if job.json() % 2:
+            raise RejectJob
+        if job.attempt == 1:
+            raise OSError
+        session.commit()
+        billed.append(job.attempt)
+        if len(billed) == 20:
+            stop.set()
+
+    # More jobs fail than the pool has connections.
+    for number in range(40):
+        chorus.publish("orders", number)
+    threading.Thread(target=chorus.work, args=["orders", "ledger", bill], kwargs={"stop": stop}, daemon=True).start()
+    until(stop.is_set)
+    assert billed == 20 * [2]
+    assert [number for [number] in database.execute("SELECT id FROM bills ORDER BY id")] == list(range(0, 40, 2))
 
 
 def test_the_outbox_and_the_projection_are_exact_over_crashes(chorus, database, start):

@@ -1,11 +1,13 @@
 """Needs the replica at CHORUS_URL that scripts/checks/test-clients starts."""
 
 import contextvars
+import gc
 import json
 import logging
 import os
 import signal
 import socket
+import sqlite3
 import ssl
 import sys
 import tempfile
@@ -406,6 +408,29 @@ class ClientTests(unittest.TestCase):
         self.work_off("abcde", handler, lease=3)
         self.assertEqual([threads[name] for name in "abcde"], 3 * [threads["a"]] + 2 * [threads["d"]])
         self.assertEqual(inherited, {None})
+
+    def test_a_failed_job_leaves_neither_rows_nor_locks_to_the_next(self):
+        local = threading.local()
+
+        def handler(job, effects):
+            if not hasattr(local, "database"):
+                local.database = sqlite3.connect(path, timeout=60)
+            database = local.database
+            database.execute("INSERT INTO jobs VALUES (?)", [job.value])
+            if job.value == "lost":
+                self.ask("/consumer/c/give-up", {"offset": job.offset})
+                job.cancelled.wait()
+            elif job.value == "good":
+                database.commit()
+            else:
+                raise RejectJob if job.value == "rejected" else OSError
+
+        gc.disable()
+        self.addCleanup(gc.enable)
+        with tempfile.TemporaryDirectory() as folder, closing(sqlite3.connect(path := f"{folder}/db")) as reader:
+            reader.execute("CREATE TABLE jobs (value)")
+            self.work_off(["fails", "good", "rejected", "good", "lost", "good"], handler, tries=1, lease=6)
+            self.assertEqual(reader.execute("SELECT * FROM jobs").fetchall(), 3 * [("good",)])
 
     def test_publishes_of_many_threads_are_applied_once_and_each_gets_its_own_place(self):
         def publish(number):

@@ -1,0 +1,54 @@
+"""Frees what a failed handler has left behind, such as a database connection with an open transaction."""
+
+import gc
+import sys
+import threading
+import time
+from contextlib import suppress
+
+# The pause after a collection is this many times its duration, so that a series of failures costs little.
+PAUSE_FACTOR = 20
+
+
+def close_django_connections() -> None:
+    """Django's pool never gets a connection back whose thread has ended."""
+    if database := sys.modules.get("django.db"):
+        # Django may have no settings, or the connection may be broken.
+        with suppress(Exception):
+            database.connections.close_all()
+
+
+def drop_tracebacks(error: BaseException | None) -> None:
+    """A traceback holds the local variables of the handler."""
+    chain = [error]
+    while chain:
+        error = chain.pop()
+        if error is not None and error.__traceback__:
+            error.with_traceback(None)
+            chain += [error.__cause__, error.__context__]
+
+
+class Collector:
+    """Runs the garbage collector in the background.
+
+    A session of SQLAlchemy and a connection of sqlite3 are in reference cycles, so they outlive their thread. The next
+    attempt would wait for their locks, and a program that only waits never collects garbage by itself.
+    """
+
+    def __init__(self) -> None:
+        self._is_planned = False
+        self._not_before = 0.0
+
+    def collect_soon(self) -> None:
+        if self._is_planned:
+            return
+        self._is_planned = True
+        timer = threading.Timer(self._not_before - time.monotonic(), self._collect)
+        timer.daemon = True
+        timer.start()
+
+    def _collect(self) -> None:
+        self._is_planned = False
+        start = time.thread_time()
+        gc.collect()
+        self._not_before = time.monotonic() + PAUSE_FACTOR * (time.thread_time() - start)
