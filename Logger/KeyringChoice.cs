@@ -22,7 +22,8 @@ internal sealed record KeyringChoice(string Folder, string KeyName)
         return [.. folders.Select((folder, i) => new KeyringChoice(folder, names[names.Count == 1 ? 0 : i]))];
     }
 
-    private static string[] Split(string flag, string list, int clusters)
+    /// <summary>The items of a list that has one for all clusters, or one for each.</summary>
+    public static string[] Split(string flag, string list, int clusters)
     {
         string[] items = list.Split(',', StringSplitOptions.TrimEntries);
         // A variable that a script has forgotten to set must not turn encryption off.

@@ -63,10 +63,12 @@ internal sealed class LoggerCommand
     private readonly FlagOption<IReadOnlyList<HostEndpoint>> _http = Flag.Endpoints(
         "http", "serve messages, health, status and metrics over HTTP, at one address for each cluster or one for all "
             + "(default: off)");
-    private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafka = Flag.Endpoints(
-        "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only (default: off)");
-    private readonly FlagOption<IReadOnlyList<HostEndpoint>> _kafkaAdvertise = Flag.Endpoints(
+    private readonly FlagOption<IReadOnlyList<HostEndpoint?>> _kafka = OptionalEndpoints(
+        "kafka", "serve the archived messages of each cluster to Kafka's clients here, read-only; an empty item "
+            + "leaves a cluster out (default: off)");
+    private readonly FlagOption<IReadOnlyList<HostEndpoint?>> _kafkaAdvertise = OptionalEndpoints(
         "kafka-advertise", "the addresses that Kafka's clients are told (default: -kafka, at the host of -advertise)");
+    private readonly FlagOption<bool> _checkFlags = StartCheck.NewFlag();
     private readonly BucketFlags _bucket = new();
     private readonly OriginFlag _origins = new();
     private readonly TlsFlags _tls = new();
@@ -100,7 +102,7 @@ internal sealed class LoggerCommand
     [
         _id, _raft, _join, _hrecov, _feed, _logFolder, _format, _keep, _newRecord, _upstream, _advertise, _insecure,
         _nice, _chaos, _http, _cpuProfile, _memoryProfile, _logFormat, _verbose, _quiet, .. _tls.Options, _auth,
-        _origins.Option, _shards, _unattended, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options,
+        _origins.Option, _shards, _unattended, _flushPause, _kafka, _kafkaAdvertise, .. _bucket.Options, _checkFlags,
     ];
 
     private LoggerOptions Read(ParseResult parsed) => new()
@@ -125,7 +127,8 @@ internal sealed class LoggerCommand
         HttpOrigins = _origins.Read(parsed, parsed.GetValue(_http) is [var http, ..] ? http : null),
         Kafka = KafkaPortsOf(parsed),
         Bucket = _bucket.Read(parsed, Environment.GetEnvironmentVariable),
-        Tls = _tls.Read(parsed),
+        Certificates = LoggerCertificates.Parse(_tls.Read(parsed), parsed.GetValue(_id)!.Count),
+        OnlyChecks = parsed.GetValue(_checkFlags),
         RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
         CpuProfile = parsed.GetValue(_cpuProfile),
         MemoryProfile = parsed.GetValue(_memoryProfile),
@@ -169,21 +172,29 @@ internal sealed class LoggerCommand
     private IReadOnlyList<HostEndpoint> HttpPortsOf(ParseResult parsed) =>
         parsed.GetValue(_http) is [var shared] ? [shared] : OfEach(parsed, _http, parsed.GetValue(_id)!.Count);
 
-    private ArchivePort[] KafkaPortsOf(ParseResult parsed)
+    private List<ArchivePort> KafkaPortsOf(ParseResult parsed)
     {
         IReadOnlyList<string> ids = parsed.GetValue(_id)!;
-        IReadOnlyList<HostEndpoint> ports = OfEach(parsed, _kafka, ids.Count);
-        IReadOnlyList<HostEndpoint> advertised = OfEach(parsed, _kafkaAdvertise, ids.Count);
+        IReadOnlyList<HostEndpoint?> ports = OfEach(parsed, _kafka, ids.Count);
+        IReadOnlyList<HostEndpoint?> advertised = OfEach(parsed, _kafkaAdvertise, ids.Count);
         FlagChecks.Require(
             ports.Count >= advertised.Count, "-kafka-advertise requires -kafka",
             "Add -kafka :9592, or drop -kafka-advertise");
-        return
-        [
-            .. ports.Select((port, i) => new ArchivePort(
-                ids[i], parsed.GetValue(_shards), port,
-                advertised.Count > 0 ? advertised[i] : port.IsLoopback ? port : port.At(parsed.GetValue(_advertise)))),
-        ];
+        List<ArchivePort> open = [];
+        for (int i = 0; i < ports.Count; i++)
+        {
+            if (ports[i] is not { } port)
+                continue;
+            HostEndpoint usual = port.IsLoopback ? port : port.At(parsed.GetValue(_advertise));
+            open.Add(new(ids[i], parsed.GetValue(_shards), port, advertised.ElementAtOrDefault(i) ?? usual));
+        }
+        FlagChecks.Require(ports.Count == 0 || open.Count > 0, "-kafka names no address", "Write one, as in :9592");
+        return open;
     }
+
+    private static FlagOption<IReadOnlyList<HostEndpoint?>> OptionalEndpoints(string name, string help) =>
+        Flag.CommaList<HostEndpoint?>(
+            name, "HOST:PORT,...", help, text => text.Length == 0 ? null : HostEndpoint.Parse(text, $"-{name}"));
 
     private static IReadOnlyList<T> OfEach<T>(ParseResult parsed, FlagOption<IReadOnlyList<T>> flag, int count)
     {

@@ -44,8 +44,14 @@ internal sealed record LoggerOptions
     /// <summary>Where everything is uploaded; null: nowhere.</summary>
     public BucketSettings? Bucket { get; init; }
 
-    /// <summary>The TLS files of the HTTP and Kafka ports; null: they speak plain text.</summary>
-    public TlsFiles? Tls { get; init; }
+    /// <summary>The TLS files of the HTTP and Kafka ports: none, one set for all clusters, or one for each.</summary>
+    public IReadOnlyList<TlsFiles> Certificates { get; init; } = [];
+
+    /// <summary>The first of them, for what all have in common; null: the ports speak plain text.</summary>
+    public TlsFiles? Tls => Certificates is [var first, ..] ? first : null;
+
+    /// <summary>Whether it runs the <see cref="StartCheck"/> instead of recording.</summary>
+    public bool OnlyChecks { get; init; }
 
     /// <summary>Whether those ports require a token.</summary>
     public bool RequiresTokens { get; init; }
@@ -135,6 +141,9 @@ internal sealed record LoggerOptions
         Require(
             Keyrings.Count <= 1 || Http.Count != 1,
             "-http has one address for clusters with different keyrings, so the callers of one could read the others",
+            "Give each cluster its own address, as in -http :18003,:18004");
+        Require(
+            Certificates.Count <= 1 || Http.Count != 1, "-http has one address for several certificates",
             "Give each cluster its own address, as in -http :18003,:18004");
         HashSet<int> used = [.. listeners.Select(listener => listener.Endpoint.Port)];
         foreach (HostEndpoint at in Http)

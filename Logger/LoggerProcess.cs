@@ -4,6 +4,7 @@ using Chorus.Common.Protocol;
 using Chorus.Kafka.Hosts;
 using Chorus.Logger.Recording;
 using Chorus.Web;
+using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Logger;
 
@@ -14,6 +15,8 @@ internal static class LoggerProcess
     /// <returns>The exit code.</returns>
     public static int Run(LoggerOptions options, CancellationToken stop)
     {
+        if (options.OnlyChecks)
+            return Check(options);
         Background.EnterProcess(options.Nice);
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         string name = options.Host.Clusters.Count == 1 ? options.Host.Clusters[0].Id : "logger";
@@ -30,16 +33,17 @@ internal static class LoggerProcess
             using var scribe = new Scribe(
                 options.Format == LoggerFormat.Text, daemon.Loggers.CreateLogger("scribe"), options.Host.KeepBytes);
             var view = new LoggerView();
-            using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
-            daemon.ReloadAtHangUp(tls, keyrings.All);
+            using var tls = new LoggerCertificates(options, daemon.Loggers);
+            daemon.ReloadAtHangUp(tls.All, keyrings.All);
             using IDisposable? web = LoggerWeb.Start(
-                name, view, [.. WebPortsOf(options, name, view, keyrings)], tls, options.HttpOrigins, daemon.Loggers,
+                name, view, [.. WebPortsOf(options, name, view, keyrings, tls)], options.HttpOrigins, daemon.Loggers,
                 stop);
-            using var kafka = LoggerKafka.Start(options.Kafka, tls, id => keyrings.Of(id).Tokens, view, daemon.Loggers);
+            using var kafka =
+                LoggerKafka.Start(options.Kafka, tls.Of, id => keyrings.Of(id).Tokens, view, daemon.Loggers);
             using var manager = new ServiceManager(stop);
             // It records whatever clusters it finds, now or later.
             manager.Ready();
-            host = host with { DescribeProcess = id => ProcessHealth.Describe(tls, PortsServing(id, options)) };
+            host = host with { DescribeProcess = id => ProcessHealth.Describe(tls.Of(id), PortsServing(id, options)) };
             host = host with { TokenGrants = id => keyrings.Of(id).Tokens?.Grants };
             return new LoggerHost(host, daemon.Loggers)
             {
@@ -51,8 +55,14 @@ internal static class LoggerProcess
         });
     }
 
+    private static int Check(LoggerOptions options)
+    {
+        using var keyrings = new LoggerKeyrings(options, NullLoggerFactory.Instance);
+        return StartCheck.Run(keyrings.All.Select(access => access.Keys), options.Certificates);
+    }
+
     private static IEnumerable<LoggerWebPort> WebPortsOf(
-        LoggerOptions options, string name, LoggerView view, LoggerKeyrings keyrings)
+        LoggerOptions options, string name, LoggerView view, LoggerKeyrings keyrings, LoggerCertificates tls)
     {
         bool isShared = options.Http.Count == 1;
         bool authenticates = options.RequiresTokens || options.Tls?.ClientCa is not null;
@@ -67,6 +77,7 @@ internal static class LoggerProcess
             {
                 Keys = access.Keys,
                 Tokens = access.Tokens,
+                Tls = tls.Of(cluster.Id),
             };
         }
     }

@@ -79,6 +79,8 @@ public static class CommandHost
         catch (Exception exception)
         {
             ChorusException known = CommandErrors.Explain(exception);
+            if (ownsProcess && JournalLine.IsWanted)
+                error.Write(JournalLine.ErrorPrefix);
             CommandErrors.Write(error, known, json);
             if (known.Code == CommandErrors.UnexpectedCode && known.InnerException is { } cause)
                 error.WriteLine(cause);

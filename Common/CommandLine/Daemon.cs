@@ -44,10 +44,11 @@ internal sealed class Daemon : IDisposable
         return serve();
     });
 
-    /// <summary>Has SIGHUP reload the certificate, if there is one, and the keys and tokens of each keyring.</summary>
+    /// <summary>Has SIGHUP reload the certificates, and the keys and tokens of each keyring.</summary>
     /// <exception cref="KeyringException">A cluster's secret key cannot be read.</exception>
-    public void ReloadAtHangUp(ServerTls? tls, IEnumerable<ServerAccess> keyrings) => _credentials = new Credentials(
-        tls, [.. keyrings.Select(access => new LoadedKeyring(access, access.Keys?.ReadServerSecret()))]);
+    public void ReloadAtHangUp(IReadOnlyList<ServerTls> tls, IEnumerable<ServerAccess> keyrings) =>
+        _credentials = new Credentials(
+            tls, [.. keyrings.Select(access => new LoadedKeyring(access, access.Keys?.ReadServerSecret()))]);
 
     /// <summary>Closes the log; the limit on the length of a stop covers that too.</summary>
     public void Dispose()
@@ -77,7 +78,8 @@ internal sealed class Daemon : IDisposable
         _logger.Reloading();
         if (_credentials is not { } credentials)
             return;
-        credentials.Tls?.ReloadOnRequest();
+        foreach (ServerTls tls in credentials.Tls)
+            tls.ReloadOnRequest();
         foreach ((ServerAccess access, byte[]? serverSecret) in credentials.Keyrings)
         {
             access.Tokens?.ReadOnRequest();
@@ -101,7 +103,7 @@ internal sealed class Daemon : IDisposable
         }
     }
 
-    private sealed record Credentials(ServerTls? Tls, LoadedKeyring[] Keyrings);
+    private sealed record Credentials(IReadOnlyList<ServerTls> Tls, LoadedKeyring[] Keyrings);
 
     private sealed record LoadedKeyring(ServerAccess Access, byte[]? ServerSecret);
 }

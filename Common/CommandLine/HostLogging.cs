@@ -52,11 +52,14 @@ public sealed class HostLogging : IDisposable
         LogEventLevel consoleLevel = quiet ? LogEventLevel.Warning : level;
         bool isJson = form == LogForm.Json;
         ITextFormatter FormatterOf(string time) => isJson ? new JsonLine() : new TextLogLine(node, time);
+        ITextFormatter console = FormatterOf(ConsoleTime);
+        if (JournalLine.IsWanted)
+            console = new JournalLine(console);
         LoggerConfiguration configuration = new LoggerConfiguration()
             .MinimumLevel.Is(level)
             .Enrich.WithProperty("Node", node)
             .WriteTo.Async(sinks => sinks.Console(
-                FormatterOf(ConsoleTime), consoleLevel, standardErrorFromLevel: LogEventLevel.Verbose));
+                console, consoleLevel, standardErrorFromLevel: LogEventLevel.Verbose));
         if (!isJson)
             configuration.Enrich.With<EnumWords>();
         Action? reopen = null;

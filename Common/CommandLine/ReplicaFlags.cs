@@ -33,6 +33,10 @@ public sealed class ReplicaFlags
         HostPeer.Parse);
     private readonly FlagOption<string?> _data = Flag.Text(
         "data", "FOLDER", "data directory: log, snapshots and votes (default data/NAME)");
+    private readonly FlagOption<string?> _founded = Flag.Path(
+        "founded", "FILE", "create this file, off the data's volume, once the replica belongs to a cluster; while it "
+            + "exists, an empty replica only joins");
+    private readonly FlagOption<bool> _checkFlags = StartCheck.NewFlag();
     private readonly FlagOption<bool> _inMemory = Flag.Switch(
         "inmem", "keep the log in memory only: nothing survives a restart");
     private readonly FlagOption<bool> _restored = Flag.Switch(
@@ -100,7 +104,7 @@ public sealed class ReplicaFlags
             _id, _port, _raft, _hjoin, _join, _hrecov, _feed, _peers, _data, _inMemory, _restored, _trustClock,
             _logFolder, _logBatch, .. own, _reads, _snapshot, _keep, _keepSeconds, _priority, _nonVoter, _election,
             _heartbeat, _batchWait, _advertise, _insecure, _http, _chaos, _cpuProfile, _memoryProfile, _logFormat,
-            _verbose, _quiet, .. _tls.Options, _auth,
+            _verbose, _quiet, .. _tls.Options, _auth, _founded, _checkFlags,
         ];
         var root = new RootCommand(description);
         foreach (Option option in options)
@@ -159,6 +163,7 @@ public sealed class ReplicaFlags
             FeedEndpoint = parsed.GetValue(_feed),
             Peers = parsed.GetValue(_peers) ?? [],
             AdvertisedHost = parsed.GetValue(_advertise),
+            FoundedPath = parsed.GetValue(_founded),
             InMemory = parsed.GetValue(_inMemory),
             Restored = parsed.GetValue(_restored),
             TrustClock = parsed.GetValue(_trustClock),
@@ -177,6 +182,7 @@ public sealed class ReplicaFlags
         {
             Host = complete(host),
             Settings = StartSettings.Read(parsed),
+            OnlyChecks = parsed.GetValue(_checkFlags),
             LogFolder = logFolder,
             FlushesLogByBatch = parsed.GetValue(_logBatch),
             Http = parsed.GetValue(_http),

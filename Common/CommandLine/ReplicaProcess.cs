@@ -20,6 +20,8 @@ public static class ReplicaProcess
     {
         ReplicaHostOptions host = options.Host;
         Keyring.UsualName = host.Id;
+        if (options.OnlyChecks)
+            return StartCheck.Run([host.Keys ?? Keyring.OfProcess(host.Id)], [options.Tls]);
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         using var daemon = new Daemon(
             host.Id, host.InMemory ? null : host.DataDirectory, options.Verbose, options.Quiet, options.LogForm);
@@ -34,7 +36,7 @@ public static class ReplicaProcess
             using var manager = new ServiceManager(stop);
             using ServerTls? tls = ServerTls.Open(options.Tls, daemon.Loggers);
             using var tokens = TrustedTokens.Open(host.Keys, options.RequiresTokens, host.Insecure, daemon.Loggers);
-            daemon.ReloadAtHangUp(tls, [new ServerAccess(host.Keys, tokens)]);
+            daemon.ReloadAtHangUp(tls is null ? [] : [tls], [new ServerAccess(host.Keys, tokens)]);
             TopicReads? topicReads = null;
             var surroundings = new ReplicaSurroundings
             {
@@ -119,6 +121,9 @@ public sealed record ReplicaProcessOptions
 
     /// <summary>What the start logs about the command line; null: there was none.</summary>
     internal StartSettings? Settings { get; init; }
+
+    /// <summary>Whether it runs the <see cref="StartCheck"/> instead of the replica.</summary>
+    internal bool OnlyChecks { get; init; }
 
     /// <summary>Folder of the application-level log; null: none.</summary>
     public string? LogFolder { get; init; }

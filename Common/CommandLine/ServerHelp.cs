@@ -16,13 +16,13 @@ internal static class ServerHelp
         "-kafka-group-session", "-kafka-transaction-memory", "-memcached", "-memcached-flush");
 
     private static readonly CommandGroup Output = new(
-        "flags for output", "-logformat", "-v", "-quiet", "-help", "-version");
+        "flags for output", "-logformat", "-v", "-quiet", "-check-flags", "-help", "-version");
 
     /// <summary>Those of Kvstore and DiskStorage.</summary>
     public static CommandGroup[] OfReplica =>
     [
         new("flags for starting a cluster",
-            "-id", "-port", "-raft", "-hjoin", "-join", "-peer", "-advertise", "-data", "-init-newest"),
+            "-id", "-port", "-raft", "-hjoin", "-join", "-peer", "-advertise", "-data", "-founded", "-init-newest"),
         Access,
         Protocols,
         new("flags for memory and disk",

@@ -26,22 +26,22 @@ public static class LoggerWeb
         if (endpoint is not { } at)
             return null;
         var port = new LoggerWebPort(name, at, view, new DataGuard(at, authenticates: false, isInsecure: false));
-        return Start(name, view, [port], null, [], loggers, stop);
+        return Start(name, view, [port], [], loggers, stop);
     }
 
     /// <summary>Starts a server for each port, and one meter for the whole process; null without ports.</summary>
     internal static IDisposable? Start(
-        string name, LoggerView view, IReadOnlyList<LoggerWebPort> ports, ServerTls? tls, IReadOnlyList<string> origins,
+        string name, LoggerView view, IReadOnlyList<LoggerWebPort> ports, IReadOnlyList<string> origins,
         ILoggerFactory loggers, CancellationToken stop)
     {
         if (ports.Count == 0)
             return null;
         var health = new LoggerHealth(view, new SystemClock(), stop);
-        var running = new Running(new ChorusMeter(() => Collect(view, health, tls), [new("id", name)]));
+        var running = new Running(new ChorusMeter(() => Collect(view, health, ports[0].Tls), [new("id", name)]));
         try
         {
             foreach (LoggerWebPort port in ports)
-                running.Servers.Add(Serve(port, tls, origins, loggers, stop));
+                running.Servers.Add(Serve(port, origins, loggers, stop));
             return running;
         }
         catch
@@ -52,10 +52,10 @@ public static class LoggerWeb
     }
 
     private static OwnedWebServer Serve(
-        LoggerWebPort port, ServerTls? tls, IReadOnlyList<string> origins, ILoggerFactory loggers,
-        CancellationToken stop)
+        LoggerWebPort port, IReadOnlyList<string> origins, ILoggerFactory loggers, CancellationToken stop)
     {
         LoggerView view = port.View;
+        ServerTls? tls = port.Tls;
         var health = new LoggerHealth(view, new SystemClock(), stop);
 
         // A port that serves several clusters shows the first one.
@@ -130,6 +130,9 @@ internal sealed record LoggerWebPort(string Name, HostEndpoint Endpoint, LoggerV
 {
     /// <summary>The keys with which its console asks the cluster; null: those of the process.</summary>
     public Keyring? Keys { get; init; }
+
+    /// <summary>Its certificate; null: it speaks plain text.</summary>
+    public ServerTls? Tls { get; init; }
 
     /// <summary>The tokens that it accepts; null: it requires none.</summary>
     public TrustedTokens? Tokens { get; init; }

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Stands in for systemctl in scripts/test-machines: runs a unit of Type=notify as its file and its drop-ins say.
 
-It applies User, Environment, EnvironmentFile, StateDirectory, ExecStart and the settings of restarts, but none of the
-sandbox settings. Under the name journalctl, it prints the end of a unit's output.
+It applies User, Environment, EnvironmentFile, StateDirectory, ExecStartPre, ExecStart and the settings of restarts, but
+none of the sandbox settings. Under the name journalctl, it prints the end of a unit's output.
 """
 
 import os
@@ -79,6 +79,8 @@ def run(name: str, unit: Settings) -> int:
         data.chmod(int(unit["StateDirectoryMode"][-1], 8))
         if data.stat().st_uid != user.pw_uid:
             subprocess.run(["chown", "-R", f"{user.pw_uid}:{user.pw_gid}", data], check=False)
+    for line in unit["ExecStartPre"]:
+        subprocess.run(shlex.split(line.removeprefix("+")), check=True)
     (line,) = unit["ExecStart"]
     command = shlex.split(re.sub(r"\$(\$)|\$\{\w+}", r"\1", line))
     variables = {"PATH": "/usr/local/sbin:/usr/bin:/bin", "NOTIFY_SOCKET": f"@{name}", **environment(unit)}
@@ -205,4 +207,4 @@ def journalctl(arguments: list[str]) -> int:
 
 if __name__ == "__main__":
     program = journalctl if sys.argv[0].endswith("journalctl") else systemctl
-    sys.exit(program([word.removesuffix(".service") for word in sys.argv[1:]]))
+    sys.exit(program([word.removesuffix(".service") for word in sys.argv[1:] if word != "--quiet"]))

@@ -236,6 +236,24 @@ internal static partial class LibC
         return HaveSameInode(open, named);
     }
 
+    /// <summary>The device and the inode of a path, as stat(2) has them; null where the system does not say.</summary>
+    public static (ulong Device, ulong Inode)? InodeOf(string path)
+    {
+        Span<byte> status = stackalloc byte[StatusBytes];
+        try
+        {
+            if (!OperatingSystem.IsLinux() || Status(CurrentDirectory, path, 0, WantsInode, status) != 0)
+                return null;
+        }
+        catch (EntryPointNotFoundException)
+        {
+            return null;
+        }
+        ulong major = BitConverter.ToUInt32(status[136..]);
+        ulong minor = BitConverter.ToUInt32(status[140..]);
+        return ((minor >> 8 << 20) | (major << 8) | (minor & 0xff), BitConverter.ToUInt64(status[32..]));
+    }
+
     /// <summary>Makes a hard link, on Linux. A symbolic link in the place of the source is followed.</summary>
     public static LinkOutcome Link(string source, string path)
     {

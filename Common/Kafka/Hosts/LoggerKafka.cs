@@ -15,11 +15,11 @@ internal sealed class LoggerKafka : IDisposable
     {
     }
 
-    /// <summary>Starts to listen. Each port accepts the tokens of the recording that it serves.</summary>
+    /// <summary>Starts to listen. Each port has the certificate and the tokens of its recording.</summary>
     /// <exception cref="ChorusException">A port is in use, or a host is not one of this machine.</exception>
     public static LoggerKafka Start(
-        IEnumerable<ArchivePort> ports, ServerTls? tls, Func<string, TrustedTokens?>? tokensOf, LoggerView view,
-        ILoggerFactory loggers)
+        IEnumerable<ArchivePort> ports, Func<string, ServerTls?>? tlsOf, Func<string, TrustedTokens?>? tokensOf,
+        LoggerView view, ILoggerFactory loggers)
     {
         var kafka = new LoggerKafka();
         try
@@ -33,6 +33,7 @@ internal sealed class LoggerKafka : IDisposable
                 kafka._open.Add(port);
                 KafkaReads.AddTo(port, new KafkaTopics(port.Store));
                 KafkaReadOnly.AddTo(port);
+                ServerTls? tls = tlsOf?.Invoke(options.Record);
                 tls?.CheckKafkaHost(options.Advertised.Host);
                 port.Listen(options.Endpoint, tls);
             }

@@ -40,14 +40,17 @@ internal sealed class ClusterDiscovery(
     /// <param name="request">Its join request.</param>
     /// <param name="stop">Ends the search.</param>
     /// <returns>Null when stopped.</returns>
-    /// <exception cref="ChorusException">A cluster refuses the node.</exception>
+    /// <exception cref="ChorusException">A cluster refuses the node, or it lacks its data.</exception>
     public FoundingResult? Enter(Member self, JoinRequest request, CancellationToken stop)
     {
+        bool onlyJoins = FoundedFile.Exists(options);
+        long giveUpMicros = clock.MonotonicMicros + (long)options.FoundedPatience.TotalMicroseconds;
         var founding = new Bootstrap(
             new FoundingOptions
             {
                 Request = request,
                 Founders = FirstMembers.Founders(options, self),
+                OnlyJoins = onlyJoins,
                 Question = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
                 QuietMicros = QuietMicros(options),
                 WaitsForLeader = options.Peers.Count > 0,
@@ -68,6 +71,9 @@ internal sealed class ClusterDiscovery(
                     return result;
                 if (options.JoinEndpoint is { } target && AskAt(target, request, founding) is { } joined)
                     return joined;
+                // Only a new start finds a volume that was mounted in the meantime.
+                if (onlyJoins && clock.MonotonicMicros >= giveUpMicros)
+                    throw FoundedFile.DataMissing(options);
                 AnswerOthers(founding);
                 stop.WaitHandle.WaitOne(LookMs);
             }

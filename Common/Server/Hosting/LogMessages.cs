@@ -44,6 +44,11 @@ internal static partial class LogMessages
             + "intended, remove {Path}")]
     public static partial void KeyringForgotten(this ILogger logger, string path);
 
+    [LoggerMessage(4476, LogLevel.Warning,
+        "cannot write {Path}, so a start without the data could found an empty cluster. Create that file, or correct "
+            + "-founded: {Cause}")]
+    public static partial void FoundedFileUnwritten(this ILogger logger, string path, string cause);
+
     [LoggerMessage(106, LogLevel.Information, "stopped")]
     public static partial void Stopped(this ILogger logger);
 

@@ -188,6 +188,7 @@ public sealed class ReplicaHost(
             // The process died between naming its cluster and writing its first configuration.
             bootstrap = FirstConfiguration(node.Incarnation);
         }
+        FoundedFile.Write(options, _logger);
         if (options is { NonVoter: true, JoinEndpoint: null })
             _logger.NonVoterWithoutJoin(options.Id);
         // A directory that has lost its votes cannot start. Its request would cancel the member's replacement.
@@ -577,7 +578,9 @@ public sealed class ReplicaHost(
         }
         if (options.NonVoter)
             throw ChorusException.Usage("-nonvoter: a non-voter cannot start a cluster", "Use -join, without -peer");
-        if (options.Peers.Any(peer => peer.Id.Value != options.Id))
+        if (FoundedFile.Exists(options))
+            WaitsFor?.Invoke($"its cluster, because {options.DataDirectory} has no data. Is a volume missing?");
+        else if (options.Peers.Any(peer => peer.Id.Value != options.Id))
             WaitsFor?.Invoke("the other nodes of -peer");
         FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
             Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);

@@ -126,6 +126,12 @@ public sealed record ReplicaHostOptions
     /// </summary>
     public bool NonVoter { get; init; }
 
+    /// <summary>The path of its <see cref="FoundedFile"/>; null: it has none.</summary>
+    internal string? FoundedPath { get; init; }
+
+    /// <summary>How long an empty node that finds that file looks for its cluster.</summary>
+    internal TimeSpan FoundedPatience { get; init; } = JoinClient.Patience;
+
     /// <summary>Whether a cluster that this node founds begins with the newest command version.</summary>
     internal bool FoundsAtNewestVersion { get; init; }
 

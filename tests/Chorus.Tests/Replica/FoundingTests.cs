@@ -14,6 +14,7 @@ public sealed class FoundingTests
 
     private readonly Clock _clock = new();
     private readonly Dictionary<string, Wire> _wires = [];
+    private readonly HashSet<string> _formerMembers = [];
     private int _drawn;
 
     [Fact]
@@ -30,6 +31,17 @@ public sealed class FoundingTests
         // The others take the id from whoever runs already.
         Assert.Null(b.Result);
         Assert.Equal(1, _drawn);
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("c")]
+    public void One_former_member_keeps_all_founders_from_beginning(string former)
+    {
+        _formerMembers.Add(former);
+        Bootstrap[] all = [Start("a", "a", "b", "c"), Start("b", "a", "b", "c"), Start("c", "a", "b", "c")];
+        Turn(5_000, all);
+        Assert.All(all, node => Assert.Null(node.Result));
     }
 
     [Fact]
@@ -186,6 +198,7 @@ public sealed class FoundingTests
                 Request = new JoinRequest { ProtocolVersion = 1, Member = MemberMessage.Of(self) },
                 Founders =
                     [.. founders.Select(one => new Member(new NodeId(one), 0, MemberKind.Voter, $"{one}:1", ""))],
+                OnlyJoins = _formerMembers.Contains(name),
                 Question = (ulong)name[0],
                 DrawClusterId = () =>
                 {

@@ -63,7 +63,9 @@ internal sealed class Bootstrap
     {
         (_options, _peers, _clock, _logger) = (options, peers, clock, logger);
         JoinRequest request = options.Request.Clone();
-        request.Founders.AddRange(options.Founders.Select(Text));
+        // Every release counts a node as a fellow founder only if it sends the same list.
+        if (!options.OnlyJoins)
+            request.Founders.AddRange(options.Founders.Select(Text));
         _request = request.ToByteArray();
         _question = options.Question | 1;
         _workedAt = clock.MonotonicMicros;
@@ -87,6 +89,8 @@ internal sealed class Bootstrap
     {
         get
         {
+            if (_options.OnlyJoins)
+                return "it has belonged to a cluster, but has no data. Is its volume missing?";
             if (_member is { } member)
                 return $"{member.From} at {member.PeerAddress} treats this node as a member, but has no leader";
             if (AwaitsSilentMembers)
@@ -106,7 +110,7 @@ internal sealed class Bootstrap
 
     private NodeId Self => new(_options.Request.Member.Id);
 
-    private bool IsFounder => _options.Founders.Any(founder => founder.Id == Self);
+    private bool IsFounder => !_options.OnlyJoins && _options.Founders.Any(founder => founder.Id == Self);
 
     // Several founders vouch for each other. A single one can only wait for members to call.
     private bool IsAlone => IsFounder && _options is { Founders.Count: 1, QuietMicros: > 0 };
@@ -183,7 +187,12 @@ internal sealed class Bootstrap
     {
         if (JoinRequest.Parser.ParseOrNull(body) is not { } other || !_options.Founders.Any(one => one.Id == from.From))
             return;
-        if (!other.Founders.SequenceEqual(_options.Founders.Select(Text)))
+        if (other.Founders.Count == 0)
+        {
+            _presentAt.Remove(from.From);
+            _obstacle = $"{from.From} has belonged to a cluster, and founds no other. Is its volume missing?";
+        }
+        else if (!other.Founders.SequenceEqual(_options.Founders.Select(Text)))
         {
             _obstacle = $"{from.From} was started with other initial voters ({string.Join(", ", other.Founders)}): "
                 + "give all of them the same -peer flags";
@@ -268,6 +277,9 @@ internal sealed record FoundingOptions
 
     /// <summary>Who begins a new cluster, in the order of their names; empty: nobody that is known here.</summary>
     public required IReadOnlyList<Member> Founders { get; init; }
+
+    /// <summary>Whether it has belonged to a cluster. It then asks the founders, but is none of them.</summary>
+    public bool OnlyJoins { get; init; }
 
     /// <summary>Any number; answers to an earlier life of the process name another one.</summary>
     public required ulong Question { get; init; }

@@ -1,0 +1,29 @@
+using Chorus.Common.Messaging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>
+/// <c>-check-flags</c>. It opens neither data nor ports, so it can run beside the server that it is to replace.
+/// </summary>
+internal static class StartCheck
+{
+    public static FlagOption<bool> NewFlag() => Flag.Switch(
+        "check-flags", "check the flags, keys and certificates, and exit; opens no data and no port").WithoutVariable();
+
+    /// <summary>Loads what a server needs beside its flags, which the caller has validated.</summary>
+    /// <returns>The exit code.</returns>
+    public static int Run(IEnumerable<Keyring?> keyrings, IEnumerable<TlsFiles?> certificates)
+    {
+        foreach (Keyring? keys in keyrings)
+        {
+            using var context = ZmqContext.OfReplica(keys);
+            if (keys is null)
+                continue;
+            _ = keys.ReadServerSecret();
+            context.Guard(keys);
+        }
+        foreach (TlsFiles files in certificates.OfType<TlsFiles>())
+            _ = files.Parse(files.Read());
+        return ExitCodes.Ok;
+    }
+}

@@ -1,0 +1,68 @@
+using System.Text;
+using Chorus.Common.Log;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>The file of <c>-founded</c>, which says that a replica has belonged to a cluster.</summary>
+/// <remarks>
+/// If all founders start without their volumes, they look exactly like a new cluster. They would found one, and its
+/// writes would vanish when the volumes return. So this file lies outside the data directory. To a replica only its
+/// existence matters. The installers also read whether the data was on another file system, by which they tell a
+/// missing volume from a directory that was emptied on purpose.
+/// </remarks>
+internal static class FoundedFile
+{
+    /// <summary>Whether the replica must not found a cluster. A file that cannot be looked for counts.</summary>
+    public static bool Exists(ReplicaHostOptions options)
+    {
+        if (options is not { FoundedPath: { } path, InMemory: false })
+            return false;
+        try
+        {
+            _ = File.GetAttributes(path);
+            return true;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return error is not (FileNotFoundException or DirectoryNotFoundException);
+        }
+    }
+
+    /// <summary>Writes the file durably. A failure must not keep a replica with data from starting.</summary>
+    public static void Write(ReplicaHostOptions options, ILogger logger)
+    {
+        if (options is not { FoundedPath: { } path, InMemory: false })
+            return;
+        try
+        {
+            string folder = Path.GetDirectoryName(Path.GetFullPath(path)) ?? path;
+            PrivatePaths.CreateFolder(folder);
+            bool isOnVolume = LibC.InodeOf(folder)?.Device != LibC.InodeOf(options.DataDirectory)?.Device;
+            string text = TextOf(isOnVolume);
+            // Any other content is the operator's.
+            if (File.Exists(path) && !Holds(path, TextOf(!isOnVolume)))
+                return;
+            using var file = new FileStream(path, FileMode.OpenOrCreate, FileAccess.Write);
+            file.Write(Encoding.ASCII.GetBytes(text));
+            file.Flush(flushToDisk: true);
+            LibC.SyncDirectory(folder);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            logger.FoundedFileUnwritten(path, error.Message);
+        }
+    }
+
+    /// <summary>The error of an empty replica that no cluster has admitted. Its service manager tries again.</summary>
+    public static ChorusException DataMissing(ReplicaHostOptions options) => new(
+        ExitCodes.Unreachable, "data_missing",
+        $"{options.Id} has belonged to a cluster, but {options.DataDirectory} has no data, and no leader responds",
+        "Mount its volume, start the other nodes, or restore a backup. To begin a new, empty cluster instead, delete "
+            + $"{options.FoundedPath} and the same file of each other node");
+
+    private static string TextOf(bool isOnVolume) => $"volume={(isOnVolume ? 1 : 0)}\n";
+
+    private static bool Holds(string path, string text) =>
+        new FileInfo(path).Length == text.Length && File.ReadAllText(path) == text;
+}
