@@ -37,7 +37,8 @@ internal sealed class BootFlags
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your copy of deploy/kubernetes (default: the manifests inside this program)");
     private readonly FlagOption<string?> _from = Flag.Text(
-        "from", "s3://BUCKET/PREFIX", "restore from this bucket first; Loggers serve its history and upload there");
+        "from", "DIRECTORY|s3://BUCKET/PREFIX", "restore first, from a backup on this machine or from a bucket; "
+            + "Loggers serve the history of a bucket, and upload there");
     private readonly FlagOption<string?> _cluster = Flag.Text(
         "cluster", "ID", "with -from: the cluster to restore, if the bucket has several");
     private readonly FlagOption<string?> _to = Flag.Text(
@@ -79,7 +80,9 @@ internal sealed class BootFlags
         bool namesKeyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false };
         return new BootRequest(ExplicitFlags.Integer(parsed.GetRequiredValue(Count), "N", 1, ClusterPlan.NodesMax))
         {
-            Restore = from is null ? null : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to)),
+            Restore = from is null
+                ? null
+                : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to)).Locate(folder),
             On = on,
             Hosts = hostFile is null ? [] : HostFile.Read(hostFile, folder, context.Warn),
             Program = parsed.Given(_program),

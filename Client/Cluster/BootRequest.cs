@@ -199,6 +199,7 @@ internal sealed record BootRequest(int Count)
             (Rsh is not null && !plan.UsesSsh, "-rsh needs -on ssh:FILE or systemd:FILE"),
             (namesKeyring && IsSecure, "-secure makes its own keyring, so it cannot be used with -keyring"),
             (Programs is not null && isKubernetes, "-programs does not apply to Kubernetes: use -image"),
+            (Restore is { IsDirectory: true } && isKubernetes, "on Kubernetes, -from takes only a bucket"),
             (Context is not null && !isKubernetes, "-context needs -on k8s"),
             (Namespace is not null && !isKubernetes, "-namespace needs -on k8s"),
             (Image is not null && !isKubernetes, "-image needs -on k8s"),

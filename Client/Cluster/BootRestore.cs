@@ -4,19 +4,37 @@ using Chorus.Common.Hosting;
 namespace Chorus.Client.Cluster;
 
 /// <summary>What <c>boot -from</c> restores to the first node, before any node starts.</summary>
-/// <param name="From">The bucket.</param>
+/// <param name="From">The bucket, or the full path of a backup's directory on this machine.</param>
 /// <param name="Cluster">The id of the cluster in it; null: the only one.</param>
 /// <param name="To">The index or time; null: the newest state.</param>
 internal sealed record BootRestore(string From, string? Cluster, string? To)
 {
     private static readonly string[] SharedValues = ["bucket-endpoint", "bucket-addressing", "bucket-sse"];
 
-    /// <summary>A plan whose Loggers continue the backup, and whose nodes serve the history.</summary>
+    public bool IsDirectory => !From.Contains("://", StringComparison.Ordinal);
+
+    /// <summary>The restore with a full path, if it is from a directory.</summary>
+    /// <exception cref="ChorusException">That directory does not exist.</exception>
+    public BootRestore Locate(string workingDirectory)
+    {
+        if (!IsDirectory)
+            return this;
+        string path = Path.GetFullPath(From, workingDirectory);
+        FlagChecks.Require(
+            Directory.Exists(path), $"-from: there is no directory {path}",
+            "Name the directory of a backup on this machine, or s3://BUCKET/PREFIX");
+        FlagChecks.Require(Cluster is null, "-cluster applies only to a bucket");
+        return this with { From = path };
+    }
+
+    /// <summary>For a bucket, a plan whose Loggers continue the backup, and whose nodes serve the history.</summary>
     public ClusterPlan Complete(ClusterPlan plan)
     {
         FlagChecks.Require(
             !plan.IsSharded, "-from restores one group",
             "Restore each group of a sharded store with Client restore -group, and run Client shards rebind");
+        if (IsDirectory)
+            return plan;
         BucketAddress source = BucketAddress.Parse(From);
         if (plan.Loggers == 0)
             return plan;
@@ -38,6 +56,8 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             arguments.Add($"-cluster={Cluster}");
         if (To is not null)
             arguments.Add($"-to={To}");
+        if (IsDirectory)
+            return arguments;
         if (plan.Loggers > 0)
             arguments.Add("-inherit");
         if (ServerFlags.IsOn(plan.Flags, "bucket-insecure"))

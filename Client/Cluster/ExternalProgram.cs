@@ -39,8 +39,19 @@ internal sealed record ExternalProgram(IReadOnlyList<string> Command)
         .Select(folder => Path.GetFullPath(Path.Combine(folder, OperatingSystem.IsWindows() ? name + ".exe" : name)))
         .FirstOrDefault(File.Exists);
 
-    public async Task<ProgramResult> RunAsync(
+    public Task<ProgramResult> RunAsync(
         IEnumerable<string> arguments, ReadOnlyMemory<byte> input, TimeSpan timeout, CancellationToken stop)
+    {
+        // A program need not read its input.
+        async Task OfferAsync(Stream pipe, CancellationToken cancel) =>
+            await pipe.WriteAsync(input, cancel).AsTask().ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return StreamAsync(arguments, OfferAsync, timeout, stop);
+    }
+
+    /// <summary>Runs the program while a function writes its input. It has failed if that function throws.</summary>
+    public async Task<ProgramResult> StreamAsync(
+        IEnumerable<string> arguments, Func<Stream, CancellationToken, Task> input, TimeSpan timeout,
+        CancellationToken stop)
     {
         stop.ThrowIfCancellationRequested();
         var start = new ProcessStartInfo(Command[0], Command.Skip(1).Concat(arguments))
@@ -68,8 +79,9 @@ internal sealed record ExternalProgram(IReadOnlyList<string> Command)
         using var deadline = CancellationTokenSource.CreateLinkedTokenSource(stop);
         deadline.CancelAfter(timeout);
         StringBuilder output = new(), errors = new();
+        Task writing = WriteAsync(process.StandardInput.BaseStream, input, deadline.Token);
         Task pipes = Task.WhenAll(
-            WriteAsync(process.StandardInput.BaseStream, input, deadline.Token),
+            writing,
             ReadAsync(process.StandardOutput, output, deadline.Token),
             ReadAsync(process.StandardError, errors, deadline.Token));
         await process.WaitForExitAsync(deadline.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -79,15 +91,19 @@ internal sealed record ExternalProgram(IReadOnlyList<string> Command)
         deadline.CancelAfter(DrainTime);
         await pipes.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         stop.ThrowIfCancellationRequested();
+        // tar takes an archive that ends between two files for complete.
+        if (hasExited && process.ExitCode == 0 && writing.Exception?.InnerException is { } unwritten)
+            return new(1, "", unwritten.Message);
         return hasExited
             ? new(process.ExitCode, output.ToString(), errors.ToString())
             : new(-1, "", $"{Path.GetFileName(Command[0])} timed out after {timeout.TotalSeconds:0} s");
     }
 
-    private static async Task WriteAsync(Stream pipe, ReadOnlyMemory<byte> input, CancellationToken stop)
+    private static async Task WriteAsync(
+        Stream pipe, Func<Stream, CancellationToken, Task> input, CancellationToken stop)
     {
         await using (pipe)
-            await pipe.WriteAsync(input, stop).ConfigureAwait(false);
+            await input(pipe, stop).ConfigureAwait(false);
     }
 
     private static async Task ReadAsync(StreamReader pipe, StringBuilder text, CancellationToken stop)

@@ -72,8 +72,8 @@ internal interface IClusterTarget : IAsyncDisposable
 
     /// <summary>Runs <c>Client restore</c> where the first node has its data. The output includes its errors.</summary>
     /// <param name="plan">The cluster, which is prepared and does not run.</param>
-    /// <param name="arguments">See <see cref="BootRestore.Arguments"/>.</param>
-    Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments);
+    /// <param name="restore">What to restore.</param>
+    Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore);
 
     /// <summary>Starts the processes that do not run, and does not wait for them.</summary>
     /// <param name="plan">The cluster.</param>

@@ -87,8 +87,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             .ConfigureAwait(false);
     }
 
-    public Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments) =>
-        new KubernetesRestore(context, plan).RunAsync(FolderOf(0), arguments, PollInterval);
+    public Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore) =>
+        new KubernetesRestore(context, plan).RunAsync(FolderOf(0), restore.Arguments(plan), PollInterval);
 
     public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
     {

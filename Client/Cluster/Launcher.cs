@@ -363,6 +363,8 @@ internal sealed class Launcher : IAsyncDisposable
         await Target.PrepareAsync(Plan, IsSystemd && Plan.HasFormed ? [.. Plan.Processes] : null).ConfigureAwait(false);
         if (request.Restore is { } restore)
             await RestoreAsync(restore).ConfigureAwait(false);
+        else if (IsSystemd)
+            await SystemdControl.AllowFoundingAsync(_context, Plan, isNew).ConfigureAwait(false);
         // Stored before the first process starts, so that shutdown finds every one.
         Folder.Write(Plan);
         try
@@ -390,7 +392,7 @@ internal sealed class Launcher : IAsyncDisposable
         // The next boot sets aside whatever a failure leaves.
         Folder.Write(Plan with { IsAbandoned = true });
         _context.Report($"restoring {Target.NameOf(ServerProcess.Node(0))} from {restore.From}");
-        BootRestore.Report(await Target.RestoreAsync(Plan, restore.Arguments(Plan)).ConfigureAwait(false), _context);
+        BootRestore.Report(await Target.RestoreAsync(Plan, restore).ConfigureAwait(false), _context);
     }
 
     // Machines and namespaces have one place for a cluster, whichever folder its plan is in.

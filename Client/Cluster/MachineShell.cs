@@ -1,3 +1,4 @@
+using System.Formats.Tar;
 using System.Text;
 using Chorus.Common.Hosting;
 
@@ -75,6 +76,17 @@ internal sealed class MachineShell
         // The login shell of the machine need not be a POSIX shell.
         ProgramResult result = await _program.RunAsync(
             [.. _prefix, $"sh -c {ShellWords.Quote(command)}"], files.Bytes, CopyTimeout, stop).ConfigureAwait(false);
+        if (!result.IsOk)
+            throw Failure(result);
+    }
+
+    /// <summary>The same with a directory of any size, as an archive that is not compressed.</summary>
+    public async Task SendAsync(string directory, string command, CancellationToken stop)
+    {
+        ProgramResult result = await _program.StreamAsync(
+            [.. _prefix, $"sh -c {ShellWords.Quote(command)}"],
+            (pipe, cancel) => TarFile.CreateFromDirectoryAsync(directory, pipe, includeBaseDirectory: false, cancel),
+            Timeout.InfiniteTimeSpan, stop).ConfigureAwait(false);
         if (!result.IsOk)
             throw Failure(result);
     }

@@ -98,7 +98,21 @@ internal sealed class MachineTarget(LaunchContext context, TargetKind kind) : IC
         _ = ClientOf(plan, 0);
     }
 
-    public async Task<ProgramResult> RestoreAsync(ClusterPlan plan, IReadOnlyList<string> arguments)
+    public async Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore)
+    {
+        if (!IsRemote || !restore.IsDirectory)
+            return await FillAsync(plan, restore.Arguments(plan)).ConfigureAwait(false);
+        MachineShell shell = ShellOf(plan, plan.HostOf(ServerProcess.Node(0)));
+        string copy = $"{DataOf(ServerProcess.Node(0))}.restore-source";
+        string unpack = $"umask 022 && rm -rf {copy} && mkdir -p -m 700 {copy} && tar -C {copy} -xf -";
+        await shell.SendAsync(restore.From, unpack, context.Stop).ConfigureAwait(false);
+        ProgramResult result = await FillAsync(plan, (restore with { From = copy }).Arguments(plan))
+            .ConfigureAwait(false);
+        await shell.RunAsync($"rm -rf {copy}", 0, context.Stop).ConfigureAwait(false);
+        return result;
+    }
+
+    private async Task<ProgramResult> FillAsync(ClusterPlan plan, IReadOnlyList<string> arguments)
     {
         ServerProcess first = ServerProcess.Node(0);
         string[] command =

@@ -49,7 +49,8 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
             File.Delete(Path.Combine(path, "ca.crt"));
         else
             KeyFile.Write(Path.Combine(path, "ca.crt"), authority);
-        var files = new ConnectionFiles(plan, path);
+        // A group that has not joined is a cluster of its own, and would accept writes.
+        var files = new ConnectionFiles(plan, path, plan.Nodes.Where(node => node.Group <= plan.JoinedGroups));
         files.WriteAddresses();
         files.WriteKafka(name, token, authority);
 

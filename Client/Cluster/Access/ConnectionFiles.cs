@@ -3,8 +3,11 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>The files that tell clients where a cluster is. The first group leads them to the others.</summary>
-internal sealed class ConnectionFiles(ClusterPlan plan, string folder)
+/// <summary>The files that tell clients where a cluster is.</summary>
+/// <param name="plan">The cluster.</param>
+/// <param name="folder">Where the files go.</param>
+/// <param name="nodes">The nodes that they name.</param>
+internal sealed class ConnectionFiles(ClusterPlan plan, string folder, IEnumerable<ServerProcess> nodes)
 {
     public const string Addresses = "addresses.json";
 
@@ -58,7 +61,7 @@ internal sealed class ConnectionFiles(ClusterPlan plan, string folder)
 
     private string[] Endpoints(Func<ServerPorts, int?> portOf) =>
     [
-        .. from node in plan.NodesOf(0)
+        .. from node in nodes
            let port = portOf(plan.PortsOf(node))
            where port is not null
            select plan.EndpointOf(node, port.Value),

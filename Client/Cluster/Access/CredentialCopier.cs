@@ -39,7 +39,8 @@ internal sealed class CredentialCopier(LaunchContext context, ClusterPlan plan)
                 .Ensure(plan.Processes.Select(plan.AddressOf).Distinct(), renews);
         }
         PrometheusFolder.Write(context.Folder, plan);
-        new ConnectionFiles(plan, _keys.Folder).WriteAddresses();
+        // An operator's commands, such as members, concern the group that responds.
+        new ConnectionFiles(plan, _keys.Folder, plan.NodesOf(0)).WriteAddresses();
     }
 
     /// <summary>Copies to all machines, after <see cref="PrepareAsync"/>. Returns those where that failed.</summary>

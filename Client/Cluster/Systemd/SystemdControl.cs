@@ -41,6 +41,22 @@ internal sealed class SystemdControl(ClusterFolder folder) : IServerControl
 
     public static string UnitOf(ServerProcess process) => $"{TemplateOf(process)}{process.Name}.service";
 
+    /// <summary>Lets the nodes of a new cluster found it, and those of a cluster that was wiped on purpose.</summary>
+    public static async Task AllowFoundingAsync(LaunchContext context, ClusterPlan plan, bool isNew)
+    {
+        Task<string[]> RunAsync(ServerProcess node, string script) => context.ShellOf(plan, plan.HostOf(node))
+            .RunAsync($"{EmbeddedFile.Read("volumes.sh")}\n{script}", null, context.Stop);
+        foreach (ServerProcess node in isNew ? [] : plan.Nodes)
+        {
+            if (await RunAsync(node, $"! was_wiped {node.Name} || echo '{Mark}{Done}'").ConfigureAwait(false) is [])
+                return;
+        }
+        if (!isNew)
+            context.Warn("no node has data, so they found an empty cluster. If volumes are missing, run shutdown now");
+        foreach (ServerProcess node in plan.Nodes)
+            await RunAsync(node, $"rm -f $founded/{node.Name}").ConfigureAwait(false);
+    }
+
     public string DataOf(ServerProcess process) => $"{DataFolder}/{process.Name}";
 
     public string Probe(IEnumerable<ServerProcess> processes) => $$"""

@@ -106,6 +106,18 @@ public sealed class LaunchFolderTests : IDisposable
         Assert.Equal("revoked", CodeOf(() => Admit("shop", "out", Writer)));
     }
 
+    [Fact]
+    public void An_application_gets_the_addresses_of_the_groups_that_have_joined()
+    {
+        ClusterPlan plan = new BootRequest(1) { Groups = 3 }.NewPlan() with { JoinedGroups = 1 };
+        Keys.EnsureAll(plan);
+
+        new ApplicationFolder(_folder, "shop", _folder.PathOf("out")).Admit(plan, Writer);
+
+        Assert.Contains(":11020", Read("out/addresses.json"));
+        Assert.DoesNotContain(":11040", Read("out/addresses.json"));
+    }
+
     private static string CodeOf(Action action) => Assert.Throws<ChorusException>(action).Code;
 
     private string Read(string file) => File.ReadAllText(_folder.PathOf(file));
