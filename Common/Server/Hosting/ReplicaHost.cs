@@ -59,7 +59,7 @@ public sealed class ReplicaHost(
     private bool _readsWholeLog = options.Snapshots.RestartBytes == 0 || options.Restored;
     private SnapshotInfo? _installed;
     private StateInstallation? _installation;
-    private IReadOnlyList<string> _sources = [];
+    private IReadOnlyList<CatchUpSource> _sources = [];
     private IStateMachine? _inUse;
 
     // These stay while the replica begins anew from a snapshot.
@@ -224,8 +224,7 @@ public sealed class ReplicaHost(
         using TransferThread transfer = Serve(sockets.Transfer, source, port);
         using var disk = new DiskThread("disk", wakeup.Signal, disks);
         _proofs ??= sockets.Context.Keys is { } keys ? new SessionProofs(keys.ReadServerSecret()) : null;
-        ReplicaOptions own =
-            OptionsOf(node, bootstrap) with { KnownSources = SourcesIn(storage), SessionProofs = _proofs };
+        ReplicaOptions own = WithSources(OptionsOf(node, bootstrap), storage) with { SessionProofs = _proofs };
         own = own with { AddToStatus = own.AddToStatus + (status => status.AddDetails(Grants().Digests())) };
         own = MemoryLimits.Fit(own, options);
         // A sole voter would acknowledge writes behind damage that nobody can repair.
@@ -249,6 +248,7 @@ public sealed class ReplicaHost(
         using HostedState state = OpenState(node, directory, log, snapshots, disks);
         CheckBegin(log, snapshots.Restored!.Index);
         state.Resuming?.Invoke(snapshots.Restored.Index, log);
+        own = own with { PrefersReplay = state.Machine is AppliedLog };
         if (!_hasStarted && state.Machine.Find<IStateSize>() is not null)
             AnnounceQuota(own.MemoryQuotaBytes);
         // A state in a file must not be ahead of the own log, which the loop's thread would not wait for.
@@ -597,19 +597,27 @@ public sealed class ReplicaHost(
     }
 
     private void Know(JoinReply? reply) => _sources =
-        Others((reply?.Members ?? []).Select(member => (member.Id, MemberAddresses.TransferOf(member))));
+    [
+        .. (reply?.Members ?? []).Select(member => new CatchUpSource(
+            new NodeId(member.Id), member.Kind == Protocol.Member.Types.Kind.Observer,
+            MemberAddresses.TransferOf(member))),
+    ];
 
-    private IReadOnlyList<string> SourcesIn(IStorage storage)
+    private ReplicaOptions WithSources(ReplicaOptions own, IStorage storage)
     {
-        IReadOnlyList<Member> known = MembersFile.Load(storage);
-        return
+        IEnumerable<CatchUpSource> stored = MembersFile.Load(storage).Select(
+            one => new CatchUpSource(one.Id, one.Kind == MemberKind.Observer, MemberAddresses.TransferOf(one)));
+        CatchUpSource[] others =
         [
-            .. _sources.Concat(Others(known.Select(one => (one.Id.Value, MemberAddresses.TransferOf(one))))).Distinct(),
+            .. _sources.Concat(stored).Where(one => one.Id != own.Id && one.TransferAddress.Length > 0)
+                .DistinctBy(one => one.TransferAddress),
         ];
+        return own with
+        {
+            KnownSources = [.. others.Select(one => one.TransferAddress)],
+            KnownObservers = [.. others.Where(one => one.IsObserver).Select(one => one.TransferAddress)],
+        };
     }
-
-    private IReadOnlyList<string> Others(IEnumerable<(string Id, string Transfer)> members) =>
-        [.. members.Where(one => one.Id != options.Id && one.Transfer.Length > 0).Select(one => one.Transfer)];
 
     private JoinRequest RequestFor(ulong incarnation, Guid clusterId) => new()
     {

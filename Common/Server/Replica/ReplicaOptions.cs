@@ -49,6 +49,15 @@ public sealed record ReplicaOptions
     /// </summary>
     public IReadOnlyList<string> KnownSources { get; init; } = [];
 
+    /// <summary>Those of <see cref="KnownSources"/> that belong to observers.</summary>
+    internal IReadOnlyList<string> KnownObservers { get; init; } = [];
+
+    /// <summary>
+    /// Whether it prefers an observer's log to the leader's snapshot, which would leave a hole in its record of the
+    /// applied commands.
+    /// </summary>
+    internal bool PrefersReplay { get; init; }
+
     /// <summary>The addresses in <c>-peer</c>, which may be newer than those in the configuration.</summary>
     internal IReadOnlyDictionary<NodeId, string>? GivenPeers { get; init; }
 

@@ -90,6 +90,20 @@ public sealed class CatchUpSourcesTests : IDisposable
     }
 
     [Fact]
+    public void An_observer_is_asked_after_the_leaders_snapshot_has_failed_however_long_that_took()
+    {
+        CatchUpSources sources = Among(observers: 1, out string leader);
+        sources.Failed(sources.Next(0), 0);
+        Assert.Equal(leader, sources.Next(0));
+        sources.Offered(leader, new LogIndex(70));
+        Assert.Equal(("", leader), (sources.Next(0), sources.TakeNewest()));
+
+        sources.Failed(leader, 60_000_000);
+
+        Assert.StartsWith("o", sources.Next(60_050_000), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void Who_failed_long_ago_is_asked_before_the_leader_again()
     {
         CatchUpSources sources = Among(observers: 0, out string leader);

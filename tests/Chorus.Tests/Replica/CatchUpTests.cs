@@ -64,17 +64,26 @@ public sealed class CatchUpTests : IDisposable
         Assert.InRange(refusing.Opened, 0, 2);
     }
 
-    [Fact]
-    public void When_nobody_else_has_it_the_leader_is_asked_after_the_observer()
+    [Theory]
+    [InlineData(false, false)]
+    [InlineData(false, true)]
+    [InlineData(true, false)]
+    [InlineData(true, true)]
+    public void An_observer_precedes_the_leader_only_for_a_replica_that_prefers_a_replay(bool prefersReplay, bool isNew)
     {
-        _node.Add("c").Refusal = TransferRefusal.NoLongerKept;
-        _node.Add("d").Refusal = TransferRefusal.NoLongerKept;
-        FakeSource observer = _node.Add("o");
-        observer.Refusal = TransferRefusal.NoLongerKept;
-        FakeSource leader = _node.Add("a");
-        Begin();
-        Caught();
-        Assert.True(leader.Opened > 0 && observer.Opened > 0);
+        using var node = new CatchUpNode(Entries, CatchUpNode.Options with
+        {
+            PrefersReplay = prefersReplay,
+            KnownSources = ["a:14000", "o:14000"],
+            KnownObservers = ["o:14000"],
+        });
+        node.Add("c").Refusal = TransferRefusal.NoLongerKept;
+        node.Add("d").Refusal = TransferRefusal.NoLongerKept;
+        FakeSource observer = node.Add("o");
+        FakeSource leader = node.Add("a");
+        node.Hear(1, isNew ? 1ul : 2, commit: Entries);
+        node.RunUntil(() => observer.ChunksSent + leader.ChunksSent > 0, "one of them is asked");
+        Assert.Equal(0, (prefersReplay ? leader : observer).Opened);
     }
 
     [Theory]

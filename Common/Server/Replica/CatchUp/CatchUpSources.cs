@@ -3,21 +3,22 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// Whom a node that is far behind asks next: the other voters and learners in turn, then observers, the leader last,
-/// for it has enough to do. Who failed is asked again when all others have failed, too. Where those of one kind offer
+/// Whom a node that is far behind asks next: the other voters and learners in turn, then the leader, which has enough
+/// to do, and then observers. Who failed is asked again when all others have failed, too. Where those of one kind offer
 /// snapshots instead of the log, and none of them keeps it, the newest is taken: the log behind it is the shortest.
 /// </summary>
 /// <remarks>
-/// So whoever has the log is asked before anybody is asked twice. The leader, who always has it or a snapshot, is asked
-/// at the latest <see cref="LeaderWaitMicros"/> after the first one failed, and then as often again, however many
-/// members are dead.
+/// Observers come last because they keep the whole log, so that a replay from one grows with the age of the cluster,
+/// and not with its state. The leader always has the log or a snapshot. It is asked at the latest
+/// <see cref="LeaderWaitMicros"/> after the first source failed, and as long after each of its own failures, however
+/// many members are dead.
 /// </remarks>
 internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, PeerLink link)
 {
     /// <summary>How long others may fail, one after the other, before it is the leader's turn.</summary>
     internal const long LeaderWaitMicros = 5_000_000;
 
-    private const int LeaderRank = 2;
+    private const int Ranks = 3;
 
     // When all have failed; doubles each time.
     private const long PauseMicros = 500_000;
@@ -36,6 +37,10 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
 
     /// <summary>Finds the present members when the leader is not where this node expects it; null: never.</summary>
     public SourceInquiry? Inquiry { get; init; }
+
+    private int LeaderRank => options.PrefersReplay ? 2 : 1;
+
+    private int ObserverRank => options.PrefersReplay ? 1 : 2;
 
     private IEnumerable<CatchUpSource> Members => Inquiry?.Members ?? node.Configuration.All.Select(
         member => new CatchUpSource(member.Id, member.Kind == MemberKind.Observer, MemberAddresses.TransferOf(member)));
@@ -57,13 +62,13 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     public string Next(long nowMicros)
     {
         ForgetOldFailures(nowMicros);
-        string[][] ranks = [.. Enumerable.Range(0, LeaderRank + 1).Select(rank => Addresses(rank))];
+        string[][] ranks = [.. Enumerable.Range(0, Ranks).Select(rank => Addresses(rank))];
         _turn++;
         if (IsLeaderDue(nowMicros) && ranks[LeaderRank] is [string leader, ..])
             return _offers.Count > 0 ? "" : AskLeader(leader, nowMicros);
         if (nowMicros < _pausedUntil)
             return "";
-        for (int rank = 0; rank <= LeaderRank; rank++)
+        for (int rank = 0; rank < Ranks; rank++)
         {
             string[] addresses = ranks[rank];
             for (ulong i = 0; i < (ulong)addresses.Length; i++)
@@ -90,8 +95,11 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
             _failed.Clear();
         _failed[address] = nowMicros;
         _failingSince ??= nowMicros;
-        if (Inquiry is not null && !node.Leader.IsNone && address == LeaderAddress)
-            Inquiry.Ask();
+        if (node.Leader.IsNone || address != LeaderAddress)
+            return;
+        // A leader that takes long to fail would otherwise be due again at once, and no observer would get a turn.
+        _leaderAskedAt = nowMicros;
+        Inquiry?.Ask();
     }
 
     /// <summary>A source brought records.</summary>
@@ -105,7 +113,7 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     /// <summary>A source no longer keeps what is missing here, and has a snapshot instead.</summary>
     public void Offered(string address, LogIndex snapshot) => _offers[address] = snapshot;
 
-    /// <summary>The lack ends: whoever offers a snapshot is asked anew another time, and the leader last.</summary>
+    /// <summary>The lack ends: whoever offers a snapshot is asked anew another time, in the usual order.</summary>
     public void End()
     {
         _offers.Clear();
@@ -146,7 +154,7 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
         List<string> addresses = [];
         foreach (CatchUpSource member in Members)
         {
-            int own = member.Id == node.Leader ? LeaderRank : member.IsObserver ? 1 : 0;
+            int own = member.Id == node.Leader ? LeaderRank : member.IsObserver ? ObserverRank : 0;
             string address = own == rank && member.Id != options.Id ? member.TransferAddress : "";
             if (address.Length > 0)
                 addresses.Add(address);
@@ -155,8 +163,11 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
         // have moved, or have been replaced, in the entries that are missing here.
         if (rank == LeaderRank && LeaderAddress is { Length: > 0 } leader && !addresses.Contains(leader))
             addresses.Insert(0, leader);
-        if (rank == 0 && node.Configuration.Members.Count == 0)
-            addresses.AddRange(options.KnownSources.Where(address => address != LeaderAddress));
+        if (node.Configuration.Members.Count == 0)
+            addresses.AddRange(options.KnownSources.Where(known => known != LeaderAddress && RankOf(known) == rank));
         return [.. addresses];
     }
+
+    private int RankOf(string knownSource) =>
+        options.KnownObservers.Contains(knownSource) && !options.PrefersReplay ? ObserverRank : 0;
 }
