@@ -29,10 +29,6 @@ internal sealed class RecorderStatus(
     public const string UploadedGapCure =
         "It begins a new log with a snapshot as soon as its bucket has the current one";
 
-    private const string ForeignCure =
-        "Start a replica of its own cluster; one may have started without its volume. To record a restored or a new "
-            + "cluster, start it with another -logfolder, and keep this one, which may be the last copy";
-
     private const string IsolatedCure =
         "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "
             + "If it should follow another logger, name that one with -upstream";
@@ -58,6 +54,11 @@ internal sealed class RecorderStatus(
     private bool _wasStalled;
     private bool _wasIsolated;
     private string _notice = "";
+
+    private string ForeignCure =>
+        "Start a replica of its own cluster; one may have started without its volume. To record a restored or a new "
+            + $"cluster, stop it, move {log.Location} out of its -logfolder, and start it again. Keep that folder, "
+            + "which may be the last copy";
 
     /// <summary>The disk has finished a batch.</summary>
     public void Flushed(long nowMicros) => _flushes.Add(log.LastFlushMicros, nowMicros);

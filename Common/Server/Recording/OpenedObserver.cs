@@ -33,14 +33,6 @@ internal sealed class OpenedObserver : IDisposable
         Cure = "Make room; it resumes automatically",
     };
 
-    private static readonly FollowingReport Repairing = new()
-    {
-        State = "repairing",
-        Why = "its log is damaged, and it is fetching the missing part from other members",
-        Cure = "Its server log names the file. If no member keeps that part, start it with another -logfolder, "
-            + "and keep this one: the new one lacks its history",
-    };
-
     private readonly DiskThread _disk;
 
     private OpenedObserver(DiskThread disk, RecordLog log, SnapshotStore snapshots, IReadOnlyList<Member> members) =>
@@ -168,7 +160,7 @@ internal sealed class OpenedObserver : IDisposable
                     new TransferStreamOptions(), logger),
                 (repair, micros) =>
                 {
-                    following.Show(repair is null ? DiskFull : Repairing);
+                    following.Show(repair is null ? DiskFull : Repairing(directory.Storage.Location));
                     if (repair is null)
                         stop.WaitHandle.WaitOne(TimeSpan.FromMicroseconds(micros));
                     else
@@ -208,4 +200,12 @@ internal sealed class OpenedObserver : IDisposable
     public static Member ToMember(Protocol.Member member) => new(
         new NodeId(member.Id), member.Incarnation, (MemberKind)member.Kind, member.PeerAddress, member.ClientAddress,
         (byte)Math.Min(member.Priority, byte.MaxValue), member.TransferAddress, member.FeedAddress);
+
+    private static FollowingReport Repairing(string folder) => new()
+    {
+        State = "repairing",
+        Why = "its log is damaged, and it is fetching the missing part from other members",
+        Cure = $"Its server log names the file. If no member keeps that part, stop it, move {folder} out of its "
+            + "-logfolder, and start it again. Keep that folder: the new one lacks its history",
+    };
 }

@@ -25,7 +25,7 @@ internal sealed class ReplacementWatch(TimeSpan patience)
             + "cluster, and no replica of that one answers",
         "If the replicas have started without their volumes, bring those back, or restore the cluster from this folder "
             + "(Client restore -help). To only serve this folder, start the Logger without -join. To record the new "
-            + "cluster, choose another -logfolder");
+            + $"cluster, stop the Logger, move {cluster.Folder} out of its -logfolder, and start it again");
 
     /// <summary>One round.</summary>
     /// <param name="isRefused">Whether another cluster has answered at <c>-join</c>.</param>

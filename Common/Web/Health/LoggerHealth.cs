@@ -59,7 +59,7 @@ internal sealed class LoggerHealth(LoggerView view, IClock clock, CancellationTo
     private string? TroubleOfArchive(string id) => view.Archives(id).FirstOrDefault()?.Freshness() switch
     {
         { State: ArchiveState.Starting } => "has not learned the cluster's topics yet",
-        { State: ArchiveState.Diverged } => ArchiveDivergence.Trouble,
+        { State: ArchiveState.Diverged } => ArchiveDivergence.TroubleOf($"the folder {id}"),
         { IsInFirstCopy: true } => "is copying the messages that it has missed",
         _ => null,
     };

@@ -322,7 +322,7 @@ public sealed class RecorderTests
 
     [Theory]
     [InlineData("", false, "searching", "a replica is running")]
-    [InlineData("", true, "searching", "another -logfolder")]
+    [InlineData("", true, "searching", "out of its -logfolder")]
     [InlineData("log1", false, "live", "")]
     public void A_logger_that_hears_only_idle_loggers_does_not_claim_to_record(
         string upstream, bool isReplaced, string state, string cure)

@@ -52,7 +52,7 @@ public sealed class ReplacedClusterTests : IDisposable
         using (var alone = new RunningLogger(impatient))
         {
             Assert.Equal(ExitCodes.Failed, alone.WaitForEnd());
-            Assert.Contains("another -logfolder", alone.FindingOf(FindingCatalogue.LoggerNotRecording)!.Cure);
+            Assert.Contains("log0 out of its -logfolder", alone.FindingOf(FindingCatalogue.LoggerNotRecording)!.Cure);
         }
         Assert.Equal(0, ToolRun.Of("verify", Folder("log0")).Code);
 

@@ -23,11 +23,6 @@ internal sealed class ArchiveDivergence(IStorage directory)
     /// <summary>The file, which has the last index of the contradicted log as text.</summary>
     public const string FileName = "diverged";
 
-    /// <summary>For operators, after the Logger's name.</summary>
-    public const string Trouble =
-        "neither serves nor archives messages, because the replicas lack or contradict the end of its log. Keep its "
-            + "folder, remove it with Client members remove, and start it with another -logfolder";
-
     // A leader that has just lost its majority may lack committed records, but steps down within this time.
     private const long BehindMicrosMax = 5_000_000;
 
@@ -40,6 +35,9 @@ internal sealed class ArchiveDivergence(IStorage directory)
     private (LogIndex Index, long SinceMicros)? _unreached;
 
     public bool IsDiverged => Contradicted is not null;
+
+    /// <summary>The text of <see cref="TroubleOf"/> for this recording.</summary>
+    public string Trouble => TroubleOf(directory.Location);
 
     private LogIndex? Contradicted
     {
@@ -78,6 +76,12 @@ internal sealed class ArchiveDivergence(IStorage directory)
                 _contradicted = null;
         }
     }
+
+    /// <summary>For operators, after the name of the Logger that records into a folder.</summary>
+    public static string TroubleOf(string folder) =>
+        "neither serves nor archives messages, because the replicas lack or contradict the end of its log. Remove it "
+            + $"with Client members remove, stop it, move {folder} out of its -logfolder, and start it again. Keep "
+            + "that folder";
 
     /// <summary>Reads the verdict of an earlier process. Called by the archive's thread, before it serves.</summary>
     public void Load()

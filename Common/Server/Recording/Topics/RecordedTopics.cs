@@ -131,7 +131,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         ArchiveWorker? worker = _worker;
         string trouble = _trouble.Length > 0 ? _trouble : worker?.Trouble ?? "";
         if (Divergence.IsDiverged)
-            trouble = ArchiveDivergence.Trouble;
+            trouble = Divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
         following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
@@ -277,7 +277,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         Divergence.Store();
         bool isDiverged = Divergence.IsDiverged;
         if (isDiverged && !_wasDiverged)
-            _logger.ArchiveStops(_name, ArchiveDivergence.Trouble);
+            _logger.ArchiveStops(_name, Divergence.Trouble);
         else if (!isDiverged && _wasDiverged)
             _logger.ArchiveResumes(_name);
         return _wasDiverged = isDiverged;
