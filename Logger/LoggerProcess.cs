@@ -28,7 +28,8 @@ internal static class LoggerProcess
             LoggerHostOptions host = options.Host with
             {
                 Clusters = [.. options.Host.Clusters.Select(one => one with { Keys = keyrings.Of(one.Id).Keys })],
-                RemoteCopy = options.Bucket?.Open(daemon.Loggers.CreateLogger("bucket"), stop),
+                RemoteCopy = options.Bucket?.Open(
+                    options.Host.Clusters.Select(one => one.Folder), daemon.Loggers.CreateLogger("bucket"), stop),
             };
             using var scribe = new Scribe(
                 options.Format == LoggerFormat.Text, daemon.Loggers.CreateLogger("scribe"), options.Host.KeepBytes);

@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 
 namespace Chorus.Client.Cluster;
 
@@ -38,6 +39,15 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
 
     public bool LoggerResponds(string logger) =>
         Items(json, "loggers").Any(one => (string?)one["id"] == logger && (bool?)one["answers"] == true);
+
+    /// <summary>Why a Logger's bucket has refused it since its start; null if it has not.</summary>
+    public string? BucketRefusalOf(string logger)
+    {
+        JsonNode? counters = Items(json, "loggers").FirstOrDefault(one => (string?)one["id"] == logger)?["counters"];
+        if ((ulong?)counters?[LoggerStatus.BucketRefused] is not > 0)
+            return null;
+        return MessagesOf(FindingCatalogue.BucketImpaired, logger).FirstOrDefault($"the bucket refuses {logger}");
+    }
 
     public string? VersionOf(string node) => (string?)NodeOf(node)?["version"];
 

@@ -110,6 +110,11 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
                 continue;
             }
             GroupStatus status = await client.StatusAsync().ConfigureAwait(false);
+            foreach (Observation restarted in back)
+            {
+                if (status.BucketRefusalOf(Target.NameOf(restarted.Process)) is { } refusal)
+                    throw ChorusException.Failed("bucket_refused", refusal, Cure);
+            }
             index ??= status.CommitIndex;
             ServerProcess? next = seen.Except(back).Select(one => one.Process).OrderBy(one => Rank(one, status))
                 .Cast<ServerProcess?>().FirstOrDefault();

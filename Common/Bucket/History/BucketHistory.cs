@@ -24,12 +24,16 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
     public BucketHistory(Func<IStorage> open, long cacheBytes, Action<Exception> failed, IClock clock)
     {
         Cache = new ExtentCache(open, cacheBytes, Download, failed, clock);
+        Ranges = new RangeCache(clock);
         Damaged = new DamagedObjects(clock);
         _gaps = new GapListings(failed, clock);
     }
 
     /// <summary>Holds what was downloaded.</summary>
     public ExtentCache Cache { get; }
+
+    /// <summary>Holds the parts of extents that reads by key have downloaded.</summary>
+    public RangeCache Ranges { get; }
 
     /// <summary>The objects at which readers wait.</summary>
     public DamagedObjects Damaged { get; }
@@ -84,7 +88,7 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             page.Next = Math.Max(first.Object.End, stored.EndBefore(files, partition, fetch.NotBeforeMicros));
             return new OldPage(PageState.Ok);
         }
-        if (HintedKeys.AreIn(fetch))
+        if (HintedKeys.AreIn(fetch) || (HintedKeys.IsProbe(fetch) && index?.Find(first.Object.Extent) is not null))
             return Search(stored.From(place, HintedSearch.ExtentsMax), fetch, until, page, index);
         // A search for a time asks for one batch, and then continues elsewhere.
         bool continues = fetch.BytesMax != 1;
@@ -111,6 +115,7 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
     public void Dispose()
     {
         Cache.Dispose();
+        Ranges.Dispose();
         _gaps.Dispose();
     }
 
@@ -133,13 +138,33 @@ internal sealed class BucketHistory : IOldMessages, IDisposable
             return new OldPage(PageState.Unavailable, Download: Task.CompletedTask);
         IEnumerable<SearchedExtent> searched = extents
             .TakeWhile(extent => extent == first || extent.Object.Extent.First < until)
-            .Select(extent => Describe(extent.Object, page));
-        if (!new HintedSearch(index, new HintedKeys(fetch), page).TryFill(searched))
+            .Select(extent => Describe(extent.Object, page) with
+            {
+                ReadPart = (position, into) => Ranges.TryRead(extent.Object, position, into),
+            });
+        var hints = new HintedKeys(fetch);
+        if (!new HintedSearch(index, hints, page).TryFill(searched))
             Cache.TryFill(first.Object, page, continues: true);
-        OldPage result = page.Next > fetch.Offset ? new OldPage(PageState.Ok) : Request(first);
-        ReadAhead(Ahead(extents, fetch, until, page).Take(AheadMax)
-            .Where(extent => index?.Find(extent.Object.Extent) is null));
+        IEnumerable<StoredExtent> ahead = Ahead(extents, fetch, Math.Min(until, hints.EndOffset), page);
+        OldPage result = page.Next > fetch.Offset
+            ? new OldPage(PageState.Ok)
+            : RequestRanges(first, ahead, fetch.Offset, index, hints) ?? Request(first);
+        ReadAhead(ahead.Take(AheadMax).Where(extent => index?.Find(extent.Object.Extent) is null));
         return result;
+    }
+
+    // Returns null if the reader needs all of the first extent.
+    private OldPage? RequestRanges(
+        StoredExtent first, IEnumerable<StoredExtent> ahead, ulong from, KeyIndex? index, HintedKeys hints)
+    {
+        if (index is null)
+            return null;
+        List<SliceRange> ranges = RangePlanner.Plan(ahead.Where(one => !Cache.Has(one.Object)), from, index, hints);
+        if (ranges is not [var awaited, ..] || awaited.Extent != first || !Ranges.TryRequest(awaited, out Task? next))
+            return null;
+        foreach (SliceRange later in ranges.Skip(1))
+            Ranges.TryRequest(later, out _);
+        return new OldPage(PageState.Unavailable, Download: next);
     }
 
     private OldPage ConfirmGap(StoredMessages stored, ExtentKey place, ulong until)

@@ -75,6 +75,13 @@ internal sealed class ExtentCache(
         }
     }
 
+    /// <summary>Whether an extent is here.</summary>
+    public bool Has(ExtentObject extent)
+    {
+        lock (_lock)
+            return _entries.TryGetValue(extent.Extent, out Entry? entry) && entry.IsReady && entry.Extent == extent;
+    }
+
     /// <summary>Keeps the file of an extent until the pin is released; null if the extent is not here.</summary>
     /// <param name="extent">The extent.</param>
     /// <param name="page">The page that is filled from it; null for the builder of the index.</param>

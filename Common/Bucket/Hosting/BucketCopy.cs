@@ -32,6 +32,7 @@ internal sealed class BucketCopy : IRemoteCopy
     private readonly CancellationTokenSource _stop = new();
     private readonly CancellationTokenSource _abort = new();
     private readonly S3Bucket _root;
+    private readonly ProbedBucket _probed;
     private readonly BucketHistory _history;
     private readonly UploadThread _logThread;
     private readonly UploadThread _keeperThread;
@@ -50,24 +51,24 @@ internal sealed class BucketCopy : IRemoteCopy
     private volatile ReadFailure? _readFailure;
     private Pump? _pump;
     private volatile ClusterEntry? _entry;
-    private bool _isProbed;
+    private bool _hasMarker;
     private long _warnAtMicros = long.MinValue;
 
     /// <summary>Does nothing yet.</summary>
     /// <param name="source">The Logger's files.</param>
     /// <param name="settings">The bucket.</param>
-    /// <param name="isProbed">Whether the bucket has passed <see cref="BucketProbe"/>.</param>
+    /// <param name="probeFailure">Why the bucket has not passed <see cref="BucketProbe"/>; null if it has.</param>
     /// <param name="logger">Where lines go.</param>
-    public BucketCopy(RemoteCopySource source, BucketSettings settings, bool isProbed, ILogger logger)
+    public BucketCopy(RemoteCopySource source, BucketSettings settings, ChorusException? probeFailure, ILogger logger)
     {
         _source = source;
         _settings = settings;
-        _isProbed = isProbed;
         _logger = logger;
         _lag = new RestoreLag(_clock.MonotonicMicros);
         _earlier = new EarlierTopics(_clock);
         _root = new S3Bucket(settings.Address, settings.Credentials, _abort.Token);
-        _counted = new CountingBucket(_root);
+        _probed = new ProbedBucket(_root, needsDelete: settings.Upload.KeepMicros is not null, probeFailure);
+        _counted = new CountingBucket(_probed);
         _history =
             new BucketHistory(() => EmptyFolder(CacheFolder), settings.Upload.CacheBytes, NoteReadFailure, _clock);
         _logThread = new UploadThread(source.Name, "its log", _clock, logger, _stop.Token);
@@ -149,6 +150,7 @@ internal sealed class BucketCopy : IRemoteCopy
         LacksHistory = _keeper?.Claim.LacksHistory ?? false,
         LagMicros = MeasureLag(),
         IsBucketAhead = _log?.IsBucketAhead ?? false,
+        ProbeFailure = _probed.Failure,
         LogFailure = _logThread.Failure,
         KeeperFailure = _keeper?.AuditFailure ?? _keeperThread.Failure,
         ReadFailure = _readFailure,
@@ -201,9 +203,17 @@ internal sealed class BucketCopy : IRemoteCopy
 
     private bool UploadLog(bool isLast)
     {
-        if (!_isProbed)
-            BucketProbe.Run(_root, needsDelete: _settings.Upload.KeepMicros is not null);
-        _isProbed = true;
+        _probed.Probe();
+        if (!_hasMarker && _probed.Failure is null)
+            _hasMarker = BucketMarker.TryWrite(_source.Directory.Storage, _settings.Address);
+        // Readers of old messages wait until the bucket's log is compared with this one, which needs no write.
+        bool hasMore = CompareAndUpload(isLast);
+        _probed.RequireWritable();
+        return hasMore;
+    }
+
+    private bool CompareAndUpload(bool isLast)
+    {
         if (_source.View.Extent is not { } extent)
             return false;
         var entry = new ClusterEntry(extent.ClusterId, _group);
@@ -213,7 +223,7 @@ internal sealed class BucketCopy : IRemoteCopy
         if (_entry is null && extent.First.Value == 1)
             WarnOfOtherCluster(entry);
         if (entry != _entry)
-            entry.Register(_root, _source.Directory.StateBase);
+            entry.Register(_probed, _source.Directory.StateBase);
         _entry = entry;
         return (_log ?? BeginUpload(extent.ClusterId)).Work(isLast);
     }
@@ -251,6 +261,7 @@ internal sealed class BucketCopy : IRemoteCopy
         if (_log is not { } log)
             return false;
         _history.RecheckDamage();
+        _history.Ranges.Expire();
         _history.Cache.EvictErased(_history.Stored!.Starts);
         _earlier.Work(_history.Stored);
         FolderKeeper keeper = _keeper ?? BeginKeeping(archive, log);

@@ -17,10 +17,11 @@ internal static class BucketProbe
     /// <summary>Writes an object, reads it back, lists it and deletes it.</summary>
     /// <param name="root">The bucket.</param>
     /// <param name="needsDelete">Whether retention is on. Otherwise the key need not be allowed to delete.</param>
+    /// <param name="id">The name of the object; null for a new one.</param>
     /// <exception cref="ChorusException">One of these has failed.</exception>
-    public static void Run(IBucket root, bool needsDelete)
+    public static void Run(IBucket root, bool needsDelete, Guid? id = null)
     {
-        string key = $"{Folder}{Guid.NewGuid()}";
+        string key = $"{Folder}{id ?? Guid.NewGuid()}";
         byte[] content = RandomNumberGenerator.GetBytes(Bytes);
         // Some servers create a missing bucket at the first put, which would hide a misspelled name.
         _ = root.List(key).Count();
@@ -42,7 +43,7 @@ internal static class BucketProbe
         if (!isOrdered)
         {
             throw ChorusException.Failed(
-                "bucket_corrupts", $"{root.Location} does not list objects in the order of their keys",
+                BucketErrors.CorruptsCode, $"{root.Location} does not list objects in the order of their keys",
                 "Use a bucket with sorted listings: otherwise a Logger would miss parts of its log");
         }
     }

@@ -101,10 +101,13 @@ internal sealed partial class S3Bucket : IBucket, IDisposable
     public byte[]? Get(string key)
     {
         byte[] bytes = [];
-        return TryRead(key, length => bytes = GC.AllocateUninitializedArray<byte>(length)) ? bytes : null;
+        return TryRead(key, "0-", length => bytes = GC.AllocateUninitializedArray<byte>(length)) ? bytes : null;
     }
 
-    public bool TryRead(string key, Memory<byte> into) => TryRead(key, _ => into);
+    public bool TryRead(string key, Memory<byte> into) => TryRead(key, "0-", _ => into);
+
+    public bool TryReadRange(string key, int position, Memory<byte> into) =>
+        TryRead(key, $"{position}-{position + into.Length - 1}", _ => into);
 
     public long? LengthOf(string key) => Call<long?>("read", async deadline =>
     {
@@ -172,14 +175,14 @@ internal sealed partial class S3Bucket : IBucket, IDisposable
     private static bool IsArchived(S3Object listed) =>
         IsArchiveClass(listed.StorageClass) && listed.RestoreStatus?.RestoreExpiryDate is null;
 
-    private bool TryRead(string key, Func<int, Memory<byte>> bufferFor) => Call("read", async deadline =>
+    private bool TryRead(string key, string range, Func<int, Memory<byte>> bufferFor) => Call("read", async deadline =>
     {
         // Without a range, the library checks the body with an MD5 of its own, which is the slowest part of a download.
         var request = new GetObjectRequest
         {
             BucketName = _address.Name,
             Key = _address.Prefix + key,
-            ByteRange = new ByteRange("bytes=0-"),
+            ByteRange = new ByteRange($"bytes={range}"),
         };
         try
         {
@@ -195,7 +198,7 @@ internal sealed partial class S3Bucket : IBucket, IDisposable
         }
         catch (AmazonS3Exception error) when (error.StatusCode == HttpStatusCode.RequestedRangeNotSatisfiable)
         {
-            // The object is empty.
+            // The object is empty, or ends before the range.
             return bufferFor(0).IsEmpty;
         }
         catch (AmazonS3Exception error) when (error.ErrorCode is "NoSuchKey" or "InvalidObjectState")

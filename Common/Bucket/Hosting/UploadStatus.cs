@@ -35,6 +35,9 @@ internal sealed record UploadStatus
 
     public bool IsBucketAhead { get; init; }
 
+    /// <summary>See <see cref="ProbedBucket.Failure"/>.</summary>
+    public ChorusException? ProbeFailure { get; init; }
+
     public UploadFailure? LogFailure { get; init; }
 
     public UploadFailure? KeeperFailure { get; init; }
@@ -59,6 +62,9 @@ internal sealed record UploadStatus
 
     public long CacheMissesTotal { get; init; }
 
+    // Unlike an outage, a refusal does not pass by itself, so it is reported at once.
+    private bool IsRefused => ProbeFailure is { Code: not BucketErrors.UnreachableCode };
+
     /// <summary>Adds the counters, and a notice if something is wrong.</summary>
     public void AddTo(Following following)
     {
@@ -69,6 +75,7 @@ internal sealed record UploadStatus
         following.Counters[LoggerStatus.BucketLagSeconds] = (ulong)(Math.Max(0, LagMicros) / SecondMicros);
         following.Counters[LoggerStatus.RestorableIndex] = RestorableIndex;
         following.Counters[LoggerStatus.BucketImpaired] = trouble is null ? 0ul : 1;
+        following.Counters[LoggerStatus.BucketRefused] = IsRefused ? 1ul : 0;
         following.Counters["chorus_bucket_base_age_seconds"] = (ulong)(Math.Max(0, baseAgeMicros) / SecondMicros);
         following.Counters["chorus_bucket_damaged_objects"] = (ulong)DamagedObjects.Union(MarkedObjects).Count();
         following.Counters["chorus_bucket_waiting_bytes"] = (ulong)WaitingBytes;
@@ -85,6 +92,8 @@ internal sealed record UploadStatus
     {
         if (LogFailure is { Error.Code: BucketErrors.OtherHistoryCode })
             return $"it uploads nothing: {TextOf(LogFailure.Error)}";
+        if (IsRefused)
+            return $"it uploads nothing: {TextOf(ProbeFailure!)}";
         if (IsWithdrawn)
             return $"its bucket has lost objects that a restore needs, and it is replacing them: {Obstacle()}";
         return LagMicros > PatienceMicros + (2 * Options.EveryMicros)

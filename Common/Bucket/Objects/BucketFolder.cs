@@ -16,6 +16,9 @@ internal sealed class BucketFolder(IBucket bucket, string path) : IBucket
 
     public bool TryRead(string key, Memory<byte> into) => bucket.TryRead(path + key, into);
 
+    public bool TryReadRange(string key, int position, Memory<byte> into) =>
+        bucket.TryReadRange(path + key, position, into);
+
     public long? LengthOf(string key) => bucket.LengthOf(path + key);
 
     public IEnumerable<ListedObject> List(string prefix, string? after = null) =>

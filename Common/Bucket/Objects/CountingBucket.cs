@@ -21,6 +21,8 @@ internal sealed class CountingBucket(IBucket bucket) : IBucket
 
     public bool TryRead(string key, Memory<byte> into) => bucket.TryRead(key, into);
 
+    public bool TryReadRange(string key, int position, Memory<byte> into) => bucket.TryReadRange(key, position, into);
+
     public long? LengthOf(string key) => bucket.LengthOf(key);
 
     public IEnumerable<ListedObject> List(string prefix, string? after = null)

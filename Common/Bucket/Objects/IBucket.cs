@@ -21,6 +21,11 @@ internal interface IBucket
     bool TryRead(string key, Memory<byte> into) =>
         Get(key) is { } bytes && bytes.Length == into.Length && bytes.AsMemory().TryCopyTo(into);
 
+    /// <summary>Reads a part of an object; false if the server sends another length. The caller verifies it.</summary>
+    bool TryReadRange(string key, int position, Memory<byte> into) =>
+        Get(key) is { } bytes && bytes.Length - position >= into.Length
+        && bytes.AsMemory(position, into.Length).TryCopyTo(into);
+
     /// <summary>The length of an object; null if there is none.</summary>
     long? LengthOf(string key);
 
@@ -52,6 +57,9 @@ internal static class BucketErrors
     /// <summary>An object is missing, or is not what its name says.</summary>
     public const string DamagedCode = "bucket_damaged";
 
+    /// <summary>The server changes objects, or lists them wrongly.</summary>
+    public const string CorruptsCode = "bucket_corrupts";
+
     /// <summary>What is wrong with an object whose listed length is not that in its key.</summary>
     public const string WrongLength = "has the wrong length, or is in an archive class such as Glacier";
 
@@ -60,20 +68,21 @@ internal static class BucketErrors
         cure ?? "Check -bucket-endpoint, the network and the server");
 
     public static ChorusException Corrupts(string location, string what) => ChorusException.Failed(
-        "bucket_corrupts", $"{location} does not keep what is written to it: {what}", "Use another server");
+        CorruptsCode, $"{location} does not keep what is written to it: {what}", "Use another server");
 
     public static ChorusException OtherHistory(string location, ulong index) => ChorusException.Failed(
         OtherHistoryCode,
         $"{location} holds another history of this cluster, which differs at or before index {index}: the cluster "
             + "was set back to an earlier state",
-        "Give the Logger another prefix in -bucket, and an empty folder. The old prefix can still be restored");
+        "Give the Logger another prefix in -bucket, and move this recording's folder out of its -logfolder. The old "
+            + "prefix can still be restored");
 
     public static ChorusException AbandonedArchive(ulong index) => ChorusException.Failed(
         OtherHistoryCode,
         $"the Logger's folder has messages that the cluster does not have at index {index}: the cluster was set back "
             + "to an earlier state",
-        "Give the Logger an empty folder, and another prefix in -bucket. Keep the old folder, which may have the only "
-            + "copy of those messages");
+        "Give the Logger another prefix in -bucket, and move this recording's folder out of its -logfolder. Keep that "
+            + "folder, which may have the only copy of those messages");
 
     public static ChorusException Damaged(string location, string key, string what) => new(
         ExitCodes.Corruption, DamagedCode, $"{location}{key} {what}",

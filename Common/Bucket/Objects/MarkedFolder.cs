@@ -34,6 +34,8 @@ internal sealed class MarkedFolder(IBucket folder) : IBucket
 
     public bool TryRead(string key, Memory<byte> into) => folder.TryRead(key, into);
 
+    public bool TryReadRange(string key, int position, Memory<byte> into) => folder.TryReadRange(key, position, into);
+
     public long? LengthOf(string key) => folder.LengthOf(key) is { } bytes ? Shown(key, bytes) : null;
 
     public IEnumerable<ListedObject> List(string prefix, string? after = null)

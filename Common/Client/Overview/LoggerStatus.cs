@@ -30,6 +30,9 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter that is 1 while its uploads lag or fail, or readers wait for its bucket.</summary>
     internal const string BucketImpaired = "chorus_bucket_impaired";
 
+    /// <summary>The counter that is 1 while the bucket has refused a Logger since its start.</summary>
+    internal const string BucketRefused = "chorus_bucket_refused";
+
     /// <summary>The counter of the damaged objects in its bucket that are not replaced.</summary>
     internal const string DamagedObjects = "chorus_bucket_damaged_objects";
 

@@ -311,6 +311,9 @@ public static class MetricCatalogue
             "chorus_bucket_impaired", MetricKind.Gauge, "observer",
             "1 while uploads lag or fail, a base is overdue, or old messages cannot be read."),
         new(
+            "chorus_bucket_refused", MetricKind.Gauge, "observer",
+            "1 while the bucket has refused the Logger since its start."),
+        new(
             "chorus_bucket_damaged_objects", MetricKind.Gauge, "observer",
             "Objects that readers or audits have found damaged, and that are not replaced."),
         new(

@@ -64,7 +64,8 @@ public sealed class BadServerTests
         using var logger = new RunningLogger(new LoggerHostOptions
         {
             Clusters = [RunningLogger.Cluster("log0", Path.Combine(folder.Path, "log0"), replica.Join)],
-            RemoteCopy = source => new BucketCopy(source, new(absent, Key, new()), isProbed: false, heard),
+            RemoteCopy = source => new BucketCopy(
+                source, new(absent, Key, new()), BucketErrors.Unreachable("s3://chorus/", "it is down"), heard),
         });
         logger.WaitFor("log0", 1);
 

@@ -67,6 +67,39 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
     }
 
     [Fact]
+    public async Task A_logger_starts_and_records_although_a_bucket_that_it_has_used_refuses_it()
+    {
+        var wrong = new BucketCredentials(name => name == "AWS_SECRET_ACCESS_KEY" ? "wrong-secret" : Variable(name));
+        using var replica = new RunningReplica("a", Folder("a"));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), replica.Join);
+        using (RunningLogger first = StartLogger(log0, _address))
+            await ClaimedAsync(replica, first);
+
+        using var logger = new RunningLogger(
+            new LoggerHostOptions { Clusters = [log0], RemoteCopy = Open(_address, wrong, Folder("b"), log0.Folder) });
+        await replica.SetAsync(1, 2);
+
+        logger.WaitFor("log0", (await replica.StatusAsync())!.AppliedIndex);
+        Waiting.Poll(() => logger.FindingOf(FindingCatalogue.BucketImpaired) is not null, "the status shows it");
+        Assert.Contains("does not accept the key", logger.FindingOf(FindingCatalogue.BucketImpaired)?.Message);
+        Assert.Throws<ChorusException>(() => Open(_address with { Name = "absent" }, Key, log0.Folder));
+    }
+
+    [Fact]
+    public void A_range_is_read_only_if_the_object_has_all_of_it()
+    {
+        using var root = new S3Bucket(_address, Key, default);
+        root.Put("five", "abcde"u8.ToArray());
+        byte[] two = new byte[2];
+
+        Assert.True(root.TryReadRange("five", 1, two));
+        Assert.Equal("bc"u8.ToArray(), two);
+        Assert.False(root.TryReadRange("five", 4, two));
+        Assert.False(root.TryReadRange("five", 9, two));
+        Assert.False(root.TryReadRange("absent", 0, two));
+    }
+
+    [Fact]
     public void An_object_is_read_into_a_buffer_only_if_it_has_that_length()
     {
         using var root = new S3Bucket(_address, Key, default);
@@ -316,7 +349,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         using var heir = new RunningLogger(new LoggerHostOptions
         {
             Clusters = [RunningLogger.Cluster("log1", Folder("log1"), restored.Join)],
-            RemoteCopy = new BucketSettings(_address, Key, retention).Open(NullLogger.Instance, default),
+            RemoteCopy = new BucketSettings(_address, Key, retention).Open([], NullLogger.Instance, default),
         });
         for (int round = 0; round < 10; round++)
             await ClaimedAsync(restored, heir);
@@ -440,9 +473,10 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
 
     private static string? Variable(string name) => SeaweedServer.Variables.GetValueOrDefault(name);
 
-    private static Func<RemoteCopySource, IRemoteCopy> Open(BucketAddress address, BucketCredentials key) =>
+    private static Func<RemoteCopySource, IRemoteCopy> Open(
+        BucketAddress address, BucketCredentials key, params string[] folders) =>
         new BucketSettings(address, key, new UploadOptions { EveryMicros = 100_000, CacheBytes = 500_000 })
-            .Open(NullLogger.Instance, default);
+            .Open(folders, NullLogger.Instance, default);
 
     private static RunningLogger StartLogger(LoggerCluster cluster, BucketAddress address) => new(new LoggerHostOptions
     {

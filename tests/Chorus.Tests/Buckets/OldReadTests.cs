@@ -302,17 +302,12 @@ public sealed class OldReadTests : IDisposable
     public void A_read_by_key_downloads_only_extents_with_hits_and_pruned_extents_lose_their_runs()
     {
         for (ulong first = 0; first < LocalFirst; first += 10)
-            Upload(first, first + 10, messageKey: $"key{first}");
+            Upload(first, first + 10, keyAt: _ => $"key{first}");
         Upload(0, 40, files: Files + 1);
         List();
         var index = new KeyIndex(new MemoryStorage());
         using var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), null);
-        var keeper = new IndexKeeper(index, new ArchiveExtents(archive, _history), new InlineDiskExecutor(), _clock)
-        {
-            SpareBytes = () => long.MaxValue,
-            MarginBytes = 1,
-            Failed = error => Assert.Fail(error.Message),
-        };
+        IndexKeeper keeper = KeeperOf(index, archive);
         (int Messages, int Downloads) ReadKey(string key)
         {
             int gets = _bucket.Gets;
@@ -344,12 +339,98 @@ public sealed class OldReadTests : IDisposable
         Assert.Equal(0, index.Bytes);
     }
 
+    [Theory]
+    [InlineData("sound", 0)]
+    [InlineData("wrong", 1)]
+    [InlineData("refused", 1)]
+    public void A_rare_key_costs_one_range_and_the_whole_object_only_if_that_is_unusable(string ranges, int objects)
+    {
+        KeyIndex index = UploadIndexed();
+        _bucket.Ranges = ranges;
+        int gets = _bucket.Gets;
+
+        TopicBatch batch = Assert.Single(Search(new TopicFetch { Hints = KeyReadWorld.HintsOf("key20") }, index));
+
+        Assert.Equal(20ul, batch.Offset);
+        Assert.Equal(new byte[MessageBytes], TopicMessages.Parser.ParseFrom(batch.Messages).Messages.Single().Value);
+        Assert.InRange(_bucket.RangeBytes, MessageBytes, 6 * MessageBytes);
+        Assert.Equal(objects, _bucket.Gets - gets);
+    }
+
+    [Fact]
+    public void The_probe_of_a_backward_search_downloads_no_whole_object()
+    {
+        KeyIndex index = UploadIndexed();
+        int gets = _bucket.Gets;
+
+        TopicBatch batch = Assert.Single(Search(new TopicFetch { Offset = 17, BytesMax = 1, Hints = new() }, index));
+
+        Assert.Equal((17ul, Second + 17, gets), (batch.Offset, batch.TimeMicros, _bucket.Gets));
+    }
+
+    [Fact]
+    public void A_bucket_that_fails_its_probe_is_read_only_until_it_passes()
+    {
+        var probed = new ProbedBucket(_bucket, needsDelete: true, BucketErrors.Unreachable("", "it is down"));
+        _bucket.Put("old", new byte[1]);
+        _bucket.RefusesDeletes = true;
+
+        probed.Probe();
+        probed.Probe();
+
+        Assert.NotNull(probed.Get("old"));
+        Assert.Single(probed.List("probes/"));
+        Assert.Throws<ChorusException>(() => probed.Put("new", new byte[1]));
+        _bucket.RefusesDeletes = false;
+        Assert.Throws<ChorusException>(() => probed.Delete("old"));
+        probed.Probe();
+        probed.Delete("old");
+        Assert.Empty(_bucket.List(""));
+    }
+
     private static OldPage Await(Func<OldPage> attempt)
     {
         OldPage found = attempt();
         for (; found.Download is { } download; found = attempt())
             Assert.True(download.Wait(Waiting.Patience));
         return found;
+    }
+
+    // One extent with the keys key0 to key39, which is indexed and has left the cache.
+    private KeyIndex UploadIndexed()
+    {
+        Upload(0, 40, keyAt: offset => $"key{offset}");
+        Upload(0, 40, files: Files + 1);
+        List();
+        var index = new KeyIndex(new MemoryStorage());
+        using var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), null);
+        Search(new TopicFetch { Hints = KeyReadWorld.HintsOf("absent") }, index);
+        KeeperOf(index, archive).Work();
+        Assert.Equal("to 40", Read(0, files: Files + 1));
+        return index;
+    }
+
+    private IndexKeeper KeeperOf(KeyIndex index, TopicArchive archive) =>
+        new(index, new ArchiveExtents(archive, _history), new InlineDiskExecutor(), _clock)
+        {
+            SpareBytes = () => long.MaxValue,
+            MarginBytes = 1,
+            Failed = error => Assert.Fail(error.Message),
+        };
+
+    private TopicBatch[] Search(TopicFetch fetch, KeyIndex index)
+    {
+        List<TopicBatch> batches = [];
+        var page = new PageBuilder();
+        do
+        {
+            page.Begin(fetch);
+            Assert.Equal(PageState.Ok, Await(() => _history.Fill(Files, fetch, LocalFirst, page, index)).State);
+            batches.AddRange(TopicPage.Parser.ParseFrom(page.Payload.Span).Batches);
+            fetch.Offset = page.Next;
+        }
+        while (batches.Count == 0 && page.Next < 40);
+        return [.. batches];
     }
 
     private void List() => _history.Stored!.Take(new FolderListing(Folder));
@@ -370,16 +451,16 @@ public sealed class OldReadTests : IDisposable
 
     private ExtentObject Upload(
         ulong first, ulong end, int partition = 0, long timeMs = 0, IBucket? folder = null, ulong files = Files,
-        string? messageKey = null)
+        Func<ulong, string>? keyAt = null)
     {
         var key = new ExtentKey(files, partition, first);
         var message = new TopicMessage { Value = ByteString.CopyFrom(new byte[MessageBytes]), TimeMs = timeMs };
-        if (messageKey is not null)
-            message.Key = ByteString.CopyFromUtf8(messageKey);
-        byte[] messages = new TopicMessages { Messages = { message } }.ToByteArray();
         List<byte> bytes = [];
         for (ulong offset = first; offset < end; offset++)
         {
+            if (keyAt is not null)
+                message.Key = ByteString.CopyFromUtf8(keyAt(offset));
+            byte[] messages = new TopicMessages { Messages = { message } }.ToByteArray();
             byte[] header = new byte[BatchFrame.HeaderBytes];
             BatchFrame.WriteHeader(header, key, offset, 1, Second + (long)offset, messages);
             bytes.AddRange([.. header, .. messages]);
@@ -404,6 +485,19 @@ public sealed class OldReadTests : IDisposable
         public bool IsDown { get; set; }
 
         public bool RefusesDeletes { get; set; }
+
+        public string Ranges { get; set; } = "sound";
+
+        public int RangeBytes { get; private set; }
+
+        public bool TryReadRange(string key, int position, Memory<byte> into)
+        {
+            RangeBytes += into.Length;
+            _objects[key].AsMemory(position, into.Length).CopyTo(into);
+            if (Ranges == "wrong")
+                into.Span[^100] ^= 1;
+            return Ranges != "refused";
+        }
 
         public void Put(string key, ReadOnlyMemory<byte> bytes) => _objects[key] = bytes.ToArray();
 

@@ -22,10 +22,10 @@ internal sealed class HintedKeys
 
     private readonly List<HintedRange> _ranges = [];
 
-    /// <summary>Prepares the hints of a fetch for which <see cref="AreIn"/> holds.</summary>
+    /// <summary>Prepares the hints of a fetch for which <see cref="AreIn"/> or <see cref="IsProbe"/> holds.</summary>
     public HintedKeys(TopicFetch fetch)
     {
-        EndOffset = EndOffsetOf(fetch);
+        EndOffset = IsProbe(fetch) ? fetch.Offset + 1 : EndOffsetOf(fetch);
         NotBeforeMicros = fetch.NotBeforeMicros;
         OnlyIndexed = fetch.Hints.OnlyIndexed;
         List<HintedRange> all =
@@ -44,6 +44,9 @@ internal sealed class HintedKeys
     /// <summary>In ascending order; no two overlap.</summary>
     public IReadOnlyList<HintedRange> Ranges => _ranges;
 
+    /// <summary>Whether every message matches, as in a probe.</summary>
+    public bool MatchesAll => _ranges.Count == 0;
+
     /// <summary>No message at this offset or after it is needed.</summary>
     public ulong EndOffset { get; }
 
@@ -58,6 +61,11 @@ internal sealed class HintedKeys
         && fetch.Offset < EndOffsetOf(fetch)
         && hints.Keys.Count + hints.Prefixes.Count is > 0 and <= CountMax
         && hints.Keys.Concat(hints.Prefixes).All(key => key.Length is > 0 and <= KeyBytesMax);
+
+    /// <summary>Whether a fetch needs only the message at its offset, and accepts it without its batch.</summary>
+    public static bool IsProbe(TopicFetch fetch) =>
+        fetch is { BytesMax: 1, WaitMs: 0, MorePartitions.Count: 0, SearchTimeMs: 0, NotBeforeMicros: 0 }
+        && fetch.Hints is { Keys.Count: 0, Prefixes.Count: 0, EndOffset: 0 };
 
     /// <summary>The <see cref="EndOffset"/> of any fetch.</summary>
     public static ulong EndOffsetOf(TopicFetch fetch) =>

@@ -27,6 +27,16 @@ internal sealed class HintedSearch(KeyIndex? index, HintedKeys hints, PageBuilde
 
     private readonly NarrowedPage _page = new(page, hints);
 
+    /// <summary>How many of some slices, from the first on, a search reads together.</summary>
+    public static int CountJoined(ReadOnlySpan<IndexSlice> slices)
+    {
+        int count = 1;
+        while (count < slices.Length && slices[count].Position - slices[count - 1].EndPosition <= JoinedGapBytesMax
+            && slices[count].EndPosition - slices[0].Position <= JoinedBytesMax)
+            count++;
+        return count;
+    }
+
     /// <summary>Searches some extents, in the order of their offsets, from the page's next offset on.</summary>
     /// <returns>False if it could not advance. The page is then unchanged, and needs an ordinary read.</returns>
     public bool TryFill(IEnumerable<SearchedExtent> extents)
@@ -98,10 +108,7 @@ internal sealed class HintedSearch(KeyIndex? index, HintedKeys hints, PageBuilde
     {
         while (!slices.IsEmpty && !_page.IsFull)
         {
-            int count = 1;
-            while (count < slices.Length && slices[count].Position - slices[count - 1].EndPosition <= JoinedGapBytesMax
-                && slices[count].EndPosition - slices[0].Position <= JoinedBytesMax)
-                count++;
+            int count = CountJoined(slices);
             if (!TryReadJoined(file, slices[..count], target))
                 return false;
             _page.Charge(SeekCostBytes);

@@ -76,7 +76,8 @@ internal sealed class IndexLookup(KeyIndex index, HintedKeys hints, Action<long>
     private bool[] Probe(RunReader reader)
     {
         (int From, int Until)[] spans = [.. hints.Ranges.Select(range => BlocksOf(reader.Root, range))];
-        bool isTooWide = spans.Sum(span => Math.Max(0, span.Until - span.From - 1)) > SpannedBlocksMax;
+        bool isTooWide = hints.MatchesAll
+            || spans.Sum(span => Math.Max(0, span.Until - span.From - 1)) > SpannedBlocksMax;
         bool[] marks = ArrayPool<bool>.Shared.Rent(reader.Root.SliceCount);
         marks.AsSpan(0, reader.Root.SliceCount).Fill(isTooWide);
         if (isTooWide)

@@ -88,5 +88,5 @@ internal sealed class NarrowedPage(PageBuilder page, HintedKeys hints) : ISearch
     }
 
     private bool Matches(ReadOnlySpan<byte> message) =>
-        MessageBatch.TryGetKey(message, out ReadOnlySpan<byte> key, out _) && hints.Matches(key);
+        hints.MatchesAll || (MessageBatch.TryGetKey(message, out ReadOnlySpan<byte> key, out _) && hints.Matches(key));
 }

@@ -24,6 +24,9 @@ internal sealed record SearchedExtent(ExtentPrefix Content, Func<FolderPin?> Pin
     /// <summary>A search that comes to this extent needs nothing more before this offset.</summary>
     public ulong NeededFrom { get; init; }
 
+    /// <summary>Copies the bytes at a position while its file is not here; false if they are not here either.</summary>
+    public Func<int, Span<byte>, bool>? ReadPart { get; init; }
+
     /// <summary>Whether enough of it follows the part that the index covers.</summary>
     public bool IsWorthIndexing(ExtentPrefix covered)
     {
@@ -59,7 +62,7 @@ internal sealed class SearchedFile(SearchedExtent extent) : IDisposable
             return true;
         _pin ??= extent.Pin();
         if (_pin is null)
-            return false;
+            return extent.ReadPart?.Invoke(position, into[..fileBytes]) ?? false;
         _bytes ??= new ExtentBytes(_pin.Storage, Content.Key);
         return _bytes.Read(position, into[..fileBytes]) == fileBytes;
     }
