@@ -26,6 +26,11 @@ internal sealed class SubscribeCommand(CommandContext context)
             + "newest N that fit, which may come from a Logger",
         text => Flag.ParseNumber("-last", text, 1, int.MaxValue), null, null).WithoutVariable();
 
+    private readonly FlagOption<bool?> _history = Flag.Value<bool?>(
+        "history", "optional", "with -last: go on with a warning if no Logger serves trimmed messages for 5 seconds",
+        text => text == "optional" ? true : throw ChorusException.Usage("-history can only be optional"),
+        null, null).WithoutVariable();
+
     private readonly FlagOption<long> _count = Flag.Value(
         "count", "N", "stop after N messages (default: never)",
         text => Flag.ParseNumber("-count", text, 1, long.MaxValue), long.MaxValue, null).WithoutVariable();
@@ -56,7 +61,8 @@ internal sealed class SubscribeCommand(CommandContext context)
     }
         .AlsoCalled("consume", "sub")
         .Does(
-            context, [context.Hex, _from, _last, _count, _partition, _match, _consumer, _stopAtEnd, _skipGaps],
+            context,
+            [context.Hex, _from, _last, _history, _count, _partition, _match, _consumer, _stopAtEnd, _skipGaps],
             [
                 new("Client subscribe orders", "new messages"),
                 new("Client subscribe orders refunds -last 10", "ten of each, then new ones"),
@@ -91,6 +97,8 @@ internal sealed class SubscribeCommand(CommandContext context)
     {
         if (parsed.GetValue(_last) is not null && (parsed.GetValue(_from), parsed.GetValue(_consumer)) != (null, null))
             throw ChorusException.Usage("-last cannot be used with -from or -consumer");
+        if (parsed.GetValue(_history) is not null && parsed.GetValue(_last) is null)
+            throw ChorusException.Usage("-history needs -last");
         KeyFilter? filter = FilterOf(parsed);
         TopicClient[] all = [.. parsed.GetRequiredValue(_topics).Distinct().Select(topics.Topic)];
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
@@ -108,6 +116,7 @@ internal sealed class SubscribeCommand(CommandContext context)
                 Filter = filter,
                 Consumer = parsed.GetValue(_consumer),
                 StopsAtEnd = parsed.GetValue(_stopAtEnd),
+                IsHistoryOptional = parsed.GetValue(_history) ?? false,
                 SkipsGaps = parsed.GetValue(_skipGaps),
             }.RunAsync();
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

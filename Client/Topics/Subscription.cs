@@ -28,6 +28,8 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
 
     public bool SkipsGaps { get; init; }
 
+    public bool IsHistoryOptional { get; init; }
+
     public async Task<int> RunAsync()
     {
         if (Consumer is not null && Partition is not null)
@@ -62,6 +64,7 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
             StopAtEnd = StopsAtEnd,
             OnGap = SkipsGaps ? gap => topics.Warn($"warning: {gap.Message}") : null,
             OnUnavailable = StopsAtEnd ? null : outage => topics.Warn($"warning: {outage.Message}; still trying"),
+            OnSkipped = gap => topics.Warn($"warning: {gap.Message}"),
             OnWait = NoteWait,
             OnMissing = () =>
             {
@@ -85,7 +88,9 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         if (From is null && Last is null && !StopsAtEnd && topics.Terminal.IsOutputTerminal)
             topics.Warn("printing new messages; -from start also prints earlier ones");
         TopicPosition from = From ?? (StopsAtEnd ? TopicPosition.Beginning : TopicPosition.End);
-        var reading = new TopicReading(topic.Requests, topic.Name, Options(new ReadOptions())) { Filter = Filter };
+        // Without a filter, -last asks no Logger anyway.
+        ReadOptions options = Options(new ReadOptions { IsHistoryOptional = IsHistoryOptional && Filter is not null });
+        var reading = new TopicReading(topic.Requests, topic.Name, options) { Filter = Filter };
         if (Last is { } count)
             from = await FindLastAsync(reading, count).ConfigureAwait(false);
         await foreach (List<StoredMessage> page in

@@ -15,6 +15,8 @@ internal sealed class PartitionReader(
 {
     private const long WaitNoticeMs = 2_000;
     private const long PauseMs = 100;
+    private const string SearchCure =
+        "To do without trimmed messages, set ReadOptions.IsHistoryOptional, or give Client -history optional";
 
     // A server counts as distant if no page has come faster.
     private const long DistantMs = 40;
@@ -112,13 +114,17 @@ internal sealed class PartitionReader(
 
     /// <summary>Answers a fetch of a <see cref="BackwardSearch"/>, and waits out an outage as any read does.</summary>
     /// <exception cref="ChorusClientException">The search cannot continue.</exception>
-    public async ValueTask<ReadResult> ReadForSearchAsync(TopicFetch range, CancellationToken cancellation)
+    public async ValueTask<ReadResult> ReadForSearchAsync(
+        TopicFetch range, OptionalHistory? history, CancellationToken cancellation)
     {
+        ValueTask<ReadResult> AttemptAsync() => _partition.ReadAsync(range, cancellation);
+
         range.TopicId = fetch.TopicId;
         _noticeAtMs = sources.NowMs + WaitNoticeMs;
         while (true)
         {
-            ReadResult read = await _partition.ReadAsync(range, cancellation).ConfigureAwait(false);
+            ReadResult read = await (history?.ReadAsync(AttemptAsync, cancellation) ?? AttemptAsync())
+                .ConfigureAwait(false);
             read = read.Expecting(range.Hints?.EndOffset);
             if (read.Outcome is not (ReadOutcome.Wait or ReadOutcome.TopicGone))
             {
@@ -132,6 +138,8 @@ internal sealed class PartitionReader(
                     ReportGap(read);
                 return read with { Outcome = ReadOutcome.Gap };
             }
+            if (read.AwaitsLogger && history is null)
+                read = read.WaitFor(read.Cause, $"{read.Obstacle}. {SearchCure}");
             await FailAsync(read, cancellation).ConfigureAwait(false);
         }
     }

@@ -101,4 +101,7 @@ public sealed class TopicGapException(string topic, int partition, long from, lo
 
     /// <summary>The next offset that can be read.</summary>
     public long Until => until;
+
+    /// <summary>Whether the messages may still exist. See <see cref="ReadOptions.IsHistoryOptional"/>.</summary>
+    public bool IsLoggerUnavailable { get; internal init; }
 }

@@ -77,6 +77,9 @@ public abstract record DeliveryOptions
     /// <summary>Ends when the messages are delivered that the topic had at the start. Default false.</summary>
     public bool StopAtEnd { get; init; }
 
+    /// <summary>Hears of optional history that is left out, if there is no <see cref="OnGap"/>.</summary>
+    internal Action<TopicGapException>? OnSkipped { get; init; }
+
     /// <summary>Called once if the topic does not exist yet, before the wait for it.</summary>
     internal Action? OnMissing { get; init; }
 
@@ -105,6 +108,13 @@ public sealed record ReadOptions : DeliveryOptions
 
     /// <summary>Exact keys, in which no character has a special meaning. See <see cref="Match"/>.</summary>
     public IReadOnlyList<string>? Keys { get; init; }
+
+    /// <summary>
+    /// Whether <see cref="TopicPosition.Last"/> does without the trimmed messages once no Logger has served them for
+    /// five seconds. It then calls <see cref="DeliveryOptions.OnGap"/>, if that is set, and does not throw. Other
+    /// positions refuse this option. Default false: the reader waits, and gets no new messages meanwhile.
+    /// </summary>
+    public bool IsHistoryOptional { get; init; }
 
     /// <exception cref="KeyFilterException">The keys or patterns are not valid.</exception>
     internal KeyFilter? ToFilter() => Keys is null && Match is null ? null : KeyFilter.Of(Keys ?? [], Match ?? []);

@@ -87,6 +87,8 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
     public async IAsyncEnumerable<List<StoredMessage>> ReadAsync(
         TopicPosition from, int? partition, [EnumeratorCancellation] CancellationToken cancellation)
     {
+        if (options is ReadOptions { IsHistoryOptional: true } && from.LastCount is null)
+            throw new ArgumentException("IsHistoryOptional needs TopicPosition.Last", nameof(from));
         TopicInfo topic =
             await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
@@ -145,8 +147,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             partitions.Add(new SearchedPartition(number, floor: 0, topic.Partitions[number].First, end));
             searchers[(uint)number] = ReaderOf(topic, number, 0, TopicPosition.Beginning);
         }
+        OptionalHistory? history = options is ReadOptions { IsHistoryOptional: true } ? new(requests.Time) : null;
         var search = new BackwardSearch(
-            [.. partitions], count, fetch => searchers[fetch.Partition].ReadForSearchAsync(fetch, cancellation))
+            [.. partitions], count,
+            fetch => searchers[fetch.Partition].ReadForSearchAsync(fetch, history, cancellation))
         {
             Filter = Filter is null ? null : Filter.Matches,
             Hints = Hints,
@@ -157,10 +161,22 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         var readers = new PartitionReader[numbers.Length];
         for (int i = 0; i < readers.Length; i++)
         {
+            if (found.Skipped[i] is { } skipped)
+                ReportSkipped(numbers[i], skipped);
             readers[i] = ReaderOf(topic, numbers[i], found.Starts[i], TopicPosition.At((long)found.Starts[i]));
             readers[i].Until = Math.Max(readers[i].Until, found.Ends[i]);
         }
         return readers;
+    }
+
+    private void ReportSkipped(int partition, OffsetRange offsets)
+    {
+        const string Remark = " by the replicas, and no Logger serves them now";
+        var gap = new TopicGapException(name, partition, (long)offsets.From, (long)offsets.Until, Remark)
+        {
+            IsLoggerUnavailable = true,
+        };
+        (options.OnGap ?? options.OnSkipped)?.Invoke(gap);
     }
 
     private Task PauseAsync(CancellationToken cancellation) => Task.Delay(Pause, requests.Time, cancellation);

@@ -5,10 +5,11 @@ using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
 
-/// <summary>The parameters <c>last</c> and <c>before</c>.</summary>
+/// <summary>The parameters <c>last</c>, <c>before</c> and <c>history</c>.</summary>
 /// <param name="Count">How many matches are wanted.</param>
 /// <param name="Before">A cursor, or the end of the topic.</param>
-internal sealed record LastRequest(int Count, TopicPlace Before)
+/// <param name="IsHistoryOptional">See <see cref="OptionalHistory"/>.</param>
+internal sealed record LastRequest(int Count, TopicPlace Before, bool IsHistoryOptional = false)
 {
     private const int CountMax = 10_000;
 
@@ -18,6 +19,9 @@ internal sealed record LastRequest(int Count, TopicPlace Before)
     {
         IQueryCollection query = context.Request.Query;
         string? before = query["before"].FirstOrDefault();
+        string? history = query["history"].FirstOrDefault();
+        if (history is not null && (history != "optional" || !query.ContainsKey("last")))
+            throw Invalid("history needs last, and can only be optional", "Write last=20&history=optional");
         if (TopicRequest.IntegerOf(context, "last", 1, CountMax) is not { } count)
             return before is null ? null : throw Invalid("before needs last", "Add last=20");
         if (query.ContainsKey("limit"))
@@ -33,7 +37,9 @@ internal sealed record LastRequest(int Count, TopicPlace Before)
                 "before must be a cursor", "Send a page's field earlier unchanged; the oldest page has none");
         }
         // A stream that reconnects has had the last messages, and must not skip what it has missed since.
-        return LastEventId.Of(context.Request) is null ? new((int)count, TopicPlace.Parse(before ?? "end")) : null;
+        return LastEventId.Of(context.Request) is null
+            ? new((int)count, TopicPlace.Parse(before ?? "end"), IsHistoryOptional: history is not null)
+            : null;
     }
 
     /// <summary>The gaps of a search as the problem of a page; null if it has met none.</summary>
@@ -49,6 +55,27 @@ internal sealed record LastRequest(int Count, TopicPlace Before)
         TopicCursor after = floor.At(floor.Offsets.Select((offset, i) => i == index ? gaps[i]!.Until : offset));
         TopicCursor afterAll = floor.At(floor.Offsets.Select((offset, i) => gaps[i]?.Until ?? offset));
         return TopicProblems.Gap(topic, index, before, after, afterAll);
+    }
+
+    /// <summary>One problem for the history that a search has skipped in all partitions; null if it has none.</summary>
+    /// <param name="topic">The name of the topic.</param>
+    /// <param name="floor">The oldest offsets that the request has allowed.</param>
+    /// <param name="skipped">One entry for each of those.</param>
+    /// <param name="start">Where a stream begins; null for a page.</param>
+    public static Problem? ProblemOfSkipped(string topic, TopicCursor floor, OffsetRange?[] skipped, TopicCursor? start)
+    {
+        if (ProblemOf(topic, floor, skipped) is not { Fields: { } fields } gap)
+            return null;
+        // No Logger can fill these gaps one at a time, so both cursors pass them all.
+        string? after = start?.ToString() ?? (string?)fields["cursor_after_gaps"];
+        fields["cursor"] = after;
+        fields["cursor_after_gaps"] = after;
+        fields["cause"] = "logger_unavailable";
+        return gap with
+        {
+            Detail = $"{gap.Detail}, and no Logger serves them now",
+            Cure = "Continue with the cursor as from, and read them when a Logger is back",
+        };
     }
 
     /// <summary>Finds the offsets between which the search runs.</summary>

@@ -27,6 +27,7 @@ internal sealed class MessageResponse(
     private TableGuard? _table;
     private ArchiveDoubt? _doubt;
     private LastMatches? _found;
+    private OptionalHistory? _history;
     private MessageEvents? _events;
     private bool _hasWrittenMessage;
     private bool _isStream;
@@ -218,6 +219,9 @@ internal sealed class MessageResponse(
             return floor;
         long startedAt = Stopwatch.GetTimestamp();
         long pageBytesMax = budget.IsHalfUsed ? PageBytes : JsonBytesMax;
+        _history = last.IsHistoryOptional ? new OptionalHistory(dispatchers.Options.Time) : null;
+        // A page that ended after the wait for the Loggers would report one partition, and the next would wait again.
+        bool IsPageDue() => _history is not { HasGivenUp: true } && Stopwatch.GetElapsedTime(startedAt) >= SearchTime;
         Task<LastMatches> search = new BackwardSearch(partitions, last.Count, ReadForSearchAsync)
         {
             Filter = Filter is null ? null : Filter.Matches,
@@ -226,7 +230,7 @@ internal sealed class MessageResponse(
             ResultBytesMax = _isStream ? null : pageBytesMax,
             NeedsFloor = NeedsStart,
             HasFixedEnds = !last.Before.IsEnd,
-            IsTimeUp = () => HasExpired || (!_isStream && Stopwatch.GetElapsedTime(startedAt) >= SearchTime),
+            IsTimeUp = () => HasExpired || (!_isStream && IsPageDue()),
             MayStopAtLoggers = !_isStream,
             OnHeldBytes = bytes => budget.Hold(context, bytes),
         }.RunAsync();
@@ -235,10 +239,21 @@ internal sealed class MessageResponse(
             LastMatches places = await KeepAliveDuringAsync(search).ConfigureAwait(false);
             budget.Hold(context, 0);
             _hasLeftStart = true;
-            return HasExpired ? null : floor.At(places.Starts);
+            if (HasExpired)
+                return null;
+            TopicCursor start = floor.At(places.Starts);
+            table.Mark(start);
+            if (LastRequest.ProblemOfSkipped(topic, floor, places.Skipped, start) is { } notice)
+            {
+                Events.WriteGap(notice, start);
+                Events.WritePosition(TextOf(start));
+            }
+            return start;
         }
         _found = await search.ConfigureAwait(false);
         _hasLeftStart = true;
+        if (LastRequest.ProblemOfSkipped(topic, floor, _found.Skipped, start: null) is { } skipped)
+            throw new ProblemException(skipped);
         return LastRequest.ProblemOf(topic, floor, _found.Gaps) is { } gap
             ? throw new ProblemException(WithCure(gap))
             : floor.At(_found.Ends);
@@ -248,12 +263,15 @@ internal sealed class MessageResponse(
     {
         stop.ThrowIfCancellationRequested();
         fetch.TopicId = _table!.Topic.Id;
-        ReadResult read = await dispatchers.Reads.ReadAsync(topic, fetch).WaitAsync(stop).ConfigureAwait(false);
+        ValueTask<ReadResult> AttemptAsync() => new(dispatchers.Reads.ReadAsync(topic, fetch).WaitAsync(stop));
+        ReadResult read = await (_history?.ReadAsync(AttemptAsync, stop) ?? AttemptAsync()).ConfigureAwait(false);
         read = read.Expecting(fetch.Hints?.EndOffset);
         _table.Note(read);
         return read.Outcome switch
         {
             ReadOutcome.TopicGone => throw new TopicGoneException(topic),
+            ReadOutcome.Wait when read.AwaitsLogger && _history is null => throw TopicException.Unavailable(
+                $"{read.Explanation}. To do without trimmed messages, set the option history to optional"),
             ReadOutcome.Wait => throw read.ToException(),
             _ => read,
         };

@@ -20,7 +20,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     private static readonly string[] Parameters =
     [
         "from", "partition", "limit", "last", "before", "wait", "stream", "key", "match", "contains", "shorten",
-        TicketGate.Parameter, LastEventId.Parameter,
+        "history", TicketGate.Parameter, LastEventId.Parameter,
     ];
 
     private readonly TopicDispatchers _dispatchers =

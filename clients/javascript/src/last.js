@@ -12,6 +12,7 @@ import { incomplete } from "./pages.js";
  * @property {Fields[]} messages
  * @property {string | null} earlier Null if nothing comes before them.
  * @property {string} cursor
+ * @property {string} [from] The end of the gaps that the server has reported.
  */
 
 // Of the parameters last and limit.
@@ -29,6 +30,16 @@ export function checkLast(last, from) {
 }
 
 /**
+ * @param {unknown} history
+ * @param {number | undefined} last
+ */
+export function checkHistory(history, last) {
+  if (history === undefined) return;
+  if (history !== "optional") throw new TypeError('history can only be "optional"');
+  if (last === undefined) throw new TypeError("history needs the option last; other reads always wait for a Logger");
+}
+
+/**
  * Whether this is the refusal of a server of 0.8.0, which has no code of its own.
  * @param {unknown} error
  */
@@ -39,13 +50,17 @@ export const lacksLast = (error) =>
  * @param {Pages} pages
  * @param {number} count
  * @param {string | null} [before]
+ * @param {"optional"} [history]
  */
-export async function readLast(pages, count, before) {
-  const span = await getSpan(pages, count, before);
+export async function readLast(pages, count, before, history) {
+  const span = await getSpan(pages, { last: count, before, history });
   if (span.messages.length === count || !span.earlier) return span;
   // A server ends a page after a second, or at 4 MiB.
   while (span.messages.length < count && span.earlier) {
-    const older = await getSpan(pages, count - span.messages.length, span.earlier);
+    // Without `from`, each page would wait for the Loggers again, and report the same gap.
+    const from = history && span.from;
+    const older = await getSpan(pages, { last: count - span.messages.length, before: span.earlier, history, from });
+    span.from = older.from;
     span.messages = older.messages.concat(span.messages);
     span.earlier = older.earlier;
   }
@@ -73,17 +88,17 @@ export async function findStartOfLast(pages, count) {
 
 /**
  * @param {Pages} pages
- * @param {number} last
- * @param {string | null} [before]
+ * @param {{last: number, before?: string | null, history?: string, from?: string}} parameters
  * @returns {Promise<Span>}
  */
-async function getSpan(pages, last, before) {
+async function getSpan(pages, parameters) {
+  const given = Object.fromEntries(Object.entries(parameters).filter(([, value]) => value));
   try {
-    const { messages, earlier = null, cursor } = await pages.getAfterGaps(before ? { last, before } : { last });
-    return { messages, earlier, cursor };
+    const { messages, earlier = null, cursor, from } = await pages.getAfterGaps(given);
+    return { messages, earlier, cursor, from };
   } catch (error) {
     if (!lacksLast(error)) throw error;
-    return await search(pages, last, before);
+    return await search(pages, parameters.last, parameters.before);
   }
 }
 

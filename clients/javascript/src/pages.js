@@ -77,11 +77,14 @@ export class Pages {
     }
   }
 
-  /** @param {Fields} parameters */
+  /**
+   * @param {Fields} parameters
+   * @returns {Promise<Fields>} The page, with the `from` that has led to it.
+   */
   async getAfterGaps(parameters) {
     for (let asked = parameters; ; ) {
       try {
-        return await this.get(asked);
+        return { ...(await this.#getAtAnyServer(asked)), from: asked.from };
       } catch (error) {
         if (!(error instanceof ChorusError) || error.code !== "gap") throw error;
         await this.reportGap(error);
@@ -92,8 +95,18 @@ export class Pages {
 
   /** @param {ChorusError} gap */
   async reportGap(gap) {
-    if (!this.#onGap) throw gap;
-    await this.#onGap(gap);
+    await reportGap(gap, this.#onGap);
+  }
+
+  /** @param {Fields} parameters */
+  async #getAtAnyServer(parameters) {
+    try {
+      return await this.get(parameters);
+    } catch (error) {
+      if (!lacksHistory(error)) throw error;
+      const { history: _, ...known } = parameters;
+      return await this.get(known);
+    }
   }
 
   /** @param {string} path */
@@ -104,6 +117,23 @@ export class Pages {
     return (await this.#servers.send({ path, headers: this.#headers, signal, check: refuseIncomplete })).json;
   }
 }
+
+/**
+ * @param {ChorusError} gap
+ * @param {Selection["onGap"]} onGap
+ */
+export async function reportGap(gap, onGap) {
+  // Only a caller who has made history optional gets this cause, and has thereby accepted it.
+  if (!onGap && gap.problem.cause !== "logger_unavailable") throw gap;
+  await onGap?.(gap);
+}
+
+/**
+ * Whether this is the refusal of a server before 0.10.0, which always waits for its Loggers.
+ * @param {unknown} error
+ */
+export const lacksHistory = (error) =>
+  error instanceof ChorusError && error.problem.detail === "unknown parameter 'history'";
 
 /**
  * Its status makes it an outage, after which another server is tried.

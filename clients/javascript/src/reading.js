@@ -1,5 +1,5 @@
 import { refuseUnknown } from "./errors.js";
-import { checkLast, readLast } from "./last.js";
+import { checkHistory, checkLast, readLast } from "./last.js";
 import { Pages, placeOf } from "./pages.js";
 import { Message } from "./values.js";
 
@@ -12,6 +12,7 @@ import { Message } from "./values.js";
  * @property {string | Date} [from] "start" (the default), a time, an age such as "10m", or a cursor.
  * @property {number} [last] In place of `from`: only this many of the newest messages, up to 10,000.
  * @property {string | null} [before] With `last`: the `earlier` of another read, for the messages before that one's.
+ * @property {"optional"} [history] With `last`: does without trimmed messages while no Logger serves them.
  * @property {string | string[]} [keys] Only the messages with these keys.
  * @property {string | string[]} [match] Or with keys that fit these patterns, such as "user/7/*".
  * @property {() => string | Promise<string>} [ticket] Gets a fresh ticket. It is called again when that has expired.
@@ -32,8 +33,9 @@ export class Reading {
    * @param {string} topic
    * @param {ReadOptions} options
    */
-  constructor(servers, topic, { from, last, before, keys, match, ticket, onGap, signal, ...rest }) {
+  constructor(servers, topic, { from, last, before, history, keys, match, ticket, onGap, signal, ...rest }) {
     refuseUnknown(rest);
+    checkHistory(history, last);
     const pages = new Pages(servers, topic, { keys, match, ticket, onGap, signal });
     this.#signal = signal;
     if (last === undefined) {
@@ -41,7 +43,7 @@ export class Reading {
       this.#open = async () => pages.forwards(placeOf(from) ?? "start");
     } else {
       checkLast(last, from);
-      this.#open = async () => [await readLast(pages, last, before)];
+      this.#open = async () => [await readLast(pages, last, before, history)];
     }
   }
 

@@ -1,8 +1,8 @@
 // Turns the events of a topic's stream into messages.
 
 import { ChorusError, refuseUnknown } from "./errors.js";
-import { checkLast, findStartOfLast, lacksLast } from "./last.js";
-import { checkTicket, filterOf, Pages, placeOf } from "./pages.js";
+import { checkHistory, checkLast, findStartOfLast, lacksLast } from "./last.js";
+import { checkTicket, filterOf, lacksHistory, Pages, placeOf, reportGap } from "./pages.js";
 import { Message, segmentOf } from "./values.js";
 
 /** @import { Servers } from "./servers.js" */
@@ -12,6 +12,7 @@ import { Message, segmentOf } from "./values.js";
  * @typedef {object} SubscribeOptions
  * @property {string | Date} [from] "end" (the default), "start", a time, an age such as "10m", or a message's cursor.
  * @property {number} [last] In place of `from`: begins with this many of the newest messages, up to 10,000.
+ * @property {"optional"} [history] With `last`: does without trimmed messages while no Logger serves them.
  * @property {string | string[]} [keys] Only the messages with these keys.
  * @property {string | string[]} [match] Or with keys that fit these patterns, such as "user/7/*".
  * @property {() => string | Promise<string>} [ticket] Gets a fresh ticket. It is called before each connection.
@@ -26,14 +27,17 @@ import { Message, segmentOf } from "./values.js";
  * @param {SubscribeOptions} options
  * @returns {Source<Message & {cursor: string}>}
  */
-export function messagesOf(servers, topic, { from, last, keys, match, ticket, onGap, onConnect, signal, ...rest }) {
+export function messagesOf(servers, topic, options) {
+  const { from, last, history, keys, match, ticket, onGap, onConnect, signal, ...rest } = options;
   refuseUnknown(rest);
   checkTicket(ticket);
+  checkHistory(history, last);
   if (last !== undefined) checkLast(last, from);
   const path = `/topic/${segmentOf(topic)}/messages?stream&${filterOf(keys, match)}`;
   // With `last`, there is none until the first event or a search has told where those messages begin.
   let cursor = last ? null : (placeOf(from) ?? "end");
   let mustSearch = false;
+  let omitsHistory = false;
   return {
     ticket,
     onConnect,
@@ -43,18 +47,16 @@ export function messagesOf(servers, topic, { from, last, keys, match, ticket, on
         const pages = new Pages(servers, topic, { keys, match, ticket, onGap, signal: ended });
         cursor ??= await findStartOfLast(pages, last);
       }
-      return cursor === null ? `${path}&last=${last}` : `${path}&from=${encodeURIComponent(cursor)}`;
+      if (cursor !== null) return `${path}&from=${encodeURIComponent(cursor)}`;
+      return history && !omitsHistory ? `${path}&last=${last}&history=${history}` : `${path}&last=${last}`;
     },
     avoid(error) {
       mustSearch = lacksLast(error);
-      return mustSearch;
+      omitsHistory = lacksHistory(error);
+      return mustSearch || omitsHistory;
     },
     async accept({ event, id, data }) {
-      if (event === "gap" && data) {
-        const gap = new ChorusError(JSON.parse(data));
-        if (!onGap) throw gap;
-        await onGap(gap);
-      }
+      if (event === "gap" && data) await reportGap(new ChorusError(JSON.parse(data)), onGap);
       cursor = id || cursor;
       if (event !== "message" || !data) return [];
       return [Object.assign(new Message(JSON.parse(data)), { cursor: /** @type {string} */ (cursor) })];

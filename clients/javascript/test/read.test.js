@@ -165,3 +165,25 @@ test("a read refuses the mistakes that would skip messages", async () => {
   }, /aborted/);
   assert.throws(() => reading.cursor, /not known yet/);
 });
+
+test("optional history needs no handler for its gap, and later pages do not ask for it again", async () => {
+  const gap = refusal(410, { code: "gap", cause: "logger_unavailable", cursor: "1_5" });
+  const { client, requests } = scripted(gap, { earlier: "1_7" }, {}, {});
+  await client.read("t", { last: 2, history: "optional" }).toArray();
+  assert.match(requests[2].url, /before=1_7&history=optional&from=1_5$/);
+  assert.throws(() => client.read("t", { history: "optional" }), /needs the option last/);
+  assert.throws(() => client.read("t", { last: 2, history: true }), /can only be/);
+});
+
+test("the option history is left out for a server of 0.9.0", async () => {
+  const topic = unique();
+  await chorus.publish(topic, "one");
+  const unknown = { code: "bad_request", detail: "unknown parameter 'history'" };
+  const old = connect(async (url, request) => (/history=/.test(url) ? refusal(400, unknown) : fetch(url, request)));
+  for (const client of [chorus, old]) {
+    assert.deepEqual(await valuesOf(client.read(topic, { last: 2, history: "optional" })), ["one"]);
+    const messages = client.subscribe(topic, { last: 2, history: "optional" });
+    assert.equal(await nextValue(messages), "one");
+    await messages.return();
+  }
+});

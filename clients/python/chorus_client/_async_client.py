@@ -3,7 +3,7 @@ import threading
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager, closing
 from datetime import datetime
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
@@ -180,6 +180,7 @@ class AsyncChorus:
         *,
         from_: str | datetime | None = None,
         last: int | None = None,
+        history: Literal["optional"] | None = None,
         before: str | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
@@ -187,7 +188,8 @@ class AsyncChorus:
         on_gap: Callable[[ChorusError], object] | None = None,
     ) -> AsyncReading:
         """The messages that a topic has now. Unlike a subscription, the loop over them ends."""
-        return AsyncReading(Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap), from_, last, before)
+        pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
+        return AsyncReading(pages, from_, last, before, history)
 
     def subscribe(
         self,
@@ -195,6 +197,7 @@ class AsyncChorus:
         *,
         from_: str | datetime | None = None,
         last: int | None = None,
+        history: Literal["optional"] | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
         ticket: Callable[[], str | Awaitable[str]] | None = None,
@@ -204,7 +207,7 @@ class AsyncChorus:
     ) -> AsyncGenerator[StreamMessage, None]:
         """The messages of a topic as they arrive. To end it while it waits, cancel the task or set `stop`."""
         pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
-        return follow(Subscription(pages, from_, last, on_connect), stop)
+        return follow(Subscription(pages, from_, last, history, on_connect), stop)
 
 
 async def follow(stream: Stream[T], stop: asyncio.Event | None) -> AsyncGenerator[T, None]:

@@ -2,7 +2,7 @@ import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from datetime import datetime
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 from ._calls import Listing, create_topic, get
 from ._errors import ChorusError
@@ -207,6 +207,7 @@ class Chorus:
         *,
         from_: str | datetime | None = None,
         last: int | None = None,
+        history: Literal["optional"] | None = None,
         before: str | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
@@ -218,13 +219,15 @@ class Chorus:
         Args:
             from_: "start" (the default), a time, an age such as "10m", or a cursor.
             last: In place of `from_`: only this many of the newest messages, up to 10,000.
+            history: "optional" lets `last` do without trimmed messages while no Logger serves them.
             before: With `last`: the `earlier` of another read, for the messages before that one's.
             keys: Only the messages with these keys.
             match: Or with keys that fit these patterns, such as "user/7/*".
             ticket: Gets a fresh ticket. It is called again when that has expired.
             on_gap: Accepts that retention has removed messages. Otherwise that raises.
         """
-        return Reading(Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap), from_, last, before)
+        pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap)
+        return Reading(pages, from_, last, before, history)
 
     def subscribe(
         self,
@@ -232,6 +235,7 @@ class Chorus:
         *,
         from_: str | datetime | None = None,
         last: int | None = None,
+        history: Literal["optional"] | None = None,
         keys: str | Iterable[str] | None = None,
         match: str | Iterable[str] | None = None,
         ticket: Callable[[], str] | None = None,
@@ -244,6 +248,7 @@ class Chorus:
         Args:
             from_: "end" (the default), "start", a time, an age such as "10m", or the cursor of a message.
             last: In place of `from_`: begins with this many of the newest messages, up to 10,000.
+            history: "optional" lets `last` do without trimmed messages while no Logger serves them.
             keys: Only the messages with these keys.
             match: Or with keys that fit these patterns, such as "user/7/*".
             ticket: Gets a fresh ticket. It is called before each connection.
@@ -252,7 +257,7 @@ class Chorus:
             stop: Ends the loop, also while it waits.
         """
         pages = Pages(self._servers, topic, filter_of(keys, match), ticket, on_gap, stop)
-        return follow(Subscription(pages, from_, last, on_connect), stop)
+        return follow(Subscription(pages, from_, last, history, on_connect), stop)
 
 
 def follow(stream: Stream[T], stop: threading.Event | None) -> Generator[T, None, None]:

@@ -18,6 +18,8 @@ class Span:
     messages: list[Fields]
     earlier: str | None
     cursor: str
+    # The end of the gaps that the server has reported.
+    from_: str | None = None
 
     def keep_newest(self, added: list[Fields], count: int) -> None:
         """The sort is stable, so the added ones come last among messages of the same time."""
@@ -41,18 +43,28 @@ def check_last(last: int, from_: object) -> None:
         raise ValueError("from_ and last both say where to begin; pass only one")
 
 
+def check_history(history: str | None, last: int | None) -> None:
+    if history not in (None, "optional"):
+        raise ValueError('history can only be "optional"')
+    if history and last is None:
+        raise ValueError("history needs the option last; other reads always wait for a Logger")
+
+
 def lacks_last(error: ChorusError) -> bool:
     """Whether this is the refusal of a server of 0.8.0, which has no code of its own."""
     return error.problem.get("detail") in ("unknown parameter 'last'", "unknown parameter 'before'")
 
 
-async def read_last(pages: Pages, count: int, before: str | None) -> Span:
-    span = await get_span(pages, count, before)
+async def read_last(pages: Pages, count: int, before: str | None, history: str | None) -> Span:
+    span = await get_span(pages, count, before, history, None)
     if len(span.messages) == count or not span.earlier:
         return span
     # A server ends a page after a second, or at 4 MiB.
     while len(span.messages) < count and span.earlier:
-        older = await get_span(pages, count - len(span.messages), span.earlier)
+        # Without `from`, each page would wait for the Loggers again, and report the same gap.
+        from_ = span.from_ if history else None
+        older = await get_span(pages, count - len(span.messages), span.earlier, history, from_)
+        span.from_ = older.from_
         span.messages = older.messages + span.messages
         span.earlier = older.earlier
     if not before:
@@ -76,10 +88,11 @@ async def find_start_of_last(pages: Pages, count: int) -> str:
     return with_offsets(span.cursor, offsets)
 
 
-async def get_span(pages: Pages, last: int, before: str | None) -> Span:
+async def get_span(pages: Pages, last: int, before: str | None, history: str | None, from_: str | None) -> Span:
+    parameters = {"last": last, "before": before, "history": history, "from": from_}
     try:
-        page = await pages.get_after_gaps({"last": last, "before": before} if before else {"last": last})
-        return Span(page["messages"], page.get("earlier"), page["cursor"])
+        page = await pages.get_after_gaps({name: value for name, value in parameters.items() if value})
+        return Span(page["messages"], page.get("earlier"), page["cursor"], page["from"])
     except ChorusError as error:
         if not lacks_last(error):
             raise

@@ -39,6 +39,11 @@ def incomplete(cause: str) -> ChorusError:
     return ChorusError({"code": "incomplete", "status": 503, "detail": detail, "cure": cure})
 
 
+def lacks_history(error: ChorusError) -> bool:
+    """Whether this is the refusal of a server before 0.10.0, which always waits for its Loggers."""
+    return error.problem.get("detail") == "unknown parameter 'history'"
+
+
 def refuse_incomplete(page: Fields) -> None:
     if "incomplete" in page:
         raise incomplete(page["incomplete"]["cause"])
@@ -78,9 +83,10 @@ class Pages:
         return await self._send(path)
 
     async def get_after_gaps(self, parameters: Fields) -> Fields:
+        """Returns the page, with the `from` that has led to it."""
         while True:
             try:
-                return await self.get(parameters)
+                return {**await self._get_at_any_server(parameters), "from": parameters.get("from")}
             except ChorusError as error:
                 if error.code != "gap":
                     raise
@@ -88,12 +94,22 @@ class Pages:
                 parameters = {**parameters, "from": error.problem["cursor"]}
 
     async def report_gap(self, gap: ChorusError) -> None:
-        if not self._on_gap:
+        if self._on_gap:
+            await call(self.servers.runtime, self._on_gap, gap)
+        # Only a caller who has made history optional gets this cause, and has thereby accepted it.
+        elif gap.problem.get("cause") != "logger_unavailable":
             raise gap
-        await call(self.servers.runtime, self._on_gap, gap)
 
     async def find_end(self) -> str:
         return str((await self.get({"from": "end", "limit": 1}))["cursor"])
+
+    async def _get_at_any_server(self, parameters: Fields) -> Fields:
+        try:
+            return await self.get(parameters)
+        except ChorusError as error:
+            if not lacks_history(error):
+                raise
+        return await self.get({name: value for name, value in parameters.items() if name != "history"})
 
     async def _send(self, path: str) -> Fields:
         if self._stop and self._stop.is_set():

@@ -3,14 +3,17 @@
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime
 
-from ._last import check_last, read_last
+from ._last import check_history, check_last, read_last
 from ._pages import Forwards, Pages, place_of
 from ._threads import complete
 from ._values import Message
 
 
 class BaseReading:
-    def __init__(self, pages: Pages, from_: str | datetime | None, last: int | None, before: str | None) -> None:
+    def __init__(
+        self, pages: Pages, from_: str | datetime | None, last: int | None, before: str | None, history: str | None
+    ) -> None:
+        check_history(history, last)
         if last is not None:
             check_last(last, from_)
         elif before:
@@ -19,6 +22,7 @@ class BaseReading:
         self._from = place_of(from_, "start")
         self._last = last
         self._before = before
+        self._history = history
         self._cursors: tuple[str | None, str] | None = None
 
     @property
@@ -43,7 +47,7 @@ class Reading(BaseReading):
     def __iter__(self) -> Iterator[Message]:
         self._cursors = None
         if self._last:
-            span = complete(read_last(self._pages, self._last, self._before))
+            span = complete(read_last(self._pages, self._last, self._before, self._history))
             yield from map(Message, span.messages)
             self._cursors = span.earlier, span.cursor
         else:
@@ -59,7 +63,7 @@ class AsyncReading(BaseReading):
     async def __aiter__(self) -> AsyncIterator[Message]:
         self._cursors = None
         if self._last:
-            span = await read_last(self._pages, self._last, self._before)
+            span = await read_last(self._pages, self._last, self._before, self._history)
             for fields in span.messages:
                 yield Message(fields)
             self._cursors = span.earlier, span.cursor

@@ -67,6 +67,27 @@ class ReadTests(unittest.TestCase):
         gaps = []
         self.assertEqual((len(self.read(from_="0", on_gap=gaps.append)), len(gaps)), (3, 3))
 
+    def test_the_option_history_is_left_out_for_a_server_that_refuses_it(self):
+        async def refuse(servers, url, request, timeout):
+            if "history=" in request.path:
+                raise ChorusError({"code": "bad_request", "status": 400, "detail": "unknown parameter 'history'"})
+            return await self.open(servers, url, request, timeout)
+
+        options = {"keys": "mine", "last": 1, "history": "optional"}
+        with patch.object(Servers, "open", refuse), closing(self.chorus.subscribe(self.topic, **options)) as messages:
+            self.assertEqual(self.read(**options), self.mine[-1:])
+            self.assertEqual(next(messages).value, self.mine[-1])
+
+    def test_optional_history_needs_no_handler_for_its_gap_and_later_pages_do_not_ask_for_it_again(self):
+        gap = ChorusError({"code": "gap", "status": 410, "detail": "", "cause": "logger_unavailable", "cursor": "1_5"})
+        page = {"messages": [], "cursor": "1_9", "more": False}
+        pages = [SimpleNamespace(json=fields) for fields in ({**page, "earlier": "1_7"}, page, page)]
+        with patch.object(Servers, "send", AsyncMock(side_effect=[gap, *pages])) as sent:
+            self.read(last=2, history="optional")
+        self.assertIn("before=1_7&history=optional&from=1_5", sent.call_args_list[2].args[0].path)
+        self.assertRaises(ValueError, self.read, history="optional")
+        self.assertRaises(ValueError, self.read, last=2, history=True)
+
     def test_pages_go_backwards_to_the_oldest_kept_message(self):
         send(f"{self.topic}/trim", {"before": 50})
         # The newest message is not in the last partition.

@@ -118,6 +118,34 @@ public sealed class KeyReadTests
     }
 
     [Fact]
+    public async Task Optional_history_is_one_gap_while_the_logger_is_down_even_with_an_emptied_partition()
+    {
+        var topic = new ModelPages(2) { ServesHistory = true, IsLoggerDown = true };
+        topic.Publish("k", 5, partition: 1);
+        topic.Publish("k", 7);
+        Array.Fill(topic.Firsts, 5ul);
+        var reader = new ModelReader(topic, "k") { IsHistoryOptional = true };
+
+        JsonObject gap = (await RefusalAsync(reader.PageAsync(last: 3))).Fields!;
+        JsonNode page = await (reader with { From = (string)gap["cursor"]! }).PageAsync(last: 3);
+
+        Assert.Equal("logger_unavailable 1_5.5 2", $"{gap["cause"]} {gap["cursor"]} {gap["gaps"]!.AsArray().Count}");
+        Assert.Equal(["0:5", "0:6"], ModelReader.PlacesOf(page));
+        Assert.Equal(["gap", "0:5", "0:6"], await reader.StreamAsync(last: 3));
+        Assert.Equal("1_5.5", (await reader.EventsAsync(last: 3)).First(one => one.EventType == "gap").EventId);
+    }
+
+    [Fact]
+    public async Task Optional_history_is_read_while_a_logger_serves_it()
+    {
+        var topic = new ModelPages { ServesHistory = true };
+        topic.Publish("k", 2);
+        topic.Firsts[0] = 1;
+
+        Assert.Equal(["0:0", "0:1"], await new ModelReader(topic, "k") { IsHistoryOptional = true }.StreamAsync(3));
+    }
+
+    [Fact]
     public async Task A_probe_takes_no_message_of_another_key_for_an_old_one()
     {
         var topic = new ModelPages { ServesHistory = true };

@@ -61,7 +61,7 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
     public IEnumerable<Published> Kept => _lanes.SelectMany(lane => lane)
         .Where(one => ServesHistory || one.Offset >= Firsts[one.Partition]).OrderBy(one => one.TimeMicros);
 
-    long ITopicServers.NowMs => 0;
+    long ITopicServers.NowMs => IsLoggerDown ? 6_000L * LoggerFetches : 0;
 
     bool ITopicServers.ExpectsLogger => true;
 

@@ -19,6 +19,8 @@ internal sealed record ModelReader(ModelPages Topic, params string[] Patterns)
 
     public int? Partition { get; init; }
 
+    public bool IsHistoryOptional { get; init; }
+
     public string From { get; init; } = "start";
 
     public TimeSpan SearchTime { get; init; } = TimeSpan.MaxValue;
@@ -101,7 +103,7 @@ internal sealed record ModelReader(ModelPages Topic, params string[] Patterns)
         await respond(new MessageResponse(context, Topic, port, new BodyBudget(budget), "t", stop.Token)
         {
             From = TopicPlace.Parse(From),
-            Last = last is { } count ? new LastRequest(count, TopicPlace.Parse(before ?? "end")) : null,
+            Last = last is { } count ? new(count, TopicPlace.Parse(before ?? "end"), IsHistoryOptional) : null,
             Partition = Partition,
             Filter = Filter,
             SearchTime = SearchTime,

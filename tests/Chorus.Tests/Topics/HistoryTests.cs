@@ -462,6 +462,30 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("b", (await read).Value);
     }
 
+    [Fact]
+    public async Task The_last_messages_and_new_ones_arrive_without_the_logger_only_if_history_is_optional()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+        _logger!.Dispose();
+        List<TopicGapException> gaps = [];
+        var options = new ReadOptions { OnGap = gaps.Add, Patience = TimeSpan.Zero };
+
+        TopicException error = await Assert.ThrowsAsync<TopicException>(
+            async () => await Topic.ReadAsync<string>(TopicPosition.Last(5), options).FirstAsync());
+        options = options with { IsHistoryOptional = true, Patience = Waiting.Patience };
+        await using IAsyncEnumerator<ReceivedMessage<string>> messages =
+            Topic.ReadAsync<string>(TopicPosition.Last(5), options).GetAsyncEnumerator();
+
+        Assert.Contains(nameof(ReadOptions.IsHistoryOptional), error.Message);
+        Assert.Equal((true, "b"), (await messages.MoveNextAsync(), messages.Current.Value));
+        await PublishAsync(0, "c");
+        Assert.Equal((true, "c"), (await messages.MoveNextAsync(), messages.Current.Value));
+        Assert.True(gaps is [{ From: 0, Until: 1, IsLoggerUnavailable: true }]);
+    }
+
     private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);
 
     private static string ValuesOf(IConsumer<string?, string?> consumer, int count) =>

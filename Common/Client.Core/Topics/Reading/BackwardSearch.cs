@@ -8,8 +8,13 @@ namespace Chorus.Common.Client;
 /// <param name="Ends">The ends before which they are the newest.</param>
 /// <param name="Earlier">The ends for a search that continues this one; null if nothing is left to search.</param>
 /// <param name="Gaps">The missing offsets that could have changed the result.</param>
+/// <param name="Skipped">
+/// The same for <see cref="OptionalHistory"/>. A forward read would wait there, so the starts lie after them, and the
+/// caller reports them.
+/// </param>
 internal sealed record LastMatches(
-    StoredMessage[] Messages, ulong[] Starts, ulong[] Ends, ulong[]? Earlier, OffsetRange?[] Gaps);
+    StoredMessage[] Messages, ulong[] Starts, ulong[] Ends, ulong[]? Earlier, OffsetRange?[] Gaps,
+    OffsetRange?[] Skipped);
 
 /// <summary>
 /// Finds the newest messages that match a filter. Sources read only forwards, so it reads growing ranges of offsets,
@@ -19,7 +24,7 @@ internal sealed record LastMatches(
 /// <param name="count">How many matches are wanted.</param>
 /// <param name="readPage">
 /// Adds the id of the topic to a fetch, and answers it with messages or a gap. It may also answer with the end of the
-/// partition if the fetch has no hints. In every other case it waits or throws.
+/// partition if the fetch names no end. In every other case it waits or throws.
 /// </param>
 internal sealed class BackwardSearch(
     SearchedPartition[] partitions, int count, Func<TopicFetch, ValueTask<ReadResult>> readPage)
@@ -169,10 +174,12 @@ internal sealed class BackwardSearch(
         return matches;
     }
 
-    // A narrowed page does not show how old the messages are that it has left out, so this fetch has no hints.
+    // A narrowed page does not show how old the messages are that it has left out, so this fetch names no keys.
+    // Its empty hints let a Logger download one message from its bucket, instead of a whole file.
     private async ValueTask ProbeAsync(SearchedPartition partition)
     {
-        TopicFetch probe = new TopicFetch { BytesMax = 1 }.At(((uint)partition.Number, partition.SearchedFrom));
+        TopicFetch probe = new TopicFetch { BytesMax = 1, Hints = new FetchHints() }
+            .At(((uint)partition.Number, partition.SearchedFrom));
         partition.LowerCeiling(FirstTimeIn(await readPage(probe).ConfigureAwait(false)), isExact: true);
     }
 
@@ -185,9 +192,15 @@ internal sealed class BackwardSearch(
             return;
         }
         // An archive can have a hole with older messages before it, which must not pass for its beginning.
-        ReadResult oldest = gap.Offset == partition.Floor
+        ReadResult oldest = gap.Offset == partition.Floor || gap.IsSkipped
             ? gap
             : await FetchAsync(partition, partition.Floor, partition.Floor + 1).ConfigureAwait(false);
+        if (oldest.IsSkipped)
+        {
+            partition.Gap = new OffsetRange { From = partition.Floor, Until = partition.SearchedFrom };
+            partition.IsGapSkipped = true;
+            return;
+        }
         bool isBeginning = oldest.GapEnd >= gap.Offset;
         if (isBeginning && !NeedsFloor)
             partition.Floor = partition.SearchedFrom;
@@ -243,7 +256,7 @@ internal sealed class BackwardSearch(
     {
         MessageRank certainFrom = partitions.Where(partition => !partition.IsFinished)
             .Select(partition => partition.Ceiling).Append(MessageRank.Lowest).Max(MessageRank.Order);
-        OffsetRange?[] gaps = [.. partitions.Select(partition => CanChangeResult(partition) ? partition.Gap : null)];
+        OffsetRange?[] gaps = RelevantGaps(areSkipped: false);
         ulong[] ends = [.. partitions.Select(partition => partition.End)];
         ulong[] starts = [.. ends.Zip(gaps, (end, gap) => gap?.From ?? end)];
         ulong[] earlier = [.. partitions.Select(one => Math.Max(one.SearchedFrom, Newest.DroppedUntil(one.Number)))];
@@ -261,6 +274,10 @@ internal sealed class BackwardSearch(
             starts[index] = Math.Min(starts[index], (ulong)match.Offset);
         }
         bool isAnyLeft = partitions.Where((partition, index) => earlier[index] > partition.Floor).Any();
-        return new LastMatches([.. certain], starts, ends, isAnyLeft ? earlier : null, gaps);
+        return new LastMatches(
+            [.. certain], starts, ends, isAnyLeft ? earlier : null, gaps, RelevantGaps(areSkipped: true));
     }
+
+    private OffsetRange?[] RelevantGaps(bool areSkipped) =>
+        [.. partitions.Select(one => CanChangeResult(one) && one.IsGapSkipped == areSkipped ? one.Gap : null)];
 }

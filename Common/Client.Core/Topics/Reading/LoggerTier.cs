@@ -16,8 +16,12 @@ internal sealed class LoggerTier(ITopicServers servers)
     private const long DownloadMs = 3_000;
     private const long PauseMsMin = 10;
 
+    // If no reader has asked for this long, the Loggers may have been back in between.
+    private const long OutageMemoryMs = 60_000;
+
     private readonly ConcurrentDictionary<string, bool> _probed = [];
     private long _stalledUntilMs;
+    private volatile Outage? _outage;
 
     /// <summary>Until when Loggers count as silent, by address. Several topics may share it.</summary>
     public ConcurrentDictionary<string, long> SilentUntilMs { get; init; } = [];
@@ -47,10 +51,11 @@ internal sealed class LoggerTier(ITopicServers servers)
             await servers.DelayAsync(Math.Max(PauseMsMin, waitedMs / 20), cancellation).ConfigureAwait(false);
             result = await AskAllAsync(fetch, trimmed, cancellation).ConfigureAwait(false);
         }
+        long silentMs = MeasureSilence(result, startMs);
         if (result.Outcome != ReadOutcome.Wait)
             return result;
         OnObstacle?.Invoke(result.Obstacle);
-        return result with { AwaitsLogger = true };
+        return result with { AwaitsLogger = true, SilentMs = silentMs };
     }
 
     /// <summary>
@@ -92,6 +97,19 @@ internal sealed class LoggerTier(ITopicServers servers)
         _ when answer.Page.Head.Renumbered => "the topic has just changed, and the replica is behind",
         _ => $"the Logger at {logger} is catching up",
     };
+
+    private long MeasureSilence(ReadResult result, long startMs)
+    {
+        if (result.Cause != WaitCause.Silent)
+        {
+            _outage = null;
+            return 0;
+        }
+        long nowMs = servers.NowMs;
+        long sinceMs = _outage is { } known && startMs - known.LastMs < OutageMemoryMs ? known.SinceMs : startMs;
+        _outage = new Outage(sinceMs, nowMs);
+        return nowMs - sinceMs;
+    }
 
     private async ValueTask<ReadResult> AskAllAsync(
         TopicFetch fetch, ReadResult trimmed, CancellationToken cancellation)
@@ -150,4 +168,6 @@ internal sealed class LoggerTier(ITopicServers servers)
         await attempt.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         _probed.TryRemove(logger, out _);
     }
+
+    private sealed record Outage(long SinceMs, long LastMs);
 }

@@ -78,6 +78,12 @@ internal sealed record ReadResult(ReadOutcome Outcome, uint Partition, ulong Off
     /// <summary>Whether the replicas have trimmed the offset, and the reader waits for the Loggers.</summary>
     public bool AwaitsLogger { get; init; }
 
+    /// <summary>With <see cref="AwaitsLogger"/>: for how long all readers of the topic have met silence.</summary>
+    public long SilentMs { get; init; }
+
+    /// <summary>Whether it is a gap only because the reader has stopped waiting for the Loggers.</summary>
+    public bool IsSkipped { get; init; }
+
     /// <summary>The Logger that has served it; null for other sources.</summary>
     public string? Logger { get; init; }
 

@@ -37,6 +37,9 @@ internal sealed class SearchedPartition(int number, ulong floor, ulong firstKept
     /// <summary>The missing offsets at which its search has ended; null if there are none.</summary>
     public OffsetRange? Gap { get; set; }
 
+    /// <summary>Whether <see cref="Gap"/> is history that no Logger has served in time.</summary>
+    public bool IsGapSkipped { get; set; }
+
     /// <summary>All messages that have not been examined rank before this, since time never goes back.</summary>
     public MessageRank Ceiling => new(_ceilingMicros, number, SearchedFrom);
 

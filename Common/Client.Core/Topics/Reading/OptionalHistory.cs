@@ -1,0 +1,34 @@
+namespace Chorus.Common.Client;
+
+/// <summary>
+/// Lets one <see cref="BackwardSearch"/> go on without the trimmed messages, once no Logger has served them for five
+/// seconds. All its partitions share that wait. Thread-safe.
+/// </summary>
+internal sealed class OptionalHistory(TimeProvider time)
+{
+    private const long PatienceMs = 5_000;
+
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+
+    private volatile bool _hasGivenUp;
+
+    public bool HasGivenUp => _hasGivenUp;
+
+    /// <summary>Repeats a read while it waits for Loggers, and then makes it a gap that is marked as skipped.</summary>
+    public async ValueTask<ReadResult> ReadAsync(Func<ValueTask<ReadResult>> attempt, CancellationToken cancellation)
+    {
+        long startMs = time.NowMs();
+        while (true)
+        {
+            ReadResult read = await attempt().ConfigureAwait(false);
+            if (read is not { Outcome: ReadOutcome.Wait, AwaitsLogger: true, Cause: not WaitCause.Renumbered })
+                return read;
+            if (_hasGivenUp || Math.Max(time.NowMs() - startMs, read.SilentMs) >= PatienceMs)
+            {
+                _hasGivenUp = true;
+                return read with { Outcome = ReadOutcome.Gap, IsSkipped = true };
+            }
+            await Task.Delay(Pause, time, cancellation).ConfigureAwait(false);
+        }
+    }
+}
