@@ -90,7 +90,7 @@ internal static class Permissions
     public static Rights OfTransfer(string type) => type switch
     {
         "Describe" => Rights.Status,
-        "Open" or "Credit" or "Close" or "Report" or "Topic" => Rights.Log,
+        "Open" or "Credit" or "Close" or "Report" or "Topic" or "Follow" => Rights.Log,
         _ => Rights.Unlisted,
     };
 

@@ -32,9 +32,11 @@ internal sealed class MessageDownload
     {
         List<(ExtentInfo, bool)> missing = [];
         using var writer = new ExtentWriter(_folder);
-        var copier = new ExtentCopier(writer, _peers.Call);
+        var copier = new ExtentCopier(writer, _peers.Call, _peers.Expect);
         // The oldest are the next to be trimmed.
-        foreach (ExtentInfo extent in extents.OrderBy(extent => extent.LastMicros))
+        ExtentInfo[] ordered = [.. extents.OrderBy(extent => extent.LastMicros)];
+        copier.ExpectRepairs(ordered.Select(ExtentPrefix.Of));
+        foreach (ExtentInfo extent in ordered)
         {
             // An earlier run may have ended before its sync.
             writer.Adopt(ExtentKey.Of(extent));
@@ -44,6 +46,7 @@ internal sealed class MessageDownload
             else
                 missing.Add((extent, copy.WasTrimmed));
         }
+        copier.Expect([]);
         writer.Sync();
         Bytes += copier.Bytes;
         return missing;

@@ -36,6 +36,9 @@ public sealed class Pump : IDisposable
     /// <summary>Connects to the sources.</summary>
     public ZmqTransferClient Transport { get; }
 
+    /// <summary>Takes further sockets, whose messages then end its waits too.</summary>
+    internal Poller Poller => _poller;
+
     /// <summary>Asks sources what they have.</summary>
     /// <param name="addresses">Transfer addresses, <c>host:port</c>.</param>
     /// <param name="patienceMicros">How long to wait for all of them; null: as a survey does.</param>

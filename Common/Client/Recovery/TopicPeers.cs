@@ -2,7 +2,6 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
-using Google.Protobuf;
 
 namespace Chorus.Common.Recovery;
 
@@ -21,7 +20,10 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
 
     private readonly HashSet<string> _withTopics = [];
     private readonly Dictionary<string, (long PauseMicros, long UntilMicros)> _failed = [];
-    private ulong _id = (ulong)Random.Shared.NextInt64();
+    private readonly TopicTransferClient _client = new(pump.Transport, clusterId, (ulong)Random.Shared.NextInt64());
+
+    /// <summary>Other work of the thread, which goes on while it waits. It returns when it is due again.</summary>
+    public Func<long> Meanwhile { get; set; } = () => long.MaxValue;
 
     /// <summary>How often a source has said that it has never had a topic.</summary>
     public long NoTopicsTotal { get; private set; }
@@ -42,9 +44,29 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
             _withTopics.Add(address);
         else if (!AsksEmptySources || !IsResponding(address))
             return null;
-        return Exchange(
-            address, TransferMessageType.Topic, request.ToByteArray(),
-            request.Read is null ? TimeoutMicros : PieceTimeoutMicros);
+        _client.Send(address, request);
+        return AwaitResponse(address, request.Read is null ? TimeoutMicros : PieceTimeoutMicros);
+    }
+
+    /// <inheritdoc cref="TopicTransferClient.Expect"/>
+    public void Expect(IEnumerable<TopicTransferRequest> requests) => _client.Expect(requests);
+
+    /// <summary>Waits between calls, and does the work of <see cref="Meanwhile"/>.</summary>
+    /// <exception cref="OperationCanceledException">The pump was stopped.</exception>
+    public void Pause(long micros)
+    {
+        long untilMicros = clock.MonotonicMicros + micros;
+        long nextMicros = untilMicros;
+        _client.Expect([]);
+        pump.WorkUntil(
+            () => clock.MonotonicMicros >= untilMicros,
+            () =>
+            {
+                // A response that nothing waits for would end every wait at once.
+                _client.TryReceive(out _, out _);
+                nextMicros = Math.Min(untilMicros, Meanwhile());
+            },
+            () => nextMicros);
     }
 
     private bool HasTopics(string address)
@@ -60,21 +82,26 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
     /// <summary>Sends any request that has one response; null if it is refused, or none comes.</summary>
     public byte[]? Exchange(string address, TransferMessageType type, byte[] body, long timeoutMicros)
     {
-        byte[] header = new byte[TransferHeader.SizeBytes];
-        new TransferHeader { Type = type, ClusterId = clusterId, Stream = ++_id }.Encode(header);
+        _client.Send(address, type, body);
+        return AwaitResponse(address, timeoutMicros);
+    }
+
+    private byte[]? AwaitResponse(string address, long timeoutMicros)
+    {
         long began = clock.MonotonicMicros;
-        ITransferClientTransport transport = pump.Transport;
-        (bool isSent, bool isOver) = (false, false);
+        long nextMicros = began;
+        bool isOver = false;
         byte[]? response = null;
         pump.WorkUntil(
             () => isOver,
             () =>
             {
-                isSent = isSent || transport.TrySend(address, header, body);
-                isOver = TryReceive(address, out response)
-                    || transport.HasTimedOut(address, clock.MonotonicMicros - began, timeoutMicros);
+                nextMicros = Meanwhile();
+                isOver = _client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused);
+                response = isOver && !isRefused ? body.ToArray() : null;
+                isOver = isOver || _client.HasTimedOut(clock.MonotonicMicros - began, timeoutMicros);
             },
-            () => clock.MonotonicMicros + (isSent ? PollMicros : ConnectMicros));
+            () => Math.Min(nextMicros, clock.MonotonicMicros + (_client.IsConnecting ? ConnectMicros : PollMicros)));
         if (response is null)
             Avoid(address);
         else
@@ -82,26 +109,11 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
         return response;
     }
 
-    // True with null: the source has refused.
-    private bool TryReceive(string address, out byte[]? response)
-    {
-        response = null;
-        while (pump.Transport.TryReceive(out string from, out ReadOnlySpan<byte> bytes, out ReadOnlySpan<byte> body))
-        {
-            if (from != address || !TransferHeader.TryDecode(bytes, out TransferHeader header) || header.Stream != _id)
-                continue;
-            if (header.Type is TransferMessageType.TopicReply or TransferMessageType.Description)
-                response = body.ToArray();
-            return true;
-        }
-        return false;
-    }
-
     private void Avoid(string address)
     {
         long pause = Math.Clamp(2 * _failed.GetValueOrDefault(address).PauseMicros, PauseMicrosMin, PauseMicrosMax);
         _failed[address] = (pause, clock.MonotonicMicros + pause);
         _withTopics.Remove(address);
-        pump.Transport.Disconnect(address);
+        _client.Close();
     }
 }

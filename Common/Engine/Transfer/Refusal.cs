@@ -67,5 +67,7 @@ internal sealed record Refusal(
             + "replace this one.",
         extent.First, extent.Limit.Index);
 
+    public static Refusal NoMessages(string id) => NotServed($"{id} serves no messages", "Ask another node");
+
     public static Refusal NotServed(string cause, string cure) => new(TransferRefusal.NotServed, $"{cause}. {cure}.");
 }

@@ -196,6 +196,9 @@ public enum TransferMessageType : byte
     /// <summary>A request about topics, answered by <see cref="TopicReply"/>: see <c>topics.proto</c>.</summary>
     Topic = 6,
 
+    /// <summary>Names positions for a stream of <see cref="TransferContent.Messages"/>. Not answered.</summary>
+    Follow = 7,
+
     /// <summary>A part of a stream: whole records, or a piece of an image.</summary>
     Chunk = 16,
 
@@ -232,6 +235,9 @@ public enum TransferContent : byte
 
     /// <summary>The file of the newest snapshot.</summary>
     Snapshot = 4,
+
+    /// <summary>The messages of all topics, without an end: see <c>MessageChunk</c> in <c>topics.proto</c>.</summary>
+    Messages = 5,
 }
 
 /// <summary>Why a source does not serve a stream.</summary>

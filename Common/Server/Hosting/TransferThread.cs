@@ -46,6 +46,7 @@ public sealed class TransferThread : IDisposable
         {
             _poller.Add(service.Socket.Socket);
             service.Socket.Replies.Wake = _wakeup.Signal;
+            service.Server.Wake = _wakeup.Signal;
         }
         _poller.Add(_wakeup);
         _thread = new Thread(Run) { Name = "transfer", IsBackground = true };
@@ -77,7 +78,7 @@ public sealed class TransferThread : IDisposable
                 {
                     service.Server.DoWork();
                     next = Math.Min(next, service.Server.NextWorkMicros);
-                    if (service.Server.StreamCount > 0)
+                    if (service.Server.NeedsPolling)
                         next = Math.Min(next, _clock.MonotonicMicros + ServingWaitMicrosMax);
                 }
                 _poller.WaitMicros(MicrosUntil(next));

@@ -290,6 +290,8 @@ public static class MetricCatalogue
             "Times that a source was abandoned because it was silent, behind or wrong."),
         new("chorus_archive_bytes", MetricKind.Gauge, "observer", "Bytes of the messages that a Logger has archived."),
         new("chorus_archive_lag_messages", MetricKind.Gauge, "observer", "Messages that it has yet to copy."),
+        new("chorus_archive_streaming", MetricKind.Gauge, "observer",
+            "1 while its source streams messages to it. Otherwise it polls, which adds delay."),
         new(
             "chorus_archive_lost_messages_total", MetricKind.Counter, "observer",
             "Messages that were trimmed before it could copy them."),

@@ -86,7 +86,7 @@ internal sealed class ArchivePages(LoggerView view, string? record = null) : ITo
                 : !found.Doubt.IsSettling || waited >= SettleTime;
             if (isFinal)
                 return found;
-            await view.ArchiveChanges.NextChange().WaitAsync(LookupPause, cancellation)
+            await view.ArchiveChanges.NextChange(topic).WaitAsync(LookupPause, cancellation)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             cancellation.ThrowIfCancellationRequested();
         }

@@ -27,7 +27,7 @@ internal sealed class ArchiveSource : IPageSource
         _topic = topic;
         _waits = new SplitSource(FetchAsync, () => new(view.DescribeTopic(topic, record)), TimeProvider.System)
         {
-            NextChange = view.ArchiveChanges.NextChange,
+            NextChange = () => view.ArchiveChanges.NextChange(topic),
         };
     }
 
@@ -44,7 +44,7 @@ internal sealed class ArchiveSource : IPageSource
         {
             if (Environment.TickCount64 >= untilMs)
                 return read.WaitFor(WaitCause.Behind, "this Logger is catching up, and lacks the next messages");
-            Task change = _view.ArchiveChanges.NextChange();
+            Task change = _view.ArchiveChanges.NextChange(_topic);
             read = await FetchAsync(fetch, cancellation).ConfigureAwait(false);
             if (IsUncopied(read))
                 await change.WaitAsync(CopyPause, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -68,6 +68,7 @@ internal enum Situation : byte
     AllMembersReplaced,
     ArchiveCountedLoss,
     ArchiveLacksLastCopy,
+    MessagesStreamed,
     LastCopyWasToLeave,
     AllCopiesDamaged,
     TopicGrownWithConsumers,

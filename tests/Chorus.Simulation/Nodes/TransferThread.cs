@@ -29,7 +29,10 @@ internal sealed class TransferThread
     {
         _server = new TransferServer(
             source, _port, _machine.Clock, _context.Plan.Following.Serve,
-            new TraceLogger(_context.Trace, _machine.Name));
+            new TraceLogger(_context.Trace, _machine.Name))
+        {
+            Wake = _loop.Wake,
+        };
         _context.Network.Listen(_machine.TransferAddress, _port);
         return _server;
     }

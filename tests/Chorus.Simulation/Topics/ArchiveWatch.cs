@@ -20,6 +20,7 @@ internal sealed class ArchiveWatch
     {
         (Logger, _ledger) = (logger, ledger);
         logger.Directory.Renamed = _ => CheckIndex();
+        logger.Reported = CheckReport;
     }
 
     public SimulatedArchive Logger { get; }
@@ -118,7 +119,8 @@ internal sealed class ArchiveWatch
             }
         }
         bool mustCount = !Logger.HasLimit && !_hasLostIndex && _struck.Count == 0 && Logger.Missed.Topics == 0;
-        return mustCount && lacking > Logger.Missed.Messages
+        // An upstream Logger counts the topics that it has lost entirely, and does not pass their names on.
+        return mustCount && Logger.Upstream is null && lacking > Logger.Missed.Messages
             ? $"{Logger.Name} lacks {lacking} messages, and has counted {Logger.Missed.Messages}"
             : null;
     }
@@ -144,6 +146,24 @@ internal sealed class ArchiveWatch
                     && !MayBeTorn(content)
                     && !(Logger.HasLimit && partition.Extents.Any(one => one.Damaged)))
                     throw new Violation("an index lists what is durable", $"{Logger.Name} lists {content}");
+            }
+        }
+    }
+
+    private void CheckReport(ulong index)
+    {
+        TopicArchive archive = Logger.Archive!;
+        foreach (ArchivedPartition partition in archive.Partitions)
+        {
+            foreach (ArchivedExtent extent in partition.Extents.Where(one => !archive.Damaged.Contains(one)))
+            {
+                string name = extent.Key.FileName;
+                ulong trimmedAt = _ledger.Files.TrimmedAt(name);
+                if (trimmedAt == 0 && partition.IsDeleted)
+                    throw new Violation("only deleted topics count as deleted", $"{Logger.Name} has given up {name}");
+                if (trimmedAt > 0 && trimmedAt <= index && !_struck.Contains(name) && !extent.IsUnread
+                    && !IsDurable(Logger.Messages, extent.Content))
+                    throw new Violation("a report covers what is durable", $"{Logger.Name} reports {index}: {name}");
             }
         }
     }

@@ -20,7 +20,10 @@ internal sealed class ArchiveWorkload
         (_context, _random) = (cluster.Context, cluster.Context.Random.Fork());
         List<SimulatedArchive> all = [];
         all.Add(new(cluster, "a1", null, all, _random.Fork()));
-        all.Add(new(cluster, "a2", _random.Pick<long?>([null, 20_000]), all, _random.Fork()));
+        all.Add(new(cluster, "a2", _random.Pick<long?>([null, 20_000]), all, _random.Fork())
+        {
+            Upstream = _random.Chance(0.4) ? all[0] : null,
+        });
         _watches = [.. all.Select(logger => new ArchiveWatch(logger, _context.Topics!))];
         Action<ArchiveWatch>[] faults =
         [
@@ -88,6 +91,7 @@ internal sealed class ArchiveWorkload
     private void RemoveDuringReads(SimulatedArchive logger)
     {
         TopicArchive archive = logger.Archive!;
+        archive.BetweenSyncs = null;
         if (SteppedArchiveRead.Plan(logger, _random) is { } trimmed)
         {
             archive.Trim(shortageBytes: archive.Bytes);

@@ -56,6 +56,9 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
         && (file.TrimmedAt > 0 || (StoredExtents.Read(storage, name, isDurable: false) is { } stored
             && stored.AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
 
+    /// <summary>The index of the command that has removed a file; 0 if it is kept.</summary>
+    public ulong TrimmedAt(string name) => _files[name].TrimmedAt;
+
     /// <summary>Whether a file is kept, and has a compressed batch.</summary>
     public bool KeepsCompressed(string name) => _files[name] is { TrimmedAt: 0, HasCompressed: true };
 

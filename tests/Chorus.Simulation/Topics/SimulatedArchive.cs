@@ -8,7 +8,6 @@ using Chorus.Simulation.Faults;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
-using Google.Protobuf;
 
 namespace Chorus.Simulation.Topics;
 
@@ -17,7 +16,7 @@ namespace Chorus.Simulation.Topics;
 /// the world runs inside that call.
 /// </summary>
 /// <param name="cluster">The replicas. The archive shares the network links of the operator's machine.</param>
-/// <param name="name">Names it, and is the address at which other archives reach it.</param>
+/// <param name="name">Names it.</param>
 /// <param name="keepBytes">Its size limit.</param>
 /// <param name="all">All archives.</param>
 /// <param name="random">Chance.</param>
@@ -27,15 +26,23 @@ internal sealed class SimulatedArchive(
     private const long TimeoutMicros = 100_000;
     private const long AvoidMicros = 500_000;
 
-    private static readonly ArchivePace Pace = new() { CheckMicros = 300_000, ScrubPauseMicros = 1_500_000 };
+    private static readonly ArchivePace Pace =
+        new() { CheckMicros = 300_000, ScrubPauseMicros = 1_500_000, StreamRetryMicros = 500_000 };
 
     private readonly SimulationContext _context = cluster.Context;
     private readonly SimulatedClock _clock = new(cluster.Context.Events, 1, 0);
     private readonly Dictionary<string, long> _avoidedUntil = [];
     private Life? _life;
+    private bool _hasMetLiar;
     private (long Messages, long Topics) _missedEarlier;
 
     public string Name => name;
+
+    /// <summary>The archive that it prefers to the replicas; null if there is none.</summary>
+    public SimulatedArchive? Upstream { get; init; }
+
+    /// <summary>Hears each new index up to which it tells the replicas that they may delete trimmed files.</summary>
+    public Action<ulong>? Reported { get; set; }
 
     /// <summary>The Logger's folder, which holds the index.</summary>
     public SimulatedStorage Directory { get; } = new(name, random.Fork());
@@ -53,7 +60,9 @@ internal sealed class SimulatedArchive(
     /// <summary>What all its processes have reported as lost.</summary>
     public (long Messages, long Topics) Missed => (
         _missedEarlier.Messages + (_life?.Worker.Mirror.LostTotal ?? 0),
-        _missedEarlier.Topics + (_life?.Worker.Mirror.MissedTopicsTotal ?? 0));
+        _missedEarlier.Topics + (_life?.Worker.Catalogs.MissedTopicsTotal ?? 0));
+
+    private string Address => $"{name}:1";
 
     private bool HasFailedSync => Directory.HasFailedSync || Messages.HasFailedSync || Messages.HasDroppedSync;
 
@@ -66,15 +75,31 @@ internal sealed class SimulatedArchive(
         var archive = new TopicArchive(Directory, Messages, keepBytes);
         Directory.IsSharedLockHeld = Messages.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread;
         archive.Load(unixMicros: 0, default);
-        var port = new TransferClientPort(_context.Events, _context.Network, random.Fork(), Operator.Machine, () => { })
-        {
-            Tap = (_, _) => { },
-        };
+        var streaming = new ArchiveThread(_context.Events, _clock, random.Fork(), Guard);
+        TransferClientPort streamPort = Connect(streaming.Wake);
+        TransferClientPort port = Connect(NoteLiar);
         var client = new TopicTransferClient(port, _context.ClusterId, random.NextBits());
+        // Some processes copy only in rounds, as they do beside a replica of 0.9.0.
+        ArchiveLinks? links = random.Chance(0.85) ? new(streamPort, _context.ClusterId, client.Expect) : null;
         var worker = new ArchiveWorker(
             name, archive, (address, request) => Call(archive, client, address, request), Pace, _clock,
-            new TraceLogger(_context.Trace, name));
-        Life life = _life = new Life(archive, worker, new ArchiveReads(archive), port);
+            new TraceLogger(_context.Trace, name), links);
+        streaming.Work = () => Stream(archive, worker);
+        archive.BetweenSyncs = () =>
+        {
+            for (long until = _context.Events.Now + random.Exponential(3_000); _context.Events.Now < until;)
+                RunWorld(archive, until);
+        };
+        var reads = new ArchiveReads(archive);
+        var served = new ArchivePort(_context, Address, reads, _clock, random.Fork(), Guard);
+        Life life = _life = new Life(archive, worker, reads, () =>
+        {
+            streaming.Work = null;
+            streamPort.End();
+            port.End();
+            served.End();
+        });
+        streaming.Wake();
         _context.Events.After(1_000, () => Work(life));
     }
 
@@ -83,7 +108,7 @@ internal sealed class SimulatedArchive(
     {
         _context.Trace.Add(name, losesPower ? "loses power" : "is killed");
         _missedEarlier = Missed;
-        _life?.Port.End();
+        _life?.End();
         _life = null;
         foreach (SimulatedStorage disk in (SimulatedStorage[])[Directory, Messages])
         {
@@ -107,15 +132,43 @@ internal sealed class SimulatedArchive(
             _context.Events.After(50_000, () => Work(life));
             return;
         }
-        try
+        Guard(() =>
         {
             string[] replicas = [.. cluster.Nodes.Where(node => !node.IsRetired).Select(node => node.TransferAddress)];
+            ulong reported = life.Worker.DurableIndex;
+            _hasMetLiar = false;
             bool hasMore = life.Worker.Work(
-                replicas, [.. all.Where(other => other != this).Select(other => other.Name)],
+                Upstream is null ? replicas : [Upstream.Address, .. replicas],
+                [.. all.Where(other => other != this && other != Upstream).Select(other => other.Address)],
                 new LogIndex(_context.Invariants.Committed.Last));
+            if (life.Worker.DurableIndex > reported)
+                Reported?.Invoke(life.Worker.DurableIndex);
             // It may go on if that was the catalog's draft. Otherwise the check of its next index fails.
             Messages.HasDroppedSync = false;
             _context.Events.After(hasMore ? 1_000 : 50_000, () => Work(life));
+        });
+    }
+
+    // The real thread does this whenever it waits, which is when the world runs here.
+    private long Stream(TopicArchive archive, ArchiveWorker worker)
+    {
+        long bytes = archive.Bytes;
+        NoteLiar();
+        long nextMicros = worker.Serve();
+        _context.Invariants.Situations.NoteIf(archive.Bytes > bytes, Situation.MessagesStreamed);
+        return Math.Min(nextMicros, _clock.MonotonicMicros + 20_000);
+    }
+
+    private TransferClientPort Connect(Action wake) =>
+        new(_context.Events, _context.Network, random.Fork(), Operator.Machine, wake) { Tap = (_, _) => NoteLiar() };
+
+    private void NoteLiar() => _hasMetLiar |= _context.Network.Feed.Distort is not null;
+
+    private void Guard(Action work)
+    {
+        try
+        {
+            work();
         }
         catch (OperationCanceledException)
         {
@@ -129,27 +182,30 @@ internal sealed class SimulatedArchive(
 
     private byte[]? Call(TopicArchive caller, TopicTransferClient client, string address, TopicTransferRequest request)
     {
-        if (all.FirstOrDefault(other => other.Name == address) is { } peer)
-            return peer.Reads?.Answer(request)?.ToByteArray();
         EventQueue events = _context.Events;
         if (events.Now < _avoidedUntil.GetValueOrDefault(address))
             return null;
         client.Send(address, request);
-        // Only batches have checksums by which a liar's changes can be told from the truth.
-        bool mayBeLie = false;
         for (long deadline = events.Now + TimeoutMicros; events.Now < deadline;)
         {
-            mayBeLie |= request.Read is null && _context.Network.Feed.Distort is not null;
-            events.RunNext(deadline);
-            if (caller != Archive)
-                throw new OperationCanceledException();
+            // Only batches have checksums by which a liar's changes can be told from the truth.
+            bool mayBeLie = request.Read is null && _hasMetLiar;
             if (client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
                 return isRefused || mayBeLie ? null : body.ToArray();
+            RunWorld(caller, deadline);
         }
         client.Close();
         _avoidedUntil[address] = events.Now + AvoidMicros;
         return null;
     }
 
-    private sealed record Life(TopicArchive Archive, ArchiveWorker Worker, ArchiveReads Reads, TransferClientPort Port);
+    private void RunWorld(TopicArchive caller, long deadline)
+    {
+        NoteLiar();
+        _context.Events.RunNext(deadline);
+        if (caller != Archive)
+            throw new OperationCanceledException();
+    }
+
+    private sealed record Life(TopicArchive Archive, ArchiveWorker Worker, ArchiveReads Reads, Action End);
 }

@@ -491,16 +491,16 @@ public sealed class ArchiveTests : IMessageSink, IClock
         logger = Open("a", logger.Storage);
         logger.CatchUp();
 
-        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Mirror.MissedTopicsTotal));
+        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Worker.Catalogs.MissedTopicsTotal));
     }
 
     [Fact]
     public void A_long_repair_syncs_only_the_files_that_it_repairs()
     {
         Archive logger = Open("a");
-        Publish(3 * 13);
+        Publish(3 * 97);
         logger.CatchUp();
-        for (ulong first = 0; first < 3 * 12; first += 3)
+        for (ulong first = 0; first < 3 * 96; first += 3)
             Damage(logger.Storage, first, "removed");
         logger = Open("a", logger.Storage);
         Assert.True(logger.Worker.Repair.Work(["replica"]));
@@ -511,7 +511,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.True(logger.Worker.Repair.Work(["replica"]));
         Assert.False(logger.Worker.Repair.Work(["replica"]));
 
-        Assert.Equal((8, 0), (logger.Disk.Syncs - before, logger.Worker.Repair.DamagedCount));
+        Assert.Equal((64, 0), (logger.Disk.Syncs - before, logger.Worker.Repair.DamagedCount));
     }
 
     [Fact]
@@ -588,7 +588,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
             EndGrace();
 
         logger.CatchUp();
-        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Mirror.MissedTopicsTotal));
+        Assert.Equal((lost, missedTopics), (logger.Mirror.LostTotal, logger.Worker.Catalogs.MissedTopicsTotal));
         logger = Open("a", logger.Storage);
         logger.CatchUp();
 
@@ -608,7 +608,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         logger.CatchUp();
 
-        Assert.Equal(2, logger.Mirror.MissedTopicsTotal);
+        Assert.Equal(2, logger.Worker.Catalogs.MissedTopicsTotal);
     }
 
     [Fact]
@@ -730,7 +730,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         {
             MonotonicMicros += 5_000_000;
             logger.Mirror.Work(other is null ? ["a"] : ["a", other], []);
-            return logger.Mirror.HeardAtMicros == MonotonicMicros;
+            return logger.Worker.Catalogs.HeardAtMicros == MonotonicMicros;
         }
         upstream.CatchUp();
         Assert.True(HearsInNextRound());
@@ -890,8 +890,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
         returning.Mirror.NoteNoTopics();
         empty.Mirror.NoteNoTopics();
 
-        Assert.Null(returning.Mirror.HeardAtMicros);
-        Assert.NotNull(empty.Mirror.HeardAtMicros);
+        Assert.Null(returning.Worker.Catalogs.HeardAtMicros);
+        Assert.NotNull(empty.Worker.Catalogs.HeardAtMicros);
     }
 
     [Fact]

@@ -69,7 +69,7 @@ public sealed class SplitSourceTests : ICommandClient
     private SplitSource OpenArchive() =>
         new((fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()), _time)
         {
-            NextChange = _signal.NextChange,
+            NextChange = () => _signal.NextChange("orders"),
         };
 
     private byte[] PageOf(TopicFetch fetch) =>

@@ -1,10 +1,12 @@
 using Chorus.Common.Log;
+using Chorus.Common.Replica;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Decides whether a request for a stream is served, and if not, why.</summary>
-internal sealed class Admission(TransferSource source, LogReader reader, TransferServerOptions options)
+internal sealed class Admission(
+    TransferSource source, LogReader reader, TransferServerOptions options, IClock clock, Action wake)
 {
     private const int ChunkBytesMin = 1;
 
@@ -24,6 +26,8 @@ internal sealed class Admission(TransferSource source, LogReader reader, Transfe
                 return new ImageServing(source.Image!, open.Position, chunkBytes);
             case TransferContent.Snapshot:
                 return Snapshot(open, extent!, chunkBytes, out refusal);
+            case TransferContent.Messages:
+                return source.Topics!.Stream(chunkBytes, clock, wake);
             case TransferContent.Compact:
                 return new CompactServing(source.Id, reader, open.First, until, chunkBytes);
             default:
@@ -49,6 +53,8 @@ internal sealed class Admission(TransferSource source, LogReader reader, Transfe
                 return next < extent.First ? Refusal.NoLongerKept(source.Id, next, extent) : null;
             case TransferContent.Snapshot:
                 return null;
+            case TransferContent.Messages:
+                return source.Topics is null ? Refusal.NoMessages(source.Id) : null;
             case TransferContent.Log or TransferContent.Compact:
                 return Range(open, extent);
             default:

@@ -63,6 +63,7 @@ internal sealed class ServedStream(
     public void Give(uint chunks, long nowMicros)
     {
         HeardMicros = nowMicros;
+        (Serving as PacedServing)?.NoteCredit(chunks);
         Credit = Math.Min(Credit + chunks, uint.MaxValue);
         for (uint i = 0; i < chunks && _ahead.TryDequeue(out int bytes); i++)
             AheadBytes -= bytes;

@@ -60,7 +60,7 @@ public sealed class TransferServer : IDisposable
         _options.Validate();
         _logger = logger ?? NullLogger.Instance;
         _reader = new LogReader(source.Storage);
-        _admission = new Admission(source, _reader, _options);
+        _admission = new Admission(source, _reader, _options, clock, () => Wake?.Invoke());
     }
 
     /// <summary>Monotonic time at which <see cref="DoWork"/> is due although nothing arrived.</summary>
@@ -84,6 +84,12 @@ public sealed class TransferServer : IDisposable
     /// <summary>Malformed messages received, since the start.</summary>
     public long GarbageTotal { get; private set; }
 
+    /// <summary>Makes the owner call <see cref="DoWork"/> soon. Any thread may call it.</summary>
+    internal Action? Wake { get; set; }
+
+    /// <summary>Whether a stream may wait for something that does not call <see cref="Wake"/>.</summary>
+    internal bool NeedsPolling => _streams.Exists(static stream => stream.Serving is not PacedServing);
+
     /// <summary>One round: takes messages, gives every stream its turns, and looks after silent ones.</summary>
     public void DoWork()
     {
@@ -99,7 +105,10 @@ public sealed class TransferServer : IDisposable
         {
             lowest = Math.Min(lowest, stream.Serving.Pinned.Value);
             next = Math.Min(next, stream.HeardMicros + _options.ReceiverSilenceMicros);
-            next = Math.Min(next, stream.SaidMicros + _options.SignOfLifeMicros);
+            if (stream.Serving is not PacedServing paced)
+                next = Math.Min(next, stream.SaidMicros + _options.SignOfLifeMicros);
+            else if (MaySend(stream))
+                next = Math.Min(next, Math.Max(now, paced.DueMicros));
             if (stream.Exhausted is not null && stream.Credit > 0)
                 next = Math.Min(next, now + _options.FollowMicros);
         }
@@ -156,6 +165,9 @@ public sealed class TransferServer : IDisposable
             case TransferMessageType.Credit:
                 Find(connection, message.Stream)?.Give(message.Credit, now);
                 break;
+            case TransferMessageType.Follow:
+                Follow(Find(connection, message.Stream), body);
+                break;
             case TransferMessageType.Close:
                 Find(connection, message.Stream)?.Close();
                 break;
@@ -199,7 +211,7 @@ public sealed class TransferServer : IDisposable
         if (Find(connection, open.Stream) is not null)
             return;
         LogExtent? extent = Newest();
-        Refusal? refusal = Crowd(connection);
+        Refusal? refusal = Crowd(connection, open.Content);
         Serving? serving = null;
         try
         {
@@ -222,8 +234,24 @@ public sealed class TransferServer : IDisposable
         _streams.Add(new ServedStream(connection, open, extent!.ClusterId, serving, now));
     }
 
-    private Refusal? Crowd(ClientConnection connection)
+    private void Follow(ServedStream? stream, ReadOnlySpan<byte> body)
     {
+        if (stream?.Serving is not PacedServing paced || paced.Follow(body) is not { } refusal)
+            return;
+        Refuse(stream.Connection, stream.Header, refusal);
+        stream.Close();
+    }
+
+    private Refusal? Crowd(ClientConnection connection, TransferContent content)
+    {
+        // These never end, and must leave room for the replicas that need the log.
+        int paced = _streams.Count(stream => !stream.IsClosed && stream.Serving is PacedServing);
+        if (content == TransferContent.Messages && paced >= _options.StreamsMax / 2)
+        {
+            return Refusal.Overloaded(
+                $"{_source.Id} is already streaming messages to {paced} Loggers, which is its limit",
+                "Give further Loggers another -upstream, or they copy with more delay");
+        }
         int open = _streams.Count(stream => !stream.IsClosed);
         if (open >= _options.StreamsMax)
         {
@@ -292,7 +320,7 @@ public sealed class TransferServer : IDisposable
         else if (_source.Topics is not null)
             Refuse(connection, asked, Refusal.BadRequest($"{_source.Id} does not know this request about topics"));
         else
-            Refuse(connection, asked, Refusal.NotServed($"{_source.Id} serves no messages", "Ask another node"), false);
+            Refuse(connection, asked, Refusal.NoMessages(_source.Id), isTold: false);
     }
 
     // What an observer of another cluster reports is ignored. False: it is no report.
@@ -325,7 +353,7 @@ public sealed class TransferServer : IDisposable
             {
                 _turn = (_turn + 1) % _streams.Count;
                 ServedStream stream = _streams[_turn];
-                if (!IsDue(stream, extent))
+                if (stream.IsClosed || !IsDue(stream, extent, now))
                     continue;
                 Step(stream, extent, now);
                 bytes += stream.Serving.StepBytes + StepCostBytes;
@@ -335,13 +363,18 @@ public sealed class TransferServer : IDisposable
         return any;
     }
 
-    private bool IsDue(ServedStream stream, LogExtent extent) =>
-        !stream.IsClosed
-        && (stream.Exhausted != extent || stream.Serving.HasNews)
-        && (stream.Serving.IsComplete
-            || (stream.Credit > 0
-                && stream.AheadBytes < _options.AheadBytesMax
-                && AheadOf(stream.Connection) < _options.AheadChunksMax));
+    private bool IsDue(ServedStream stream, LogExtent extent, long now)
+    {
+        bool hasWork = stream.Serving is PacedServing paced
+            ? paced.DueMicros <= now
+            : stream.Exhausted != extent || stream.Serving.HasNews;
+        return hasWork && (stream.Serving.IsComplete || MaySend(stream));
+    }
+
+    private bool MaySend(ServedStream stream) =>
+        stream.Credit > 0
+        && stream.AheadBytes < _options.AheadBytesMax
+        && AheadOf(stream.Connection) < _options.AheadChunksMax;
 
     private int AheadOf(ClientConnection connection)
     {
@@ -407,7 +440,7 @@ public sealed class TransferServer : IDisposable
                     "Reopen the stream at its last position, and send credit regularly"));
                 stream.Close();
             }
-            else if (now - stream.SaidMicros >= _options.SignOfLifeMicros)
+            else if (stream.Serving is not PacedServing && now - stream.SaidMicros >= _options.SignOfLifeMicros)
             {
                 // Also to one without credit: the transport tells when its receiver is gone.
                 stream.SaidMicros = now;

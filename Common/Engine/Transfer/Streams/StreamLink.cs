@@ -54,6 +54,9 @@ internal sealed class StreamLink
 
     public string Reason { get; private set; } = "";
 
+    /// <summary>Whether the request has left, which needs a connection.</summary>
+    public bool IsAsked => _isAsked;
+
     /// <summary>When <see cref="Poll"/> has something to do at the latest.</summary>
     public long NextWorkMicros
     {
@@ -172,6 +175,9 @@ internal sealed class StreamLink
         SayWhatIsDue(nowMicros);
     }
 
+    /// <summary>Sends a <see cref="TransferMessageType.Follow"/>; false if it cannot be sent now.</summary>
+    public bool TryFollow(ReadOnlySpan<byte> body) => Say(TransferMessageType.Follow, 0, body);
+
     /// <summary>The source lies, or is broken.</summary>
     public void Distrust(string what)
     {
@@ -227,10 +233,10 @@ internal sealed class StreamLink
         return true;
     }
 
-    private bool Say(TransferMessageType type, uint credit)
+    private bool Say(TransferMessageType type, uint credit, ReadOnlySpan<byte> body = default)
     {
         new TransferHeader { Type = type, Stream = Id, ClusterId = ClusterId, Credit = credit }.Encode(_frame);
-        return _transport.TrySend(Address, _frame, default);
+        return _transport.TrySend(Address, _frame, body);
     }
 
     private string? Untruth(in TransferHeader message)

@@ -5,7 +5,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>Judges how fresh an archive is, from the recorder's reports and from its rounds. Thread-safe.</summary>
 internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence divergence, IClock clock)
 {
-    // An idle archive asks its source every five seconds.
+    // Without a stream, an idle archive asks its source every five seconds.
     private const long SilenceMicrosMax = 8_000_000;
 
     // Enough to find a source that runs, or another one after a failure.
@@ -43,7 +43,7 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
     /// <param name="worker">Fills the archive; null before that has begun.</param>
     public ArchiveFreshness Judge(ArchiveWorker? worker)
     {
-        long? heardAt = worker?.Mirror.HeardAtMicros;
+        long? heardAt = worker?.Catalogs.HeardAtMicros;
         long? caughtUpAt = worker?.Mirror.CaughtUpAtMicros;
         long completeAt = archive.CompleteAtUnixMicros;
         long now = clock.MonotonicMicros;
@@ -62,7 +62,7 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
                 IsInFirstCopy = heardAt is not null && caughtUpAt is null,
                 IsFarBehind = caughtUpAt is null || now - caughtUpAt > SilenceMicrosMax,
                 NowMicros = now,
-                ServedSlots = worker?.Mirror.ServedSlots,
+                ServedSlots = worker?.Catalogs.ServedSlots,
                 SilenceMicros = now - heardAt,
                 AgeMicros = completeAt > 0 && completeAt <= clock.UnixMicros ? clock.UnixMicros - completeAt : null,
             };

@@ -114,7 +114,7 @@ internal sealed class ArchiveLosses(TopicArchive archive)
 
     private string Describe(ulong count, OffsetGap gap)
     {
-        string topic = archive.Topics.FirstOrDefault(one => one.Files == gap.Place.Files)?.Name ?? "(deleted)";
+        string topic = archive.NameOf(gap.Place.Files);
         return $"it lacks {Plural.Grouped(count, "message")}, such as {gap.Place.First} to {gap.Until - 1} of "
             + $"partition {gap.Place.Partition} of topic {topic}";
     }

@@ -1,19 +1,24 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Google.Protobuf;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Copies new messages into a Logger's archive. Used by one thread; blocks.</summary>
+/// <summary>
+/// Keeps a Logger's archive up to date: opens the stream, and copies in rounds of requests whatever that does not
+/// carry. Used by one thread; blocks.
+/// </summary>
 /// <param name="name">The name of the Logger.</param>
 /// <param name="archive">Loaded.</param>
 /// <param name="copier">Reaches the sources.</param>
+/// <param name="catalogs">Chooses among them.</param>
+/// <param name="stream">Null if all is copied in rounds.</param>
 /// <param name="clock">Time.</param>
 /// <param name="logger">Where lines go.</param>
 internal sealed class ArchiveMirror(
-    string name, TopicArchive archive, ExtentCopier copier, IClock clock, ILogger logger)
+    string name, TopicArchive archive, ExtentCopier copier, ArchiveCatalogs catalogs, ArchiveStream? stream,
+    IClock clock, ILogger logger)
 {
     // Of one partition in one round, so that its backlog does not outlast the retention of the others.
     private const long RoundBytesMax = 16 << 20;
@@ -22,8 +27,11 @@ internal sealed class ArchiveMirror(
     // With many partitions, a replica before 0.8.0 serves a batch up to a second after it lists it.
     private const long UnwrittenMicrosMax = 2_000_000;
 
-    // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
-    private const long ElectionMicrosMax = 3_000_000;
+    // So many partitions share the round trips for their lists, and then those for their files.
+    private const int GroupPartitionsMax = 128;
+
+    // A stream from another source than the preferred one, or from one that is cut off, is reconsidered this often.
+    private const long ChoiceMicros = 1_000_000;
 
     // A long round asks for the catalog again after this time, or its readers would count the archive as cut off.
     private const long RefreshMicros = 4_000_000;
@@ -31,67 +39,54 @@ internal sealed class ArchiveMirror(
     private const long Never = long.MinValue;
 
     private readonly Dictionary<string, long> _silentSinceMicros = [];
-    private long _heardAtMicros = Never;
     private long _caughtUpAtMicros = Never;
-    private ulong _catalogIndex;
-    private long? _cutOffSinceMicros;
+    private long _askedAtMicros = long.MinValue / 2;
 
     // What was trimmed and not copied yet at an index. Under load there may never be a moment without any such.
     private (ulong Index, Dictionary<ArchivedPartition, ulong> Ends) _goal = (0, []);
-    private (string Source, ulong Version) _known = ("", 0);
 
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
     public long Lag { get; private set; }
 
-    /// <summary>When a catalog last came, except from a cut-off source, on the monotonic clock. Any thread.</summary>
-    public long? HeardAtMicros => _heardAtMicros == Never ? null : _heardAtMicros;
-
-    /// <summary>See <see cref="TopicCatalog.ServedSlots"/>; empty if the source has not said. Any thread.</summary>
-    public ByteString ServedSlots { get; private set; } = ByteString.Empty;
-
-    /// <summary>The same for the last catalog of which it has copied all that it can get.</summary>
+    /// <summary>When the last catalog came of which it has copied all that it can get. Any thread.</summary>
     public long? CaughtUpAtMicros => _caughtUpAtMicros == Never ? null : _caughtUpAtMicros;
 
     /// <summary>Messages that were given up since the start.</summary>
     public long LostTotal { get; private set; }
 
-    /// <summary>How often since the start a topic may have been deleted with messages that nobody can count.</summary>
-    public long MissedTopicsTotal { get; private set; }
-
-    /// <summary>Asks for the catalog, and copies what is new.</summary>
+    /// <summary>One round.</summary>
     /// <param name="replicas">Transfer addresses, the preferred first. That one may be a Logger's.</param>
     /// <param name="loggers">Those of the other Loggers, which are asked for what the replicas lack.</param>
+    /// <param name="mayStream">Whether it may open the stream.</param>
     /// <returns>Whether another round should follow at once.</returns>
-    public bool Work(IReadOnlyList<string> replicas, IReadOnlyList<string> loggers)
+    public bool Work(IReadOnlyList<string> replicas, IReadOnlyList<string> loggers, bool mayStream = true)
     {
-        if (TakeCatalog(replicas) is not { } source)
-            return false;
         try
         {
+            if (ChooseSource(replicas, mayStream) is not { } source)
+                return false;
             archive.SaveTopics();
             string[] near = [source, .. replicas.Where(other => other != source)];
-            string[] all = [.. near, .. loggers];
+            long? heardAtMicros = stream?.Source is null ? catalogs.HeardAtMicros : stream.DrainedAtMicros;
+            // The stream goes on during the round, so each partition's goal is fixed before any list is asked for. A
+            // trim that became known after a list had been made would pass for a gap.
+            Backlog[] backlogs =
+            [
+                .. archive.Partitions.Where(partition => partition.Lag > 0 && stream?.Carries(partition) != true)
+                    .Select(partition => new Backlog(partition, partition.TrimmedUntil, partition.SourceEnd)),
+            ];
             bool hasMore = false;
-            long heardAtMicros = _heardAtMicros;
-            long askedAtMicros = clock.MonotonicMicros;
-            foreach (ArchivedPartition partition in archive.Partitions.Where(partition => partition.Lag > 0).ToArray())
-            {
-                if (clock.MonotonicMicros - askedAtMicros >= RefreshMicros)
-                {
-                    TakeCatalog([source]);
-                    archive.SaveTopics();
-                    askedAtMicros = clock.MonotonicMicros;
-                }
-                // With a limit, a new archive would copy the history of another one only to delete it.
-                hasMore |= Advance(partition, partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all);
-            }
+            foreach (Backlog[] group in backlogs.Chunk(GroupPartitionsMax))
+                hasMore |= Advance(group, near, [.. near, .. loggers]);
             NoteProgress();
-            if (!hasMore)
-                NoteCaughtUp(heardAtMicros);
+            bool awaitsStream = backlogs.Any(backlog => backlog.IsResumed && backlog.Partition.Next < backlog.End);
+            if (!hasMore && !awaitsStream && heardAtMicros is { } catalogAtMicros)
+                NoteCaughtUp(catalogAtMicros);
             return hasMore;
         }
         finally
         {
+            copier.Expect([]);
             Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
         }
     }
@@ -102,14 +97,14 @@ internal sealed class ArchiveMirror(
         // The cluster has had a topic, so that source is behind: a new member, or one that replays its log.
         if (archive.LastId > 0)
             return;
-        _heardAtMicros = clock.MonotonicMicros;
-        NoteCaughtUp(_heardAtMicros);
+        catalogs.NoteHeard();
+        NoteCaughtUp(clock.MonotonicMicros);
     }
 
     private void NoteCaughtUp(long catalogAtMicros)
     {
         _caughtUpAtMicros = catalogAtMicros;
-        if (HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
+        if (catalogs.HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
             archive.CompleteAtUnixMicros = clock.UnixMicros - (clock.MonotonicMicros - heardAt);
     }
 
@@ -119,88 +114,98 @@ internal sealed class ArchiveMirror(
             return;
         Dictionary<ArchivedPartition, ulong> ends = archive.Partitions.Where(one => one.Next < one.TrimmedUntil)
             .ToDictionary(one => one, one => one.TrimmedUntil);
-        archive.CopiedIndex = ends.Count == 0 ? _catalogIndex : _goal.Index;
-        _goal = (_catalogIndex, ends);
+        archive.CopiedIndex = ends.Count == 0 ? catalogs.Index : _goal.Index;
+        _goal = (catalogs.Index, ends);
         if (ends.Count == 0)
             _silentSinceMicros.Clear();
     }
 
-    // Returns the source that has responded.
-    private string? TakeCatalog(IReadOnlyList<string> sources)
+    // Returns the source whose catalog the archive has now.
+    private string? ChooseSource(IReadOnlyList<string> sources, bool mayStream)
     {
-        if (FindCatalog(sources) is not var (source, catalog))
-            return null;
-        if (!catalog.Unchanged)
-        {
-            // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
-            foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
-            {
-                MissedTopicsTotal++;
-                logger.ArchiveMissesTopic(name, what);
-            }
-            archive.Take(catalog);
-        }
-        _known = (source, catalog.Version);
-        ServedSlots = catalog.ServedSlots;
-        if (!catalog.IsCutOff)
-            _heardAtMicros = clock.MonotonicMicros;
-        _catalogIndex = Math.Max(_catalogIndex, catalog.Index);
+        if (stream?.Source is { } current && sources.Contains(current) && !catalogs.IsCutOff)
+            sources = [.. sources.TakeWhile(source => source != current)];
+        if (stream?.Source is not null && (sources.Count == 0 || clock.MonotonicMicros - _askedAtMicros < ChoiceMicros))
+            return stream.Source;
+        (string Source, TopicCatalog Catalog)? found = catalogs.Find(sources);
+        _askedAtMicros = clock.MonotonicMicros;
+        if (found is not var (source, catalog) || source == stream?.Source)
+            return stream?.Source;
+        if (stream?.Source is not null && catalog.IsCutOff && !catalogs.IsCutOff)
+            return stream.Source;
+        stream?.Close();
+        catalogs.Take(source, catalog);
+        archive.SaveTopics();
+        if (catalog.Streams && mayStream)
+            stream?.Open(source);
         return source;
     }
 
-    // If all sources that respond are cut off, the first one still has what it has.
-    private (string Source, TopicCatalog Catalog)? FindCatalog(IReadOnlyList<string> sources)
+    private void Refresh(string source)
     {
-        (string, TopicCatalog)? outdated = null;
-        foreach (string source in sources)
-        {
-            var asked = new TopicCatalogRequest
-            {
-                KnownVersion = _known.Source == source ? _known.Version : 0,
-                DeletedAfter = archive.DeletedAfter,
-            };
-            if (copier.AskForCatalog(source, asked) is not { } catalog)
-                continue;
-            if (outdated is null)
-                _cutOffSinceMicros = catalog.IsCutOff ? _cutOffSinceMicros ?? clock.MonotonicMicros : null;
-            if (!catalog.IsCutOff || clock.MonotonicMicros - _cutOffSinceMicros < ElectionMicrosMax)
-                return (source, catalog);
-            outdated ??= (source, catalog);
-        }
-        return outdated;
+        if (stream?.Source is null && clock.MonotonicMicros - _askedAtMicros >= RefreshMicros)
+            ChooseSource([source], mayStream: false);
     }
 
-    // The deletions that have happened, or may have, and that a new catalog does not describe.
-    private IEnumerable<string> Unexplained(TopicCatalog catalog)
+    // True if a partition has stopped only to give the others their turn.
+    private bool Advance(Backlog[] group, string[] near, string[] all)
     {
-        TopicInfo[] listed = [.. catalog.Topics, .. catalog.Deletions?.Topics ?? []];
-        HashSet<ulong> named = [.. listed.SelectMany(topic => (ulong[])[topic.Files, topic.Id])];
-        HashSet<ulong> nameless = [.. catalog.Deleted.Select(last => last.Files).Where(id => !named.Contains(id))];
-        foreach (TopicInfo topic in archive.Topics.Where(topic => topic.Files <= catalog.LastId
-            && !Companions.IsName(topic.Name)
-            && !named.Contains(topic.Files) && (catalog.Deletions is not null || !nameless.Contains(topic.Files))
-            && archive.Find(topic.Files, 0) is { IsDeleted: false } first
-            && (first.OwedFrom is not null || topic.Files > archive.SinceId)))
-            yield return $"the last messages of the deleted topic {topic.Name}";
-        ulong newest = catalog.Deletions?.ForgottenId
-            ?? nameless.Append(named.Contains(catalog.LastId) ? 0 : catalog.LastId).Max();
-        if (newest > Math.Max(archive.LastId, archive.SinceId))
-            yield return "a topic that was created and deleted since it last asked";
+        List<(Backlog Backlog, Listing Listing)> listed = [];
+        copier.Expect(group.Select(backlog => ExtentCopier.ListRequest(backlog.Place)));
+        foreach (Backlog backlog in group)
+        {
+            Refresh(near[0]);
+            ArchivedPartition partition = backlog.Partition;
+            // With a limit, a new archive would copy the history of another one only to delete it.
+            string[] sources = partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all;
+            if (List(backlog, sources) is not var (source, extents))
+                continue;
+            GiveUp(backlog, extents.FirstOrDefault());
+            partition.BacklogSource = partition.Next < backlog.TrimmedUntil ? source : null;
+            partition.SilentSinceMicros = null;
+            backlog.IsResumed = source == stream?.Source && stream.TryResume(partition);
+            if (!backlog.IsResumed)
+                listed.Add((backlog, new Listing([source, .. sources.Where(other => other != source)], extents)));
+        }
+        listed = [.. listed.OrderBy(one => Array.IndexOf(all, one.Listing.Sources[0]))];
+        copier.Expect(listed.SelectMany(one => RequestsFor(one.Backlog.Partition, one.Listing.Extents)));
+        bool hasMore = false;
+        foreach ((Backlog backlog, Listing listing) in listed)
+        {
+            Refresh(near[0]);
+            bool goesOn = Copy(backlog, listing.Extents, listing.Sources);
+            // The stream's source is unlikely to have more of a history that it could not continue.
+            if (backlog.Partition.Next >= backlog.TrimmedUntil)
+                backlog.IsResumed = stream?.TryResume(backlog.Partition) ?? false;
+            hasMore |= goesOn && !backlog.IsResumed;
+        }
+        return hasMore;
+    }
+
+    // What Copy asks for if all goes well.
+    private static IEnumerable<TopicTransferRequest> RequestsFor(ArchivedPartition partition, List<ExtentInfo> extents)
+    {
+        long bytes = 0;
+        foreach (ExtentInfo extent in extents)
+        {
+            if (bytes >= RoundBytesMax || extent.Bytes > ArchiveLoader.FileBytesMax)
+                yield break;
+            int heldBytes = partition.Find(extent.First)?.Bytes ?? 0;
+            bytes += extent.Bytes - heldBytes;
+            foreach (var request in ExtentCopy.RequestsFor(ExtentKey.Of(extent), heldBytes, extent.Bytes))
+                yield return request;
+        }
     }
 
     // True if it has stopped only to give other partitions their turn.
-    private bool Advance(ArchivedPartition partition, string[] sources)
+    private bool Copy(Backlog backlog, List<ExtentInfo> extents, string[] sources)
     {
-        if (List(partition, sources) is not var (source, extents))
-            return false;
-        GiveUp(partition, extents.FirstOrDefault());
-        partition.BacklogSource = partition.Next < partition.TrimmedUntil ? source : null;
-        partition.SilentSinceMicros = null;
+        ArchivedPartition partition = backlog.Partition;
         (ulong next, long before) = (partition.Next, copier.Bytes);
         // An older replica serves its newest batches a moment late, which is no reason to ask the others.
         long? stalledMicros = clock.MonotonicMicros - partition.StalledSinceMicros;
-        bool asksAll = stalledMicros >= (partition.Next < partition.TrimmedUntil ? 0 : UnwrittenMicrosMax);
-        string[] from = asksAll ? [source, .. sources.Where(other => other != source)] : [source];
+        bool asksAll = stalledMicros >= (partition.Next < backlog.TrimmedUntil ? 0 : UnwrittenMicrosMax);
+        string[] from = asksAll ? sources : [sources[0]];
         int done = 0;
         while (done < extents.Count && copier.Bytes - before < RoundBytesMax
             && TryCopy(partition, extents[done], from))
@@ -208,14 +213,14 @@ internal sealed class ArchiveMirror(
         if (partition.Next > next || done == extents.Count)
         {
             // One wait covers all damaged files of a backlog, or the replicas would trim faster than it advances.
-            if (!HasWaitedEnough(partition) || partition.Next >= partition.TrimmedUntil)
+            if (!HasWaitedEnough(partition) || partition.Next >= backlog.TrimmedUntil)
                 partition.StalledSinceMicros = null;
             return partition.Next > next && partition.Lag > 0 && done > 0;
         }
         // Another Logger may list a damaged file for ever, while the replicas go on trimming.
         partition.StalledSinceMicros ??= clock.MonotonicMicros;
         if (HasWaitedEnough(partition))
-            GiveUp(partition, extents.ElementAtOrDefault(done + 1));
+            GiveUp(backlog, extents.ElementAtOrDefault(done + 1));
         return false;
     }
 
@@ -224,14 +229,15 @@ internal sealed class ArchiveMirror(
 
     // The list that continues the archive, or else the one that leaves the smallest gap. Null if the first source,
     // whose catalog says what is trimmed, does not respond, or while a source that may fill the gap is waited for.
-    private (string Source, List<ExtentInfo> Extents)? List(ArchivedPartition partition, string[] sources)
+    private (string Source, List<ExtentInfo> Extents)? List(Backlog backlog, string[] sources)
     {
+        ArchivedPartition partition = backlog.Partition;
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
         bool isBacklogSilent = false;
         bool awaitsSource = false;
         foreach (string source in sources)
         {
-            ExtentList? list = copier.AskForExtents(source, new(partition.Files, partition.Number, partition.Next));
+            ExtentList? list = copier.AskForExtents(source, backlog.Place);
             if (list is null && source == sources[0])
                 return null;
             awaitsSource |= IsAwaited(source, isSilent: list is null);
@@ -242,7 +248,7 @@ internal sealed class ArchiveMirror(
             if (best.Extents is [{ } first, ..] && first.First <= partition.Next)
                 return best;
         }
-        if (partition.Next >= partition.TrimmedUntil)
+        if (partition.Next >= backlog.TrimmedUntil)
             return best;
         if (!isBacklogSilent)
             return awaitsSource && partition is not { Next: 0, OwedFrom: > 0 } ? null : best;
@@ -272,24 +278,22 @@ internal sealed class ArchiveMirror(
         // The next round asks all sources about a gap.
         if (extent.First > partition.Next)
             return false;
-        if (partition.Tail?.Key.First != extent.First)
-            archive.FlushLast(partition);
-        lock (archive.Lock)
-            partition.NoteCopying(clock.MonotonicMicros);
+        archive.PrepareAppend(partition, extent.First, clock.MonotonicMicros);
         return archive.Copy(partition, extent, copier, sources)?.Bytes >= extent.Bytes;
     }
 
     // Skips what the cluster has trimmed before the next extent that is available.
-    private void GiveUp(ArchivedPartition partition, ExtentInfo? available)
+    private void GiveUp(Backlog backlog, ExtentInfo? available)
     {
+        ArchivedPartition partition = backlog.Partition;
         (ulong from, ulong until) =
-            (partition.Next, Math.Min(partition.TrimmedUntil, available?.First ?? ulong.MaxValue));
+            (partition.Next, Math.Min(backlog.TrimmedUntil, available?.First ?? ulong.MaxValue));
         if (until <= from)
             return;
         archive.SkipTo(partition, until);
         if (archive.IsCompanion(partition.Files))
             return;
-        string topic = archive.Topics.FirstOrDefault(one => one.Files == partition.Files)?.Name ?? "(deleted)";
+        string topic = archive.NameOf(partition.Files);
         ulong owed = from > 0 ? from : partition.OwedFrom ?? until;
         if (owed < until)
         {
@@ -299,4 +303,16 @@ internal sealed class ArchiveMirror(
         else if (!partition.IsDeleted)
             logger.ArchiveBegins(name, partition.Number, topic, until);
     }
+
+    // A partition that a round copies, with its range at the source when the round began.
+    private sealed record Backlog(ArchivedPartition Partition, ulong TrimmedUntil, ulong End)
+    {
+        public ExtentKey Place => new(Partition.Files, Partition.Number, Partition.Next);
+
+        /// <summary>Whether the round has handed it back to the stream.</summary>
+        public bool IsResumed { get; set; }
+    }
+
+    // The extents that the first of some sources has listed.
+    private sealed record Listing(string[] Sources, List<ExtentInfo> Extents);
 }

@@ -36,6 +36,9 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     /// <summary>Says how it compares with its cluster now.</summary>
     public Func<ArchiveFreshness> Freshness { get; init; } = () => default;
 
+    /// <summary>What it offers to other Loggers.</summary>
+    public ArchiveMessages Messages => new(archive, Freshness);
+
     /// <summary>Whether it knows all its topics, and where they begin.</summary>
     public bool IsLoaded => archive.IsLoaded && !AwaitsListing;
 
@@ -167,7 +170,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
             return request switch
             {
                 _ when !archive.IsLoaded => null,
-                { Catalog: { } asked } => Catalog(asked),
+                { Catalog: { } asked } => Messages.Catalog(asked),
                 { Extents: { } asked } => Extents(asked),
                 _ => null,
             };
@@ -277,26 +280,6 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
     private bool HasNoTableYet(TopicInfo topic, ArchivedPartition partition) =>
         partition is { Next: 0, TrimmedUntil: > 0 } && IsCompacted(topic);
 
-    // Deleted topics are listed like the others, so that a Logger that follows this one learns their names.
-    private TopicCatalog Catalog(TopicCatalogRequest asked)
-    {
-        var catalog = new TopicCatalog
-        {
-            Version = archive.Version,
-            Unchanged = asked.KnownVersion == archive.Version,
-            Index = archive.CopiedIndex,
-            IsCutOff = Freshness() is { State: not ArchiveState.Current } or { IsFarBehind: true },
-            ServedSlots = Freshness().ServedSlots ?? ByteString.Empty,
-        };
-        if (catalog.Unchanged)
-            return catalog;
-        catalog.LastId = archive.SourceLastId;
-        catalog.IsArchive = true;
-        foreach (TopicInfo topic in archive.Topics)
-            catalog.Topics.Add(Describe(topic, one => Math.Min(one.TrimmedUntil, one.Next)));
-        return catalog;
-    }
-
     private ExtentList Extents(ExtentListRequest asked)
     {
         var list = new ExtentList();
@@ -319,7 +302,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
                 First = first(partition),
                 End = partition.Next,
                 TableFirst = partition.TableFirst,
-                Bytes = (ulong)partition.Extents.Sum(extent => (long)extent.Bytes),
+                Bytes = (ulong)partition.Bytes,
             });
         }
         return info;

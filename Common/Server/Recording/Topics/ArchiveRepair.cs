@@ -10,7 +10,8 @@ namespace Chorus.Common.Hosting;
 internal sealed class ArchiveRepair(
     string name, TopicArchive archive, ExtentCopier copier, IClock clock, ILogger logger)
 {
-    private const int FilesPerRound = 4;
+    private const int FilesPerRound = 32;
+    private const int RoundBytesMax = 16 << 20;
     private const int NamedMax = 3;
     private const long PauseMicrosMin = 500_000;
     private const long PauseMicrosMax = 60_000_000;
@@ -44,8 +45,11 @@ internal sealed class ArchiveRepair(
             BeginPass();
         if (_untried.Count == 0)
             return false;
-        for (int i = 0; i < FilesPerRound && _untried.TryDequeue(out ArchivedExtent? extent); i++)
+        List<ArchivedExtent> round = NextRound();
+        copier.ExpectRepairs(round.Where(extent => !extent.IsUnread).Select(extent => extent.Content));
+        foreach (ArchivedExtent extent in round)
         {
+            _untried.Dequeue();
             _retryAtMicros = clock.MonotonicMicros + _pauseMicros;
             try
             {
@@ -64,6 +68,20 @@ internal sealed class ArchiveRepair(
         if (DamagedCount > 0 && Error is null && _pauseMicros >= PatienceMicros)
             logger.ArchiveDamaged(name, _files, archive.IndexPath);
         return false;
+    }
+
+    private List<ArchivedExtent> NextRound()
+    {
+        List<ArchivedExtent> round = [];
+        long bytes = 0;
+        foreach (ArchivedExtent extent in _untried.Take(FilesPerRound))
+        {
+            round.Add(extent);
+            bytes += extent.Bytes;
+            if (bytes >= RoundBytesMax)
+                break;
+        }
+        return round;
     }
 
     private void BeginPass()
@@ -115,6 +133,9 @@ internal sealed class ArchiveRepair(
         ExtentPrefix content =
             extent.IsUnread ? copier.Repair(key, ArchiveLoader.FileBytesMax, sources).Prefix : extent.Content;
         bool isWhole = extent.IsUnread ? IsAllOf(extent, content) : copier.Repair(content, sources).IsWhole;
+        // The stream may have appended to the file meanwhile, and those batches must not be cut off.
+        if (!extent.IsUnread)
+            content = extent.Content;
         // Not every file system lets the verification read past the page cache.
         isWhole = isWhole && archive.Writer.Rewrite(key, content.Bytes) == content;
         archive.Writer.SyncFile(key);

@@ -15,12 +15,19 @@ internal sealed record ArchivePace
 
     /// <summary>The pause after the scrub has read all files.</summary>
     public long ScrubPauseMicros { get; init; } = 3_600_000_000;
+
+    /// <summary>Between attempts to open the stream at one source.</summary>
+    public long StreamRetryMicros { get; init; } = 10_000_000;
 }
 
 /// <summary>
 /// Decides when an archive is filled, checked, repaired and flushed. Used by one thread; blocks. A full disk or an
 /// error of a file only delays it. It throws if a sync has failed, and must not be called again then.
 /// </summary>
+/// <remarks>
+/// The stream must not wait for a round. So <see cref="Serve"/> also runs while a round waits for a source or flushes,
+/// and across such a call the archive may get new topics, ranges and batches. Only a round removes anything.
+/// </remarks>
 internal sealed class ArchiveWorker
 {
     // Sources are asked in every round for this long after the record has grown, or at this interval without topics.
@@ -44,6 +51,8 @@ internal sealed class ArchiveWorker
     private readonly ILogger _logger;
     private readonly ArchiveScrub _scrub;
     private readonly ArchiveRefill _refill;
+    private readonly ArchiveStream? _stream;
+    private long _congestionAtBytes;
     private long _countAtMicros = long.MinValue;
     private (LogIndex Index, long AtMicros) _recorded;
     private long _askedAtMicros = long.MinValue / 2;
@@ -59,17 +68,28 @@ internal sealed class ArchiveWorker
     /// <param name="pace">Intervals.</param>
     /// <param name="clock">Time.</param>
     /// <param name="logger">Where lines go.</param>
+    /// <param name="links">Null: it makes one request at a time, and opens no stream.</param>
     public ArchiveWorker(
-        string name, TopicArchive archive, TopicCall call, ArchivePace pace, IClock clock, ILogger logger)
+        string name, TopicArchive archive, TopicCall call, ArchivePace pace, IClock clock, ILogger logger,
+        ArchiveLinks? links = null)
     {
         (_name, _archive, _pace, _clock, _logger) = (name, archive, pace, clock, logger);
-        var copier = new ExtentCopier(archive.Writer, call);
-        Mirror = new ArchiveMirror(name, archive, copier, clock, logger);
+        var copier = new ExtentCopier(archive.Writer, call, links?.Expect);
+        Catalogs = new ArchiveCatalogs(name, archive, copier, clock, logger);
+        _stream = links is null ? null : new ArchiveStream(archive, Catalogs, links, pace, clock);
+        archive.BetweenSyncs = () => Serve();
+        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, _stream, clock, logger);
         Repair = new ArchiveRepair(name, archive, copier, clock, logger);
         _scrub = new ArchiveScrub(name, archive, copier, pace, clock, logger);
         _refill = new ArchiveRefill(name, archive, copier, clock, logger);
         Losses = new ArchiveLosses(archive);
     }
+
+    /// <summary>Knows what the sources have said.</summary>
+    public ArchiveCatalogs Catalogs { get; }
+
+    /// <summary>Whether a source streams its messages to the archive. Any thread.</summary>
+    public bool IsStreaming => _stream?.Source is not null;
 
     /// <summary>Copies new messages.</summary>
     public ArchiveMirror Mirror { get; }
@@ -80,7 +100,7 @@ internal sealed class ArchiveWorker
     /// <summary>The space to free by removing the oldest files; with a bucket, only those that it has.</summary>
     public Func<long> ShortageBytes { get; init; } = () => 0;
 
-    /// <summary>The <see cref="TopicArchive.CopiedIndex"/> at the last flush. Any thread.</summary>
+    /// <summary>The <see cref="TopicArchive.CopiedIndex"/> before the last flush. Any thread.</summary>
     public ulong DurableIndex { get; private set; }
 
     /// <summary>Fetches damaged files.</summary>
@@ -108,7 +128,7 @@ internal sealed class ArchiveWorker
             yield return losses;
         else if (Mirror.LostTotal is > 0 and var lost)
             yield return $"it has missed {Plural.Grouped(lost, "message")} since its start, which its log names";
-        if (Mirror.MissedTopicsTotal > 0)
+        if (Catalogs.MissedTopicsTotal > 0)
             yield return "it may have missed messages of deleted topics since its start, as its log says";
     }
 
@@ -122,9 +142,14 @@ internal sealed class ArchiveWorker
         string[] all = [.. near, .. loggers];
         bool hasMore = false;
         long lost = Mirror.LostTotal;
+        // Only rounds report the errors of files, so they do the copying until those are over.
+        bool mayStream = _trouble.Length == 0;
         // Its readers count it as cut off until it has asked again.
         if (near.Count == 0)
+        {
             _askedAtMicros = long.MinValue / 2;
+            _stream?.Close();
+        }
         // The limit comes first, since it may cover files that are missing.
         _archive.Trim();
         Exception?[] errors =
@@ -134,7 +159,8 @@ internal sealed class ArchiveWorker
             Try(_archive.Erase),
             Try(() => _scrub.Work(all)),
             Try(() => hasMore = Repair.Work(all)),
-            Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers)),
+            Try(() => _stream?.IsPaused = IsCongested()),
+            Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers, mayStream)),
             Try(() => hasMore |= near.Count > 0 && !IsCongested() && _refill.Work(Losses, all)),
             Try(Store),
         ];
@@ -153,9 +179,25 @@ internal sealed class ArchiveWorker
         return hasMore && first is null;
     }
 
+    /// <summary>Takes some of what the stream has brought. The owner calls it whenever it waits.</summary>
+    /// <returns>When to call it again, unless a message waits or arrives earlier.</returns>
+    public long Serve()
+    {
+        if (_stream is null)
+            return long.MaxValue;
+        if (_stream.BytesTotal >= _congestionAtBytes)
+        {
+            _congestionAtBytes = _stream.BytesTotal + (BacklogBytesMax / 4);
+            Try(() => _stream.IsPaused = IsCongested());
+        }
+        _stream.Serve();
+        return _stream.NextWorkMicros;
+    }
+
     /// <summary>Makes everything durable, before the process ends.</summary>
     public void Finish()
     {
+        _stream?.Close();
         // The age of the copy alone never makes a round store the index.
         lock (_archive.Lock)
             _archive.NoteChange();
@@ -178,6 +220,7 @@ internal sealed class ArchiveWorker
     private void Store()
     {
         long now = _clock.MonotonicMicros;
+        ulong copiedIndex = _archive.CopiedIndex;
         long shortage = ShortageBytes();
         long garbageBytesMax = _isDiskFull || shortage > 0 ? 0 : GarbagePerIndexByte * _archive.IndexBytes;
         if (_archive.Trim(shortage) > garbageBytesMax || now >= _saveAtMicros)
@@ -190,7 +233,7 @@ internal sealed class ArchiveWorker
         else
             return;
         _flushAtMicros = now + _pace.CheckMicros;
-        DurableIndex = _archive.CopiedIndex;
+        DurableIndex = copiedIndex;
     }
 
     // Otherwise messages could take the space without which the log and the next base cannot be uploaded.
@@ -211,10 +254,12 @@ internal sealed class ArchiveWorker
         long now = _clock.MonotonicMicros;
         if (recorded != _recorded.Index)
             _recorded = (recorded, now);
-        bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || Mirror.Lag > 0 || _isDiskFull;
+        bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || Mirror.Lag > 0 || _isDiskFull
+            || _stream is { HasNews: true };
         if (now - _askedAtMicros < (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0) || IsCongested())
             return false;
         _askedAtMicros = now;
+        _stream?.HasNews = false;
         return true;
     }
 }

@@ -30,6 +30,12 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The offset at which copying continues.</summary>
     public ulong Next { get; set; }
 
+    /// <summary>The length of its files.</summary>
+    public long Bytes { get; set; }
+
+    /// <summary>The offset at which the open stream has left it to the rounds; null if it has not.</summary>
+    public ulong? LeftStreamAt { get; set; }
+
     /// <summary>The cluster has trimmed the extents that begin before this offset.</summary>
     public ulong TrimmedUntil { get; set; }
 

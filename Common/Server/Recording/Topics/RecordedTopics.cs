@@ -19,8 +19,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private const int TickMs = 200;
     private const int LoadRetryMs = 2_000;
 
-    // While readers wait, a round follows new records after this pause, or after a multiple of the last round's time.
-    // That limits what the Logger asks of its source, however many readers and partitions there are.
+    // While readers wait and no stream is open, a round follows new records after this pause, or after a multiple of
+    // the last round's time. That limits what the Logger asks of its source, however many readers there are.
     private const int HurriedPauseMs = 10;
     private const int HurriedPauseFactor = 4;
 
@@ -123,6 +123,10 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     public IMessage? Answer(TopicTransferRequest request) => Reads.Answer(request);
 
     /// <inheritdoc/>
+    public PacedServing Stream(int chunkBytes, IClock clock, Action wake) =>
+        new MessageServing(Reads.Messages, chunkBytes, clock, wake);
+
+    /// <inheritdoc/>
     public void Describe(LogDescription description)
     {
         description.HasTopics = _archive.LastId != 0;
@@ -134,8 +138,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             trouble = Divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
         following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
+        following.Counters["chorus_archive_streaming"] = worker is { IsStreaming: true } ? 1ul : 0;
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
-        following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Mirror.MissedTopicsTotal ?? 0);
+        following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Catalogs.MissedTopicsTotal ?? 0);
         following.Counters[LoggerStatus.MissingMessages] = worker?.Losses.Count ?? 0;
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
@@ -168,10 +173,16 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
             var peers = new TopicPeers(pump, _clock, _view.Extent.ClusterId);
-            _worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger)
+            using var streamSocket = new ZmqTransferClient(context, pump.Poller);
+            var links = new ArchiveLinks(streamSocket, _view.Extent.ClusterId, peers.Expect)
+            {
+                Signal = () => Reads.Signal,
+            };
+            _worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger, links)
             {
                 ShortageBytes = MakeRoom,
             };
+            peers.Meanwhile = _worker.Serve;
             Loop(_worker, peers);
         }
         catch (OperationCanceledException)
@@ -261,8 +272,10 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                     worker.Mirror.NoteNoTopics();
                 if (_archive.Version != version)
                     Reads.Signal?.NoteChange();
-                if (!hasMore)
-                    AwaitNextRound(worker, recorded, (_clock.MonotonicMicros - startMicros) / 1_000);
+                if (hasMore)
+                    worker.Serve();
+                else
+                    AwaitNextRound(worker, peers, recorded, (_clock.MonotonicMicros - startMicros) / 1_000);
             }
         }
         catch (OperationCanceledException)
@@ -283,14 +296,14 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         return _wasDiverged = isDiverged;
     }
 
-    private void AwaitNextRound(ArchiveWorker worker, LogIndex recorded, long lastRoundMs)
+    private void AwaitNextRound(ArchiveWorker worker, TopicPeers peers, LogIndex recorded, long lastRoundMs)
     {
-        int pauseMs = Reads.Signal is { IsAwaited: true } && worker.Trouble.Length == 0
+        int pauseMs = Reads.Signal is { IsAwaited: true } && worker is { IsStreaming: false, Trouble: "" }
             ? (int)Math.Clamp(HurriedPauseFactor * lastRoundMs, HurriedPauseMs, TickMs)
             : TickMs;
         for (int waitedMs = 0; waitedMs < TickMs; waitedMs += pauseMs)
         {
-            Pause(pauseMs);
+            peers.Pause(pauseMs * 1_000L);
             if (_view.Extent!.Limit.Index != recorded || worker.Mirror.Lag > 0)
                 return;
         }

@@ -18,6 +18,7 @@ namespace Chorus.Common.Hosting;
 internal sealed class TopicArchive(IStorage directory, IStorage storage, long? keepBytes) : IDisposable
 {
     private readonly Dictionary<ulong, TopicInfo> _topics = [];
+    private readonly Dictionary<string, HashSet<ulong>> _filesByName = [];
     private readonly Dictionary<(ulong Files, int Number), ArchivedPartition> _partitions = [];
 
     // Files that may end in a torn write; true: an earlier process has written them, and its sync may have failed.
@@ -42,6 +43,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     /// <summary>Writes the message files.</summary>
     public ExtentWriter Writer { get; } = new(storage);
+
+    /// <summary>Tells the streams to other Loggers what has changed.</summary>
+    public MarkSets Marks { get; } = new();
+
+    /// <summary>Runs after each file of a <see cref="Flush"/>. It may append, and take catalogs.</summary>
+    public Action? BetweenSyncs { get; set; }
 
     /// <summary>Where the index is, for people.</summary>
     public string IndexPath => Path.Combine(directory.Location, ArchiveFile.Index);
@@ -107,8 +114,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     public ArchivedPartition? Find(ulong files, int number) => _partitions.GetValueOrDefault((files, number));
 
     /// <summary>Finds a topic by its id; with 0, the newest that has the name.</summary>
-    public TopicInfo? Find(string name, ulong id) =>
-        Topics.Where(topic => topic.Name == name && (id == 0 || topic.Id == id)).MaxBy(topic => topic.Id);
+    public TopicInfo? Find(string name, ulong id) => _filesByName.GetValueOrDefault(name)
+        ?.Select(files => _topics[files]).Where(topic => id == 0 || topic.Id == id).MaxBy(topic => topic.Id);
+
+    /// <summary>The name of the topic that some files belong to, or a word for a topic that has none any more.
+    /// </summary>
+    public string NameOf(ulong files) => _topics.GetValueOrDefault(files)?.Name ?? "(deleted)";
 
     /// <summary>Whether files are those of a companion, whose old blocks no reader or restore can miss.</summary>
     public bool IsCompanion(ulong files) =>
@@ -136,7 +147,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             _damaged.UnionWith(loader.Damaged);
             _newDamage = [.. _damaged];
             loader.Unsettled.ForEach(key => _unsettled[key] = true);
-            Bytes = Partitions.SelectMany(partition => partition.Extents).Sum(extent => (long)extent.Bytes);
+            foreach (ArchivedPartition partition in Partitions)
+                partition.Bytes = partition.Extents.Sum(extent => (long)extent.Bytes);
+            Bytes = Partitions.Sum(partition => partition.Bytes);
             LastId = Partitions.Select(one => one.Files).Concat(Topics.Select(one => one.Id))
                 .Append(index?.LastId ?? 0).Max();
             // The id of a topic is the time of its creation. An archive without an index need not be a new one.
@@ -164,25 +177,41 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             {
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
-                {
-                    ArchivedPartition partition = Add(topic.Files, number);
-                    Note(partition, info.First, info.End);
-                    partition.TableFirst = Math.Max(partition.TableFirst, info.TableFirst);
-                }
+                    Note(Add(topic.Files, number), info);
             }
             foreach (ExtentInfo last in catalog.Deleted.Where(
                 last => catalog.Deletions is null && last.Partition < TopicLimits.PartitionsMax))
-                Note(Add(last.Files, (int)last.Partition), last.End, last.End);
+                Note(Add(last.Files, (int)last.Partition), new PartitionInfo { First = last.End, End = last.End });
             HashSet<ulong> present = [.. catalog.Topics.Select(topic => topic.Files)];
             foreach (ArchivedPartition partition in Partitions)
             {
                 partition.IsDeleted |= partition.Files <= catalog.LastId && !present.Contains(partition.Files);
-                if (partition.IsDeleted)
-                    partition.TrimmedUntil = Math.Max(partition.Next, partition.SourceEnd);
+                ulong end = Math.Max(partition.Next, partition.SourceEnd);
+                if (!partition.IsDeleted || partition.TrimmedUntil == end)
+                    continue;
+                partition.TrimmedUntil = end;
+                Mark(partition);
             }
+            if (catalog.LastId > SourceLastId)
+                Marks.MarkCatalog();
             (LastId, SourceLastId) = (Math.Max(LastId, catalog.LastId), Math.Max(SourceLastId, catalog.LastId));
             DeletedAfter = Math.Max(DeletedAfter, catalog.Deletions?.LastIndex ?? 0);
             NoteChange();
+        }
+    }
+
+    /// <summary>Notes what a source has of some partitions. Unlike a catalog, it says nothing of the others.</summary>
+    public void TakeRanges(IEnumerable<ChangedRange> ranges)
+    {
+        lock (Lock)
+        {
+            foreach (ChangedRange changed in ranges.Where(changed => !Erased.Contains(changed.Files)))
+            {
+                if (Find(changed.Files, (int)changed.Partition) is not { } partition)
+                    continue;
+                Note(partition, changed.Range);
+                NoteChange();
+            }
         }
     }
 
@@ -193,12 +222,14 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         {
             foreach (ulong files in Partitions.Where(one => one.IsDeleted).GroupBy(one => one.Files)
                 .Where(same => same.All(one => one is { Extents.Count: 0, Lag: 0 })).Select(same => same.Key).ToArray())
-            {
-                _hasUnsavedTopics |= _topics.Remove(files);
-                for (int number = 0; number < TopicLimits.PartitionsMax; number++)
-                    _partitions.Remove((files, number));
-            }
+                Forget(files);
         }
+        SaveNames();
+    }
+
+    /// <summary>Stores the names of new topics.</summary>
+    public void SaveNames()
+    {
         if (_hasUnsavedTopics)
             ArchiveFile.Save(storage, ArchiveFile.Catalog, new TopicList { Topics = { Topics } });
         _hasUnsavedTopics = false;
@@ -210,31 +241,41 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         ArchivedPartition partition, ExtentInfo wanted, ExtentCopier copier, IReadOnlyList<string> sources)
     {
         var key = new ExtentKey(partition.Files, partition.Number, wanted.First);
-        ArchivedExtent? extent = partition.Find(key.First);
-        ExtentPrefix before = extent?.Content ?? ExtentPrefix.Empty(key);
-        ExtentCopy copy;
+        // The stream runs while the copier waits. It would settle this file, and cut off what is being copied.
+        if (_unsettled.ContainsKey(key))
+            Settle();
+        ExtentPrefix before = partition.Find(key.First)?.Content ?? ExtentPrefix.Empty(key);
         try
         {
-            copy = copier.Continue(before, (int)wanted.Bytes, sources);
+            return NoteCopied(partition, before, copier.Continue(before, (int)wanted.Bytes, sources));
         }
         catch (IOException)
         {
             _unsettled.TryAdd(key, false);
             throw;
         }
-        if (copy.Prefix == before)
-            return extent;
-        _garbage.Remove(key);
-        _hasUnflushed = true;
+    }
+
+    /// <summary>Begins or continues a file that holds a prefix, as far as some batches are valid.</summary>
+    /// <returns>Null if there still is no such file, or its topic is being erased.</returns>
+    public ArchivedExtent? Append(ArchivedPartition partition, ExtentPrefix before, ReadOnlySpan<byte> batches)
+    {
         lock (Lock)
         {
-            if (extent is null)
-                partition.Insert(extent = new ArchivedExtent(before));
-            Describe(extent, copy.Prefix);
-            if (copy.WasCut)
-                NoteDamaged(extent);
+            if (Erased.Contains(partition.Files))
+                return null;
         }
-        return extent;
+        var copy = new ExtentCopy(Writer, before, before.Bytes + batches.Length, sources: []);
+        try
+        {
+            copy.TakeBytes(batches, goesOn: false);
+        }
+        catch (IOException)
+        {
+            _unsettled.TryAdd(before.Key, false);
+            throw;
+        }
+        return NoteCopied(partition, before, copy);
     }
 
     /// <summary>A file holds this now.</summary>
@@ -242,10 +283,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         lock (Lock)
         {
-            Bytes += content.Bytes - extent.Bytes;
-            extent.Content = content;
             ArchivedPartition partition = Find(content.Key.Files, content.Key.Partition)!;
+            Bytes += content.Bytes - extent.Bytes;
+            partition.Bytes += content.Bytes - extent.Bytes;
+            extent.Content = content;
             partition.Next = Math.Max(partition.Next, content.End);
+            Mark(partition);
             NoteChange();
         }
     }
@@ -272,13 +315,18 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         lock (Lock)
         {
             partition.Next = offset;
+            Mark(partition);
             NoteChange();
         }
     }
 
-    /// <summary>Makes the last file of a partition durable, before the next one is begun.</summary>
-    public void FlushLast(ArchivedPartition partition)
+    /// <summary>New messages are about to go into an extent. If it is new, the one before it is made durable.</summary>
+    public void PrepareAppend(ArchivedPartition partition, ulong extentFirst, long nowMicros)
     {
+        lock (Lock)
+            partition.NoteCopying(nowMicros);
+        if (partition.Tail?.Key.First == extentFirst)
+            return;
         Settle();
         if (partition.Extents is not [.., { } last])
             return;
@@ -289,13 +337,24 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             last.HighestTimeMs = highestTimeMs;
     }
 
-    /// <summary>Makes all message files durable, and closes them.</summary>
+    /// <summary>Makes all that was written before this call durable, and closes its files.</summary>
     public void Flush()
     {
         Settle();
-        if (_hasUnflushed)
-            Writer.Sync();
+        if (!_hasUnflushed)
+            return;
         _hasUnflushed = false;
+        Writer.Files.BeginSync();
+        try
+        {
+            while (Writer.Files.ContinueSync())
+                BetweenSyncs?.Invoke();
+        }
+        catch
+        {
+            _hasUnflushed = true;
+            throw;
+        }
     }
 
     /// <summary>Makes the next <see cref="Save"/> write the index and the catalog, which may be damaged.</summary>
@@ -433,6 +492,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                 partition.KeptFrom = extent.IsUnread ? partition.First : extent.Content.End;
             _damaged.Remove(extent);
             Bytes -= extent.Bytes;
+            partition.Bytes -= extent.Bytes;
             NoteChange();
         }
     }
@@ -453,14 +513,37 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private ArchivedExtent? Find(ExtentKey key) => Find(key.Files, key.Partition)?.Find(key.First);
 
-    private void Note(ArchivedPartition partition, ulong trimmedUntil, ulong end)
+    private ArchivedExtent? NoteCopied(ArchivedPartition partition, ExtentPrefix before, ExtentCopy copy)
     {
-        partition.OwedFrom ??= partition.Files > SinceId ? 0 : trimmedUntil;
+        ArchivedExtent? extent = partition.Find(before.Key.First);
+        if (copy.Prefix == before)
+            return extent;
+        _garbage.Remove(before.Key);
+        _hasUnflushed = true;
+        lock (Lock)
+        {
+            if (extent is null)
+                partition.Insert(extent = new ArchivedExtent(before));
+            Describe(extent, copy.Prefix);
+            if (copy.WasCut)
+                NoteDamaged(extent);
+        }
+        return extent;
+    }
+
+    private void Note(ArchivedPartition partition, PartitionInfo range)
+    {
+        partition.OwedFrom ??= partition.Files > SinceId ? 0 : range.First;
         if (partition.Next == 0)
             partition.KeptFrom ??= partition.OwedFrom;
-        partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, trimmedUntil);
-        partition.SourceEnd = Math.Max(partition.SourceEnd, end);
+        if (range.First > partition.TrimmedUntil || range.TableFirst > partition.TableFirst)
+            Mark(partition);
+        partition.TrimmedUntil = Math.Max(partition.TrimmedUntil, range.First);
+        partition.TableFirst = Math.Max(partition.TableFirst, range.TableFirst);
+        partition.SourceEnd = Math.Max(partition.SourceEnd, range.End);
     }
+
+    private void Mark(ArchivedPartition partition) => Marks.MarkPartition(partition.Files, partition.Number);
 
     private void Settle()
     {
@@ -479,10 +562,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     private void SaveIndex()
     {
-        // The index must not describe bytes that a power failure could still take away.
-        Flush();
         if (!_hasUnsavedIndex)
+        {
+            Flush();
             return;
+        }
+        Settle();
         var index = new ArchiveIndex
         {
             Version = ArchiveFile.IndexVersion,
@@ -499,8 +584,11 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             index.Partitions.Add(Partitions.Select(partition => ArchiveLoader.EntryOf(partition, Damaged)));
             index.Erased.Add(Erased);
         }
+        // The index must not describe bytes that a power failure could still take away. The stream goes on writing
+        // during the flush, so the index is put together before it.
+        Flush();
         IndexBytes = ArchiveFile.Save(directory, ArchiveFile.Index, index);
-        // An operator may have accepted a loss meanwhile.
+        // Messages may have come meanwhile, or an operator may have accepted a loss.
         lock (Lock)
             _hasUnsavedIndex = version != Version;
     }
@@ -518,10 +606,34 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         if (_topics.GetValueOrDefault(topic.Files)?.Settings.Partitions > topic.Settings.Partitions)
             return;
         var bare = new TopicInfo { Name = topic.Name, Id = topic.Id, Files = topic.Files, Settings = topic.Settings };
-        _hasUnsavedTopics |= !bare.Equals(_topics.GetValueOrDefault(topic.Files));
+        if (bare.Equals(_topics.GetValueOrDefault(topic.Files)))
+            return;
+        RemoveName(topic.Files);
         _topics[topic.Files] = bare;
+        _filesByName.TryAdd(topic.Name, []);
+        _filesByName[topic.Name].Add(topic.Files);
+        _hasUnsavedTopics = true;
+        Marks.MarkCatalog();
         for (int number = 0; number < topic.Settings.Partitions; number++)
             Add(topic.Files, number);
+    }
+
+    private void Forget(ulong files)
+    {
+        RemoveName(files);
+        _hasUnsavedTopics |= _topics.Remove(files);
+        for (int number = 0; number < TopicLimits.PartitionsMax; number++)
+            _partitions.Remove((files, number));
+        Marks.MarkCatalog();
+    }
+
+    private void RemoveName(ulong files)
+    {
+        if (!_topics.TryGetValue(files, out TopicInfo? topic))
+            return;
+        _filesByName[topic.Name].Remove(files);
+        if (_filesByName[topic.Name].Count == 0)
+            _filesByName.Remove(topic.Name);
     }
 
     private ArchivedPartition Add(ulong files, int number) =>

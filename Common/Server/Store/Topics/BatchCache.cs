@@ -1,4 +1,3 @@
-using System.Buffers;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -134,21 +133,32 @@ internal sealed class BatchCache(int blockBytes, long bytesMax)
     /// <summary>Copies a part of an extent that has batches here, up to the first byte that is missing.</summary>
     public ReadOnlyMemory<byte> Copy(ExtentKey key, long start, int bytesWanted)
     {
-        var piece = new ArrayBufferWriter<byte>();
-        foreach (Block block in _byExtent[key])
+        Block last = _byExtent[key][^1];
+        byte[] piece = new byte[Math.Clamp(last.Position + last.Used - start, 0, bytesWanted)];
+        return piece.AsMemory(0, CopyTo(key, start, piece));
+    }
+
+    /// <summary>The same for any extent, into the caller's memory.</summary>
+    /// <returns>The length that was copied.</returns>
+    public int CopyTo(ExtentKey key, long start, Span<byte> into)
+    {
+        int copied = 0;
+        foreach (Block block in _byExtent.GetValueOrDefault(key) ?? [])
         {
             int ownBytes = block.Used - block.Borrowed.Length;
-            Continue(block.Position, block.Buffer.AsSpan(0, ownBytes));
-            Continue(block.Position + ownBytes, block.Borrowed.Span);
+            copied += CopyPart(block.Buffer.AsSpan(0, ownBytes), start + copied - block.Position, into[copied..]);
+            copied += CopyPart(block.Borrowed.Span, start + copied - block.Position - ownBytes, into[copied..]);
         }
-        return piece.WrittenMemory;
+        return copied;
+    }
 
-        void Continue(int position, ReadOnlySpan<byte> part)
-        {
-            long from = start + piece.WrittenCount - position;
-            if (from >= 0 && from < part.Length)
-                piece.Write(part.Slice((int)from, Math.Min(part.Length - (int)from, bytesWanted - piece.WrittenCount)));
-        }
+    private static int CopyPart(ReadOnlySpan<byte> part, long from, Span<byte> into)
+    {
+        if (from < 0 || from >= part.Length)
+            return 0;
+        int length = Math.Min(part.Length - (int)from, into.Length);
+        part.Slice((int)from, length).CopyTo(into);
+        return length;
     }
 
     // Readers search the blocks of an extent, so short batches usually share one. But the commit of a large

@@ -32,7 +32,11 @@ internal sealed class ExtentFetch(
 {
     private const int PatienceMax = 16;
 
+    // Their requests are prepared on the loop. Each such group costs one round trip.
+    private const int ExpectedExtentsMax = 256;
+
     private readonly HashSet<string> _silent = [];
+    private readonly HashSet<ExtentKey> _expected = [];
     private ExtentInfo _extent = new();
     private Action<FetchOutcome>? _done;
     private ExtentCopy _copy = null!;
@@ -52,10 +56,15 @@ internal sealed class ExtentFetch(
 
     /// <summary>Begins.</summary>
     /// <param name="extent">What the file must hold.</param>
+    /// <param name="following">The extents that are likely to be fetched after it, in their order.</param>
     /// <param name="sources">Transfer addresses. The one that has sent the last extent is asked first.</param>
     /// <param name="done">Called once.</param>
-    public void Begin(ExtentInfo extent, IEnumerable<string> sources, Action<FetchOutcome> done)
+    public void Begin(
+        ExtentInfo extent, IEnumerable<ExtentInfo> following, IEnumerable<string> sources, Action<FetchOutcome> done)
     {
+        if (!_expected.Contains(ExtentKey.Of(extent)))
+            Expect([extent, .. following.Take(ExpectedExtentsMax)]);
+        _expected.Remove(ExtentKey.Of(extent));
         string[] order = client is null ? [] : [.. sources.Distinct().OrderBy(source => source != _source)];
         (_extent, _done, _source, _hasTimedOut) = (extent, done, "", false);
         _copy = new ExtentCopy(store.Writer, ExtentPrefix.Of(extent), order) { ReadsBack = true };
@@ -66,7 +75,11 @@ internal sealed class ExtentFetch(
     public void Work()
     {
         if (_askedAtMicros is not { } askedAt)
+        {
+            // Responses that were asked for ahead would keep waking the loop.
+            client?.TryReceive(out _, out _);
             return;
+        }
         if (client!.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
         {
             _askedAtMicros = null;
@@ -85,6 +98,17 @@ internal sealed class ExtentFetch(
             client.Close();
             AskNext();
         }
+    }
+
+    /// <summary>Drops what it has fetched ahead, which would be out of date for a later attempt.</summary>
+    public void ForgetExpected() => Expect([]);
+
+    private void Expect(ExtentInfo[] extents)
+    {
+        _expected.Clear();
+        _expected.UnionWith(extents.Select(ExtentKey.Of));
+        client?.Expect(extents.SelectMany(
+            extent => ExtentCopy.RequestsFor(ExtentKey.Of(extent), store.HeldOf(ExtentKey.Of(extent)), extent.Bytes)));
     }
 
     // On the thread of the files.
@@ -118,7 +142,8 @@ internal sealed class ExtentFetch(
     private void Ask(string source)
     {
         (_source, _askedAtMicros) = (source, clock.MonotonicMicros);
-        client!.Send(source, _copy.RequestFor(_extent));
+        client!.CloseOtherThan(source);
+        client.Send(source, _copy.NextRequest());
     }
 
     private void End(FetchOutcome outcome)

@@ -47,6 +47,7 @@ internal sealed class ExtentRepair(
     /// <param name="from">Transfer addresses to ask.</param>
     public SnapshotNeeds Prepare(IEnumerable<ExtentInfo> extents, IReadOnlyList<string> from)
     {
+        fetch.ForgetExpected();
         _needs = new SnapshotNeeds(new(extents), from);
         long bytes = _needs.Extents.Sum(extent => Math.Max(0, extent.Bytes - store.HeldOf(ExtentKey.Of(extent))));
         if (bytes > 0)
@@ -87,7 +88,7 @@ internal sealed class ExtentRepair(
             return;
         }
         fetch.RetrySilentSources();
-        fetch.Begin(extent, needs.Sources, outcome =>
+        fetch.Begin(extent, needs.Extents.Skip(1), needs.Sources, outcome =>
         {
             Note(extent, outcome, (int)extent.Bytes);
             if (outcome is not (FetchOutcome.Failed or FetchOutcome.NoRoom))
@@ -104,6 +105,7 @@ internal sealed class ExtentRepair(
 
     private void BeginRound(LogIndex? applied)
     {
+        fetch.ForgetExpected();
         if (_completed > _flushing)
         {
             long completed = _flushing = _completed;
@@ -142,8 +144,10 @@ internal sealed class ExtentRepair(
             if (state.Find(key) is not { } extent || store.HeldOf(key) >= extent.Bytes)
                 continue;
             ExtentInfo wanted = extent.Describe();
+            IEnumerable<ExtentInfo> following =
+                _missing.Select(state.Find).OfType<Extent>().Select(next => next.Describe());
             // What is appended meanwhile goes to its place in the file, so the whole extent is held afterwards.
-            fetch.Begin(wanted, sources(), outcome =>
+            fetch.Begin(wanted, following, sources(), outcome =>
             {
                 Note(wanted, outcome, extent.Bytes);
                 if (outcome == FetchOutcome.Failed)

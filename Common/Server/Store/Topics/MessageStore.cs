@@ -97,6 +97,9 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>Extents that no source could complete. Their valid batches are served all the same.</summary>
     public HashSet<ExtentKey> Incomplete { get; } = [];
 
+    /// <summary>Tells the streams to Loggers what has changed.</summary>
+    public MarkSets Marks { get; } = new();
+
     /// <summary>Called for each batch that is appended, with its length.</summary>
     public Action<ExtentKey, int>? Appended { get; set; }
 
@@ -238,6 +241,7 @@ internal sealed class MessageStore : IMessageSink
         (int held, int end) = (HeldOf(key), position + header.Length + messages.Length);
         BatchSource source = _large.IsLarge(messages.Length) ? copies.InLog : default;
         Appended?.Invoke(key, end - position);
+        Marks.MarkPartition(key.Files, key.Partition);
         if (end <= held)
             return;
         if (position == held)
@@ -259,6 +263,12 @@ internal sealed class MessageStore : IMessageSink
         Incomplete.Remove(extent.Key);
         _trimmed.Add(extent, index, _clock.MonotonicMicros + _port.GraceMicros);
     }
+
+    /// <inheritdoc/>
+    public void NoteTrim(Partition partition) => Marks.MarkPartition(partition.Topic.Files, partition.Number);
+
+    /// <inheritdoc/>
+    public void NoteTopicChange() => Marks.MarkCatalog();
 
     /// <summary>Calls back when all batches that were appended so far are in their files.</summary>
     public void AfterWrite(Action done) => _afterWrite.Add(done);

@@ -19,10 +19,22 @@ internal static class TopicCatalogs
             _ => null,
         };
 
-    private static TopicCatalog Catalog(TopicCatalogRequest asked, TopicState state, IEnumerable<Extent> trimmed)
+    /// <summary>What a catalog says of a partition.</summary>
+    public static PartitionInfo RangeOf(Partition partition)
+    {
+        // Loggers copy files, which begin after the blocks that compaction has kept for readers.
+        ulong first = partition.FirstOriginal;
+        PartitionInfo range = partition.Describe();
+        range.First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
+        range.TableFirst = partition.Topic.IsCompacted ? partition.First : 0;
+        return range;
+    }
+
+    /// <summary>The catalog, without the fields that do not come from the state.</summary>
+    public static TopicCatalog Catalog(TopicCatalogRequest asked, TopicState state, IEnumerable<Extent> trimmed)
     {
         ulong version = state.Digest.Value;
-        if (version == asked.KnownVersion)
+        if (version == asked.KnownVersion && version != 0)
             return new TopicCatalog { Version = version, Unchanged = true };
         var catalog = new TopicCatalog
         {
@@ -32,14 +44,8 @@ internal static class TopicCatalogs
         };
         foreach (Topic topic in state.StoredTopics)
         {
-            TopicInfo info = topic.Describe(withConsumers: false);
-            foreach (Partition partition in topic.Partitions)
-            {
-                // Loggers copy files, which begin after the blocks that compaction has kept for readers.
-                ulong first = partition.FirstOriginal;
-                info.Partitions[partition.Number].First = partition.Extents.FirstOrDefault()?.Key.First ?? first;
-                info.Partitions[partition.Number].TableFirst = topic.IsCompacted ? partition.First : 0;
-            }
+            TopicInfo info = topic.ToRecord().Topic;
+            info.Partitions.Add(topic.Partitions.Select(RangeOf));
             catalog.Topics.Add(info);
         }
         HashSet<ulong> present = [.. state.StoredTopics.Select(topic => topic.Files)];

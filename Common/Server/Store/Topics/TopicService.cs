@@ -388,10 +388,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             lock (_state.Lock)
             {
                 IMessage? response = TopicCatalogs.Answer(request, _state, _store.Trimmed);
-                (response as TopicCatalog)?.Index = _applied.Value;
-                (response as TopicCatalog)?.IsCutOff = Reads.IsLagging;
-                (response as TopicCatalog)?.ServedSlots = _shards?.Table?.ServedSlots() ?? ByteString.Empty;
-                return response;
+                return response is TopicCatalog catalog ? AddStatus(catalog) : response;
             }
         }
         ExtentPiece? piece;
@@ -405,6 +402,19 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     /// <inheritdoc/>
     public void Describe(LogDescription description) => description.HasTopics = _state.LastId != 0;
+
+    /// <inheritdoc/>
+    public PacedServing Stream(int chunkBytes, IClock clock, Action wake) => new MessageServing(
+        new ReplicaMessages(_state, _store, _trimmed, _port.Storage, AddStatus), chunkBytes, clock, wake);
+
+    private TopicCatalog AddStatus(TopicCatalog catalog)
+    {
+        catalog.Index = _applied.Value;
+        catalog.IsCutOff = Reads.IsLagging;
+        catalog.ServedSlots = _shards?.Table?.ServedSlots() ?? ByteString.Empty;
+        catalog.Streams = true;
+        return catalog;
+    }
 
     // A start applies the publishes of a topic again before the record that has deleted it. The disk may no longer have
     // room for them, and nothing would make room before that record is applied. So they may wait in the free quota.

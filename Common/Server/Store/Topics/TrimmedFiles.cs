@@ -30,6 +30,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     private const int DeletedBytesMin = 64 << 10;
 
     private readonly Queue<(Extent Extent, LogIndex Index, long UntilMicros)> _files = new();
+    private readonly Dictionary<ExtentKey, Extent> _byKey = [];
     private long _bytes;
     private double _pauseUntilMicros = double.NegativeInfinity;
 
@@ -59,8 +60,12 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     public void Add(Extent extent, LogIndex index, long untilMicros)
     {
         _files.Enqueue((extent, index, untilMicros));
+        _byKey[extent.Key] = extent;
         _bytes += extent.Bytes;
     }
+
+    /// <summary>Finds one of the <see cref="Extents"/>.</summary>
+    public Extent? Find(ExtentKey key) => _byKey.GetValueOrDefault(key);
 
     /// <summary>Lets as much more be deleted as was appended, so that deletions keep up with any load.</summary>
     public void NoteAppend(int bytes)
@@ -149,6 +154,7 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
         if (IsPacing)
             return null;
         _files.Dequeue();
+        _byKey.Remove(extent.Key);
         _bytes -= extent.Bytes;
         if (IsAwaited(index))
             NoteLacking(index);

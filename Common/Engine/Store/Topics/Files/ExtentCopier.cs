@@ -8,19 +8,30 @@ namespace Chorus.Common.KeyValue;
 internal delegate byte[]? TopicCall(string address, TopicTransferRequest request);
 
 /// <summary>Copies extents from other nodes for a Logger or a backup; see <see cref="ExtentCopy"/>. Blocks.</summary>
-internal sealed class ExtentCopier(ExtentWriter writer, TopicCall call)
+internal sealed class ExtentCopier(
+    ExtentWriter writer, TopicCall call, Action<IEnumerable<TopicTransferRequest>>? expect = null)
 {
     /// <summary>Bytes written.</summary>
     public long Bytes { get; private set; }
+
+    /// <summary>The request of <see cref="AskForExtents"/>.</summary>
+    public static TopicTransferRequest ListRequest(ExtentKey from) =>
+        new() { Extents = new() { Files = from.Files, Partition = (uint)from.Partition, Offset = from.First } };
+
+    /// <inheritdoc cref="TopicTransferClient.Expect"/>
+    public void Expect(IEnumerable<TopicTransferRequest> requests) => expect?.Invoke(requests);
+
+    /// <summary>Expects the repair of some extents. It guesses that their files are valid as far as they go.</summary>
+    public void ExpectRepairs(IEnumerable<ExtentPrefix> extents) => Expect(extents.SelectMany(
+        whole => ExtentCopy.RequestsFor(whole.Key, ExtentReader.LengthOf(writer.Storage, whole.Key), whole.Bytes)));
 
     /// <summary>Asks a source for its topics; null if it does not respond.</summary>
     public TopicCatalog? AskForCatalog(string source, TopicCatalogRequest request) =>
         Ask(source, new TopicTransferRequest { Catalog = request }, TopicCatalog.Parser);
 
     /// <summary>Asks a source for the extents of a partition from an offset on; null if it does not respond.</summary>
-    public ExtentList? AskForExtents(string source, ExtentKey from) => Ask(
-        source, new() { Extents = new() { Files = from.Files, Partition = (uint)from.Partition, Offset = from.First } },
-        ExtentList.Parser);
+    public ExtentList? AskForExtents(string source, ExtentKey from) =>
+        Ask(source, ListRequest(from), ExtentList.Parser);
 
     /// <summary>Fetches what a file lacks or has damaged, until it holds exactly an extent.</summary>
     public ExtentCopy Repair(ExtentPrefix whole, IReadOnlyList<string> sources) =>
@@ -40,7 +51,7 @@ internal sealed class ExtentCopier(ExtentWriter writer, TopicCall call)
             copy.Verify();
         while (copy.Source is { } source)
         {
-            if (Ask(source, copy.RequestFor(copy.Prefix.Key.Describe()), ExtentPiece.Parser) is { } piece)
+            if (Ask(source, copy.NextRequest(), ExtentPiece.Parser) is { } piece)
                 copy.Take(piece);
             else
                 copy.Skip();

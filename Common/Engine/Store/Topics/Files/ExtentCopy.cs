@@ -1,3 +1,4 @@
+using System.Buffers;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 
@@ -21,8 +22,10 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     private int _failures;
     private int _restarts;
     private int _reachedBytes;
-    private int _pieceBytes = TopicLimits.UsualPieceBytes;
     private bool _isRepair;
+
+    // The beginning of the batch in which the last piece has ended. Keeping it makes all requests predictable.
+    private byte[] _partial = [];
 
     /// <summary>Prepares a copy that is complete only if the file holds exactly this.</summary>
     public ExtentCopy(ExtentWriter writer, ExtentPrefix whole, IReadOnlyList<string> sources)
@@ -56,12 +59,15 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
 
     private IStorage Storage => writer.Storage;
 
-    private int WantedBytes => Math.Min(bytes - Prefix.Bytes, _pieceBytes);
+    /// <summary>The requests by which a sound source brings a file from one length to another.</summary>
+    public static IEnumerable<TopicTransferRequest> RequestsFor(ExtentKey key, long fromBytes, long untilBytes)
+    {
+        for (long position = fromBytes; position < untilBytes; position += TopicLimits.UsualPieceBytes)
+            yield return RequestAt(key, (int)position, (int)untilBytes);
+    }
 
     /// <summary>What to ask of <see cref="Source"/>.</summary>
-    /// <param name="extent">Names the extent.</param>
-    public TopicTransferRequest RequestFor(ExtentInfo extent) =>
-        new() { Read = new() { Extent = extent, Position = (uint)Prefix.Bytes, BytesMax = (uint)WantedBytes } };
+    public TopicTransferRequest NextRequest() => RequestAt(Prefix.Key, Prefix.Bytes + _partial.Length, bytes);
 
     /// <summary>Begins a repair: finds out how far the file is valid.</summary>
     public void Verify()
@@ -81,28 +87,60 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     public void Take(ExtentPiece piece)
     {
         WasTrimmed |= piece.Trimmed;
-        if (_pieceBytes < TopicLimits.PieceBytesMax && piece.Data.Length == _pieceBytes
-            && new BatchFrame(piece.Data.Span).Length > _pieceBytes)
+        int wantedBytes = (int)NextRequest().Read.BytesMax;
+        ReadOnlySpan<byte> data = piece.Data.Span[..Math.Min(piece.Data.Length, wantedBytes)];
+        int length = _partial.Length + data.Length;
+        bool goesOn = data.Length == wantedBytes && Prefix.Bytes + length < bytes;
+        if (_partial.Length == 0)
         {
-            // It begins with a large message, so the same source is asked for more.
-            _pieceBytes = TopicLimits.PieceBytesMax;
+            TakeBytes(data, goesOn);
             return;
         }
-        ExtentPrefix after = Write(piece.Data.Span[..Math.Min(piece.Data.Length, WantedBytes)], out bool isCut);
+        byte[] joined = ArrayPool<byte>.Shared.Rent(length);
+        _partial.CopyTo(joined, 0);
+        data.CopyTo(joined.AsSpan(_partial.Length));
+        TakeBytes(joined.AsSpan(0, length), goesOn);
+        ArrayPool<byte>.Shared.Return(joined);
+    }
+
+    /// <summary>Takes the bytes that follow <see cref="Prefix"/>, unchecked.</summary>
+    /// <param name="data">The bytes.</param>
+    /// <param name="goesOn">Whether the source has more, so that they may end within a batch.</param>
+    public void TakeBytes(ReadOnlySpan<byte> data, bool goesOn)
+    {
+        ExtentPrefix written = Write(data, out bool isCut);
+        ExtentPrefix after = written;
         // The piece may have closed a gap, after which the file is valid again, unless the rest is of another history.
         if (_isRepair && after != Prefix && (isCut || (after.Bytes < bytes && (ReadsBack || HasMoreThan(after)))))
             after = VerifyFrom(after);
+        ReadOnlySpan<byte> rest = data[(written.Bytes - Prefix.Bytes)..];
+        _partial = goesOn && after == written && !new BatchFrame(rest).IsWhole ? rest.ToArray() : [];
         // Only a new length renews the patience: a disk that loses what is written must not keep this going.
-        if (after.Bytes <= Prefix.Bytes)
+        if (after.Bytes <= Prefix.Bytes && _partial.Length == 0)
             Skip();
-        else if (after.Bytes > _reachedBytes)
+        else if (after.Bytes > Math.Max(Prefix.Bytes, _reachedBytes))
             (_reachedBytes, _failures) = (after.Bytes, 0);
         Prefix = after;
         RestartIfForeign();
     }
 
     /// <summary>Turns to the next source, because this one has sent nothing.</summary>
-    public void Skip() => (_turn, _failures) = (_turn + 1, _failures + 1);
+    public void Skip()
+    {
+        _turn++;
+        _failures++;
+        _partial = [];
+    }
+
+    private static TopicTransferRequest RequestAt(ExtentKey key, int position, int bytes) => new()
+    {
+        Read = new ExtentRead
+        {
+            Extent = key.Describe(),
+            Position = (uint)position,
+            BytesMax = (uint)Math.Min(bytes - position, TopicLimits.UsualPieceBytes),
+        },
+    };
 
     // One bad sector fails a whole read, so what was written is also tried without the rest.
     private ExtentPrefix VerifyFrom(ExtentPrefix written) =>
@@ -128,6 +166,7 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     {
         if (Whole is not { } whole || IsWhole || (Prefix.Bytes < whole.Bytes && Prefix.End < whole.End))
             return;
+        _partial = [];
         (Prefix, _reachedBytes, _turn) = (ExtentPrefix.Empty(whole.Key), 0, _restarts++);
         _failures = _restarts > sources.Count ? sources.Count : 0;
     }

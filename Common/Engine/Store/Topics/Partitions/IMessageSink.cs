@@ -16,6 +16,16 @@ internal interface IMessageSink
 
     /// <summary>The command at an index has removed an extent.</summary>
     void Remove(Extent extent, LogIndex index);
+
+    /// <summary>The beginning of a partition may have moved, even if no extent was removed.</summary>
+    void NoteTrim(Partition partition)
+    {
+    }
+
+    /// <summary>A topic is created, reconfigured or deleted.</summary>
+    void NoteTopicChange()
+    {
+    }
 }
 
 /// <summary>Existing copies of a batch's messages, which a sink may refer to instead of making its own.</summary>

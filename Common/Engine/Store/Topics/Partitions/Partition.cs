@@ -172,6 +172,16 @@ internal sealed class Partition(Topic topic, int number) : TopicEntry
         return (owner.Topic.Name, start, owner.Blocks.FindLast(isWithin)!.End);
     }
 
+    /// <summary>Describes it for a client.</summary>
+    public PartitionInfo Describe() => new()
+    {
+        First = First,
+        End = End,
+        Bytes = (ulong)Bytes,
+        Holes = End - First - MessageCount,
+        Horizon = Compaction?.Horizon ?? 0,
+    };
+
     /// <summary>Whether the topic has consumers, and all have committed the messages before an offset.</summary>
     public bool IsConsumed(ulong end) => topic.Consumers.Count > 0
         && topic.Consumers.Values.All(consumer => consumer.Info.Positions[number].Offset >= end);

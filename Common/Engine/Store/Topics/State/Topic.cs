@@ -113,17 +113,7 @@ internal sealed class Topic : TopicEntry
     public TopicInfo Describe(bool withConsumers)
     {
         TopicInfo info = ToRecord().Topic;
-        foreach (Partition partition in Partitions)
-        {
-            info.Partitions.Add(new PartitionInfo
-            {
-                First = partition.First,
-                End = partition.End,
-                Bytes = (ulong)partition.Bytes,
-                Holes = partition.End - partition.First - partition.MessageCount,
-                Horizon = partition.Compaction?.Horizon ?? 0,
-            });
-        }
+        info.Partitions.Add(Partitions.Select(partition => partition.Describe()));
         if (withConsumers)
             info.Consumers.Add(Consumers.Values.Select(consumer => consumer.Describe()));
         return info;

@@ -196,6 +196,7 @@ internal sealed class TopicState
     public void Grow(Topic topic, uint partitions, LogIndex index, long timeMicros)
     {
         int before = topic.Partitions.Length;
+        Sink?.NoteTopicChange();
         topic.Grow(NextId(timeMicros), partitions);
         // A repeat may now go to another partition, where a higher sequence would make it pass for a duplicate.
         Producers.Forget(topic);
@@ -284,6 +285,7 @@ internal sealed class TopicState
     public void Configure(Topic topic, TopicSettings settings)
     {
         topic.Settings = settings;
+        Sink?.NoteTopicChange();
         HasSizeLimits |= SizeLimit.AppliesTo(settings);
         Digest.Change(topic);
     }
@@ -400,6 +402,7 @@ internal sealed class TopicState
             Sink?.Remove(extent, index);
         }
         partition.Extents.RemoveRange(0, count);
+        Sink?.NoteTrim(partition);
         Digest.Change(partition);
     }
 
@@ -572,6 +575,7 @@ internal sealed class TopicState
         }
         Deleted.Add(topic, index);
         _byFiles.Remove(topic.Files);
+        Sink?.NoteTopicChange();
         Digest.Remove(topic);
     }
 
@@ -590,6 +594,7 @@ internal sealed class TopicState
     private Topic Add(Topic topic)
     {
         _byFiles[topic.Files] = topic;
+        Sink?.NoteTopicChange();
         HasSizeLimits |= SizeLimit.AppliesTo(topic.Settings);
         topic.KeepsOldestExtents = KeepsOldestExtents;
         if (topic.Owner is { } owner)

@@ -2,12 +2,6 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Common.KeyValue;
 
-/// <summary>A partition of one topic, and not of a later one with the same name.</summary>
-internal readonly record struct PartitionKey(ulong Files, uint Number)
-{
-    public static PartitionKey Of(Partition partition) => new(partition.Topic.Files, (uint)partition.Number);
-}
-
 /// <summary>What the state knows under one transactional id of Kafka's producers.</summary>
 internal sealed class TransactionalId(TransactionalIdInfo info) : TopicEntry
 {

@@ -58,6 +58,10 @@ internal static class TopicMutants
         LargeExtentsTrimmed = false,
         // A Logger lists files in its index before they are flushed.
         ArchiveIndexBeforeFlush = false,
+        // A Logger takes the batches that were streamed during a flush for durable.
+        FlushCoversLaterBatches = false,
+        // A Logger takes the changed partitions of a chunk for all that exist.
+        RangesPassForCatalog = false,
         // A Logger that starts knows only the files that are there.
         ArchiveIndexIgnored = false,
         // A Logger that starts does not write again what a failed sync may have dropped.

@@ -1,0 +1,109 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Google.Protobuf;
+using Microsoft.Extensions.Logging;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>Chooses the source of an archive, and keeps what its catalogs say. Used by one thread.</summary>
+internal sealed class ArchiveCatalogs(
+    string name, TopicArchive archive, ExtentCopier copier, IClock clock, ILogger logger)
+{
+    // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
+    private const long ElectionMicrosMax = 3_000_000;
+
+    private const long Never = long.MinValue;
+
+    private long _heardAtMicros = Never;
+    private long? _cutOffSinceMicros;
+    private string _lastSource = "";
+    private (string Source, ulong Version) _known = ("", 0);
+
+    /// <summary>When a catalog last came, except from a cut-off source, on the monotonic clock. Any thread.</summary>
+    public long? HeardAtMicros => _heardAtMicros == Never ? null : _heardAtMicros;
+
+    /// <summary>See <see cref="TopicCatalog.ServedSlots"/>; empty if the source has not said. Any thread.</summary>
+    public ByteString ServedSlots { get; private set; } = ByteString.Empty;
+
+    /// <summary>The archive knows of all trims and deletions up to this index.</summary>
+    public ulong Index { get; private set; }
+
+    /// <summary>Whether the last catalog has come from a source that was cut off.</summary>
+    public bool IsCutOff { get; private set; }
+
+    /// <summary>How often since the start a topic may have been deleted with messages that nobody can count.</summary>
+    public long MissedTopicsTotal { get; private set; }
+
+    /// <summary>Asks the sources in turn for a catalog, and blocks meanwhile.</summary>
+    /// <remarks>If all sources that respond are cut off, the first one still has what it has.</remarks>
+    public (string Source, TopicCatalog Catalog)? Find(IReadOnlyList<string> sources)
+    {
+        (string, TopicCatalog)? outdated = null;
+        foreach (string source in sources)
+        {
+            var asked = new TopicCatalogRequest
+            {
+                KnownVersion = _known.Source == source ? _known.Version : 0,
+                DeletedAfter = archive.DeletedAfter,
+            };
+            if (copier.AskForCatalog(source, asked) is not { } catalog)
+                continue;
+            if (outdated is null)
+                _cutOffSinceMicros = catalog.IsCutOff ? _cutOffSinceMicros ?? clock.MonotonicMicros : null;
+            if (!catalog.IsCutOff || clock.MonotonicMicros - _cutOffSinceMicros < ElectionMicrosMax)
+                return (source, catalog);
+            outdated ??= (source, catalog);
+        }
+        return outdated;
+    }
+
+    /// <summary>Takes a catalog, from a response or from the stream.</summary>
+    /// <param name="source">Its sender.</param>
+    /// <param name="catalog">Lists all topics, unless it is marked as unchanged.</param>
+    /// <param name="isRecent">False if it may have waited for seconds, and so says nothing about the present.</param>
+    public void Take(string source, TopicCatalog catalog, bool isRecent = true)
+    {
+        if (!catalog.Unchanged)
+        {
+            // Another Logger lists deleted topics until its limit removes them, and counts its own losses.
+            foreach (string what in catalog.IsArchive ? [] : Unexplained(catalog))
+            {
+                MissedTopicsTotal++;
+                logger.ArchiveMissesTopic(name, what);
+            }
+            archive.Take(catalog);
+            _known = (source, catalog.Version);
+        }
+        ServedSlots = catalog.ServedSlots;
+        Index = Math.Max(Index, catalog.Index);
+        // The stream reports the end of an election, so Find may never see it.
+        if (IsCutOff && !catalog.IsCutOff && source == _lastSource)
+            _cutOffSinceMicros = null;
+        _lastSource = source;
+        IsCutOff = catalog.IsCutOff;
+        if (!catalog.IsCutOff && isRecent)
+            NoteHeard();
+    }
+
+    /// <summary>The archive knows all topics and their ends at this moment.</summary>
+    public void NoteHeard() => _heardAtMicros = clock.MonotonicMicros;
+
+    // The deletions that have happened, or may have, and that a new catalog does not describe.
+    private IEnumerable<string> Unexplained(TopicCatalog catalog)
+    {
+        TopicInfo[] listed = [.. catalog.Topics, .. catalog.Deletions?.Topics ?? []];
+        HashSet<ulong> named = [.. listed.SelectMany(topic => (ulong[])[topic.Files, topic.Id])];
+        HashSet<ulong> nameless = [.. catalog.Deleted.Select(last => last.Files).Where(id => !named.Contains(id))];
+        foreach (TopicInfo topic in archive.Topics.Where(topic => topic.Files <= catalog.LastId
+            && !Companions.IsName(topic.Name)
+            && !named.Contains(topic.Files) && (catalog.Deletions is not null || !nameless.Contains(topic.Files))
+            && archive.Find(topic.Files, 0) is { IsDeleted: false } first
+            && (first.OwedFrom is not null || topic.Files > archive.SinceId)))
+            yield return $"the last messages of the deleted topic {topic.Name}";
+        ulong newest = catalog.Deletions?.ForgottenId
+            ?? nameless.Append(named.Contains(catalog.LastId) ? 0 : catalog.LastId).Max();
+        if (newest > Math.Max(archive.LastId, archive.SinceId))
+            yield return "a topic that was created and deleted since it last asked";
+    }
+}

@@ -1,0 +1,285 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
+using Google.Protobuf;
+
+namespace Chorus.Common.Hosting;
+
+/// <summary>Writes what a <see cref="MessageServing"/> sends into an archive. Used by one thread.</summary>
+/// <remarks>
+/// It only appends batches that continue a partition. In every other case it leaves that partition, or all of them, to
+/// the rounds of <see cref="ArchiveMirror"/>, which know about gaps, damage and full disks.
+/// </remarks>
+internal sealed class ArchiveStream(
+    TopicArchive archive, ArchiveCatalogs catalogs, ArchiveLinks links, ArchivePace pace, IClock clock)
+{
+    // Keeps a message below the 64 KiB that a transfer port takes.
+    private const int PositionsPerFollow = 1_000;
+
+    // A source sends a status every second.
+    private static readonly TransferStreamOptions Options = new() { WindowChunks = 64, SilenceMicros = 3_000_000 };
+
+    private readonly StreamLink _link = new(links.Stream, lane: 1, Options);
+    private readonly List<FollowedPartition> _unsent = [];
+    private (string Source, long AtMicros) _retry = ("", 0);
+    private long _openedAtMicros;
+    private long _servedAtMicros;
+    private ulong _follows;
+    private ulong _chunks;
+    private int _uncredited;
+    private int _staleChunks;
+    private bool _isUrgent;
+
+    /// <summary>The address from which it is open; null if it is closed.</summary>
+    public string? Source { get; private set; }
+
+    /// <summary>While this holds it returns no credit, so the source soon stops.</summary>
+    public bool IsPaused { get; set; }
+
+    /// <summary>Whether anything has happened that the next round must look at. That round clears it.</summary>
+    public bool HasNews { get; set; }
+
+    /// <summary>The batches that it has written since the start of the process.</summary>
+    public long BytesTotal { get; private set; }
+
+    /// <summary>
+    /// <see cref="ArchiveCatalogs.HeardAtMicros"/> when the source last had nothing left to send; null if it has got
+    /// further partitions since.
+    /// </summary>
+    public long? DrainedAtMicros { get; private set; }
+
+    /// <summary>When <see cref="Serve"/> is due although nothing has arrived.</summary>
+    public long NextWorkMicros =>
+        Source is not null && OwesFollow ? clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros;
+
+    private bool OwesFollow => _follows == 0 || _unsent.Count > 0;
+
+    /// <summary>Whether it writes a partition. Otherwise the rounds do.</summary>
+    public bool Carries(ArchivedPartition partition) => Source is not null && partition.LeftStreamAt is null;
+
+    /// <summary>Opens it for all partitions, unless it has just failed at this source.</summary>
+    public void Open(string source)
+    {
+        long now = clock.MonotonicMicros;
+        if (source == _retry.Source && now < _retry.AtMicros)
+            return;
+        Source = source;
+        _openedAtMicros = _servedAtMicros = now;
+        _follows = _chunks = 0;
+        _uncredited = _staleChunks = 0;
+        foreach (ArchivedPartition partition in archive.Partitions.OrderBy(one => one is { IsDeleted: true, Lag: 0 }))
+        {
+            partition.LeftStreamAt = _unsent.Count < MessageServing.PositionsMax ? null : partition.Next;
+            if (partition.LeftStreamAt is null)
+                _unsent.Add(PositionOf(partition));
+        }
+        var request = new TransferHeader
+        {
+            Type = TransferMessageType.Open,
+            Content = TransferContent.Messages,
+            ClusterId = links.ClusterId,
+        };
+        _link.Open(source, request, now);
+    }
+
+    public void Close()
+    {
+        if (Source is null)
+            return;
+        _link.Close();
+        links.Stream.Disconnect(Source);
+        _unsent.Clear();
+        Source = null;
+        DrainedAtMicros = null;
+        HasNews = true;
+    }
+
+    /// <summary>Takes a partition back, if the rounds have brought it past the place at which it had stopped.</summary>
+    public bool TryResume(ArchivedPartition partition)
+    {
+        if (Source is null || !(partition.Next > partition.LeftStreamAt))
+            return false;
+        partition.LeftStreamAt = null;
+        _unsent.Add(PositionOf(partition));
+        DrainedAtMicros = null;
+        return true;
+    }
+
+    /// <summary>Takes what has arrived, up to about one full chunk, and sends what is due.</summary>
+    public void Serve()
+    {
+        if (Source is null)
+            return;
+        // After a pause of this process, the chunks that have queued up show the topics as they were long ago.
+        if (clock.MonotonicMicros - _servedAtMicros > Options.SilenceMicros)
+            _staleChunks = Options.WindowChunks;
+        _servedAtMicros = clock.MonotonicMicros;
+        try
+        {
+            Receive();
+        }
+        catch (Exception error) when (archive.MayRetry(error))
+        {
+            // The next round meets the same error, and reports it.
+            Fail(clock.MonotonicMicros);
+            return;
+        }
+        if (_link.State != TransferStreamState.Open)
+        {
+            Fail(_openedAtMicros);
+            return;
+        }
+        SendFollows();
+        if (IsPaused)
+            return;
+        _link.Release(_uncredited, clock.MonotonicMicros);
+        _uncredited = 0;
+    }
+
+    private static FollowedPartition PositionOf(ArchivedPartition partition) => new()
+    {
+        Files = partition.Files,
+        Partition = (uint)partition.Number,
+        Extent = partition.Tail?.Key.First ?? partition.Next,
+        Bytes = (uint)(partition.Tail?.Bytes ?? 0),
+        Next = partition.Next,
+    };
+
+    // A stream that fails again and again must leave the rounds time to copy.
+    private void Fail(long pauseFromMicros)
+    {
+        _retry = (Source!, pauseFromMicros + pace.StreamRetryMicros);
+        Close();
+    }
+
+    private void Receive()
+    {
+        int bytes = 0;
+        while (bytes < Options.ChunkBytes / 2)
+        {
+            long now = clock.MonotonicMicros;
+            if (!links.Stream.TryReceive(out string from, out ReadOnlySpan<byte> frame, out ReadOnlySpan<byte> body))
+            {
+                _staleChunks = 0;
+                _link.Poll(now);
+                return;
+            }
+            bytes += TransferHeader.SizeBytes + body.Length;
+            if (!_link.TryTake(from, frame, body, now, out TransferHeader header) || header.Type == default)
+                continue;
+            if (Decode(header, body) is not { } chunk)
+            {
+                _link.Distrust("a chunk is damaged or missing");
+                return;
+            }
+            _link.Accept(header);
+            _chunks++;
+            _uncredited++;
+            Take(chunk, body);
+        }
+    }
+
+    private MessageChunk? Decode(in TransferHeader header, ReadOnlySpan<byte> body)
+    {
+        if (header is not { Type: TransferMessageType.Chunk, Count: 1 }
+            || (ulong)header.Position > (ulong)body.Length)
+            return null;
+        ReadOnlySpan<byte> description = body[(int)header.Position..];
+        if (Crc32C.Compute(description) != header.Chain
+            || MessageChunk.Parser.ParseOrNull(description) is not { Catalog: not null } chunk)
+            return null;
+        bool isSound = chunk.Number == _chunks + 1 && chunk.Ranges.All(changed => changed.Range is not null)
+            && chunk.Pieces.Sum(piece => (long)piece.Bytes) == header.Position;
+        return isSound ? chunk : null;
+    }
+
+    private void Take(MessageChunk chunk, ReadOnlySpan<byte> batches)
+    {
+        HasNews |= !chunk.Catalog.Unchanged || chunk.Catalog.IsCutOff || chunk.Ranges.Count + chunk.Pieces.Count > 0;
+        archive.TakeRanges(chunk.Ranges);
+        catalogs.Take(Source!, chunk.Catalog, isRecent: _staleChunks == 0);
+        _staleChunks = Math.Max(0, _staleChunks - 1);
+        if (!chunk.Catalog.Unchanged)
+        {
+            archive.SaveNames();
+            links.Signal()?.NoteChange();
+        }
+        foreach (MessagePiece piece in chunk.Pieces)
+        {
+            Write(piece, batches[..(int)piece.Bytes]);
+            batches = batches[(int)piece.Bytes..];
+        }
+        foreach (ulong files in chunk.Pieces.Select(piece => piece.Files).Distinct())
+            links.Signal()?.NoteChange(archive.NameOf(files));
+        if (chunk.Drained && chunk.Follows == _follows && !OwesFollow)
+        {
+            HasNews |= DrainedAtMicros is null;
+            DrainedAtMicros = catalogs.HeardAtMicros;
+        }
+    }
+
+    private void Write(MessagePiece piece, ReadOnlySpan<byte> batches)
+    {
+        ArchivedPartition? partition = archive.Find(piece.Files, (int)piece.Partition);
+        if (partition is not null && Carries(partition) && TryAppend(partition, piece, batches))
+            return;
+        partition?.LeftStreamAt ??= partition.Next;
+        if (!batches.IsEmpty)
+            _unsent.Add(new FollowedPartition { Files = piece.Files, Partition = piece.Partition, Stopped = true });
+    }
+
+    private bool TryAppend(ArchivedPartition partition, MessagePiece piece, ReadOnlySpan<byte> batches)
+    {
+        var key = new ExtentKey(partition.Files, partition.Number, piece.Extent);
+        ExtentPrefix before = partition.Find(key.First)?.Content ?? ExtentPrefix.Empty(key);
+        if (batches.IsEmpty || before.End != partition.Next || before.Bytes != piece.Position)
+            return false;
+        // Only a repair can tell where a damaged last file ends, and it moves the partition's end when it does.
+        if (partition.Extents is [.., { IsUnread: true }])
+            return false;
+        archive.PrepareAppend(partition, key.First, clock.MonotonicMicros);
+        BytesTotal += batches.Length;
+        // The rounds would otherwise count this time as a wait for a file, and give the next one up at once.
+        if (partition.Next >= partition.TrimmedUntil)
+        {
+            partition.StalledSinceMicros = null;
+            partition.BacklogSource = null;
+        }
+        return archive.Append(partition, before, batches)?.Bytes == before.Bytes + batches.Length;
+    }
+
+    private void SendFollows()
+    {
+        // A Logger that follows this one may have readers too.
+        bool isUrgent = links.Signal() is { IsAwaited: true } || archive.Marks.Count > 0;
+        while (_link.IsAsked && (OwesFollow || isUrgent != _isUrgent))
+        {
+            var follow = new MessageFollow
+            {
+                Number = _follows + 1,
+                Partitions = { _unsent.Take(PositionsPerFollow) },
+                More = _unsent.Count > PositionsPerFollow,
+                DeletedAfter = archive.DeletedAfter,
+                Urgent = isUrgent,
+            };
+            if (!_link.TryFollow(follow.ToByteArray()))
+                return;
+            _unsent.RemoveRange(0, follow.Partitions.Count);
+            _follows++;
+            _isUrgent = isUrgent;
+        }
+    }
+}
+
+/// <summary>What an archive needs to copy without a round trip for each file.</summary>
+/// <param name="Stream">Carries the message stream, and nothing else.</param>
+/// <param name="ClusterId">The cluster that the sources must belong to.</param>
+/// <param name="Expect">See <see cref="TopicTransferClient.Expect"/>.</param>
+internal sealed record ArchiveLinks(
+    ITransferClientTransport Stream, Guid ClusterId, Action<IEnumerable<TopicTransferRequest>> Expect)
+{
+    /// <summary>Finds what wakes the readers; null while no port serves them.</summary>
+    public Func<ArchiveSignal?> Signal { get; init; } = () => null;
+}

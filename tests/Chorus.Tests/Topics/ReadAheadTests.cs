@@ -1,0 +1,112 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Tests.Topics;
+
+/// <summary>Copies of many message files, across a round trip of 40 simulated milliseconds.</summary>
+public sealed class ReadAheadTests
+{
+    private const int RoundTripMs = 42;
+
+    private readonly StreamWorld _world = new();
+    private readonly MemoryStorage _copy = new();
+    private readonly DelayedNetwork.Client _link;
+
+    public ReadAheadTests() => _link = new DelayedNetwork.Client(_world.Network);
+
+    [Theory]
+    [InlineData(256u, 1, 100, 14)]
+    [InlineData(1u, 90, 300_000, 6)]
+    public void A_download_shares_its_round_trips_within_a_bounded_window(
+        uint partitions, int batches, int bytes, int roundTripsMax)
+    {
+        Fill(partitions, batches, bytes);
+        _world.Ticked = () =>
+            Assert.InRange(_link.WaitingBytes, 0, TopicTransferClient.AheadBytesMax + TopicLimits.PieceBytesMax);
+
+        Download("replica");
+
+        Assert.InRange(_world.MonotonicMicros / 1_000, 0, roundTripsMax * RoundTripMs);
+        Assert.InRange(_link.ReceivedBytes, 0, 1.05 * _world.State.Extents.Sum(extent => extent.Bytes));
+    }
+
+    [Fact]
+    public void A_download_continues_at_another_source_when_the_first_dies()
+    {
+        Fill(16, 1, 100);
+        _world.Listen("other");
+        _world.Ticked = () =>
+        {
+            if (_link.ReceivedBytes > 0)
+                _world.Kill("replica");
+        };
+
+        Download("replica", "other");
+    }
+
+    [Fact]
+    public void An_unexpected_request_does_not_time_out_behind_those_that_were_sent_ahead()
+    {
+        Fill(16, 1, 100_000);
+        _world.Network.BytesPerSecond = 100_000;
+        using var writer = new ExtentWriter(_copy);
+        writer.Write(_world.State.Extents.ElementAt(4).Key, 0, "damaged"u8);
+
+        Download("replica");
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_new_Logger_shares_its_round_trips_among_trimmed_partitions(bool sourceStreams)
+    {
+        _world.Streams = sourceStreams;
+        foreach (Partition partition in Fill(256, 1, 100).Partitions)
+        {
+            _world.Trim(partition, 1);
+            _world.Publish(partition);
+        }
+        _world.DeleteTrimmedFiles();
+        _world.Run(10);
+        StreamWorld.Logger logger = _world.Start("a", "replica");
+
+        long tookMs = _world.RunUntil(() => logger.Worker.Mirror.CaughtUpAtMicros is not null && logger.HasAll());
+
+        Assert.InRange(tookMs, 0, 30 * RoundTripMs);
+        _world.AssertSameFiles(logger.Disk);
+    }
+
+    [Fact]
+    public void A_Logger_shares_the_round_trips_of_its_repairs()
+    {
+        Topic topic = Fill(128, 1, 100);
+        StreamWorld.Logger logger = _world.Start("a", "replica");
+        _world.RunUntil(logger.HasAll);
+        Array.ForEach(logger.Disk.Files, logger.Disk.Delete);
+        Array.ForEach(topic.Partitions, partition => logger.Archive.NoteDamaged(logger.Find(partition)!.Tail!));
+
+        Assert.InRange(_world.RunUntil(() => logger.Archive.Damaged.Count == 0), 0, 14 * RoundTripMs);
+
+        _world.AssertSameFiles(logger.Disk);
+    }
+
+    private Topic Fill(uint partitions, int batches, int bytes)
+    {
+        Topic topic = _world.Create("events", partitions);
+        foreach (Partition partition in topic.Partitions)
+            _world.Publish(partition, batches, bytes);
+        return topic;
+    }
+
+    private void Download(params string[] sources)
+    {
+        var client = new TopicTransferClient(_link, Guid.Empty, 0);
+        using var writer = new ExtentWriter(_copy);
+        var copier = new ExtentCopier(writer, (source, asked) => _world.Call(client, source, asked), client.Expect);
+        ExtentPrefix[] extents = [.. _world.State.Extents.Select(extent => ExtentPrefix.Of(extent.Describe()))];
+        copier.ExpectRepairs(extents);
+        Assert.All(extents, extent => Assert.True(copier.Repair(extent, sources).IsWhole));
+        _world.AssertSameFiles(_copy);
+    }
+}
