@@ -33,6 +33,7 @@ var run = new Run(
     HasTopics = args[6] == "topics",
     HasTimers = args[6] == "timers",
     HasSubscriptions = args[6] == "subscriptions",
+    HasFarLoggers = args[6] == "distance",
     HasClients = args[6] == "languages",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",

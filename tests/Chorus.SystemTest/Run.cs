@@ -68,6 +68,9 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="SubscriptionScenario"/> runs.</summary>
     public bool HasSubscriptions { get; init; }
 
+    /// <summary>Whether <see cref="DistanceScenario"/> runs.</summary>
+    public bool HasFarLoggers { get; init; }
+
     /// <summary>Whether <see cref="ClientScenario"/> runs.</summary>
     public bool HasClients { get; init; }
 

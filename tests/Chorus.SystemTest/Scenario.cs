@@ -41,6 +41,7 @@ internal sealed class Scenario(Run run, World world)
                 : run.HasTopics ? new TopicScenario(run, world).PlayAsync
                 : run.HasTimers ? new TimerScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.HasSubscriptions ? new SubscriptionScenario(run, world.Programs, world.Kv).PlayAsync
+                : run.HasFarLoggers ? new DistanceScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.HasClients ? new ClientScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.HasQueues ? new QueueScenario(run, world.Programs, world.Kv).PlayAsync
                 : run.IsIsolationOnly ? new IsolationScenario(run, world.Programs).PlayAsync

@@ -27,7 +27,8 @@ internal sealed class Node
             "-chaos", "-election", "500", "-heartbeat", "100",
             // A sharded run keeps its logs, so that watchers must see every change instead of starting over. With a
             // bucket, the Logger must meet no gap unless that is the test.
-            "-snapshot", "1M", "-keep", run.IsSharded || (run.HasBucket && !run.IsUnattended) ? "2G" : "1M",
+            "-snapshot", "1M",
+            "-keep", run.IsSharded || run.HasFarLoggers || (run.HasBucket && !run.IsUnattended) ? "2G" : "1M",
             "-keepfor", "0",
         ];
         string[] doors = program != "Kvstore" ? []
