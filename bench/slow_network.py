@@ -1,4 +1,5 @@
 """Three hosts in network namespaces, whose links to each other have a delay, losses and a rate. No packet leaves the machine."""
+import ctypes
 import fcntl
 import os
 import random
@@ -48,6 +49,12 @@ class Host:
         # Linux's default, on every machine. BBR keeps the window of the calm link for ten seconds after a delay begins.
         ip(f"route replace 10.78.0.0/24 dev peers src {self.back} congctl cubic", inside=self.inside)
 
+    def enter(self) -> None:
+        """Moves the calling thread to this host."""
+        with open(f"/proc/{self.holder.pid}/ns/net", "rb") as namespace:
+            if ctypes.CDLL(None).setns(namespace.fileno(), 0):
+                raise OSError(f"cannot enter the network namespace of {self.name}")
+
 
 class Network:
     """Carries the packets between the tunnels itself, because not every kernel has netem."""
@@ -57,6 +64,7 @@ class Network:
         self.hosts = [Host(number) for number in (1, 2, 3)]
         self.delay_seconds = 0.0
         self.loss = 0.0
+        self.carried_bytes = 0
         threading.Thread(target=self.relay, daemon=True).start()
 
     def shape(self, round_trip_ms: int = 0, loss: float = 0, megabits: int = 0) -> None:
@@ -73,6 +81,7 @@ class Network:
             wait = max(0, under_way[0][0] - time.monotonic()) if under_way else None
             for tunnel in select.select(list(tunnels.values()), [], [], wait)[0]:
                 packet = os.read(tunnel, 65536)
+                self.carried_bytes += len(packet)
                 is_ipv4 = packet[0] >> 4 == 4
                 target = tunnels.get(".".join(map(str, packet[16:20])))
                 if is_ipv4 and target is not None and random.random() >= self.loss:
