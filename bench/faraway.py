@@ -8,6 +8,7 @@ import subprocess
 import threading
 import time
 import urllib.parse
+from collections.abc import Iterator
 from typing import NamedTuple
 
 import harness
@@ -33,12 +34,13 @@ class Condition(NamedTuple):
 CONDITIONS = [Condition(2, 64), Condition(FAR_MS, 1), Condition(FAR_MS, 16), Condition(FAR_MS, 64), Condition(FAR_MS, 1, 1000)]
 
 
-def request(connection: http.client.HTTPConnection, method: str, path: str, body: object = None) -> None:
+def request(connection: http.client.HTTPConnection, method: str, path: str, body: object = None) -> bytes:
     connection.request(method, path, None if body is None else json.dumps(body))
     response = connection.getresponse()
     text = response.read()
     if response.status >= 300:
         raise http.client.HTTPException(f"{path}: {response.status} {text!r}")
+    return text
 
 
 def serves(host: Host, path: str) -> bool:
@@ -60,8 +62,10 @@ class Regions(harness.Cluster):
         self.publisher = http.client.HTTPConnection(self.home.front, HTTP_PORT, timeout=60)
 
     def run(self, program: str, *words: str) -> None:
-        subprocess.run([*self.away.inside, os.path.join(self.programs, program), *words, "-keyring", "keys"],
-                       cwd=self.dir, check=True, capture_output=True, timeout=600)
+        done = subprocess.run([*self.away.inside, os.path.join(self.programs, program), *words, "-keyring", "keys"],
+                              cwd=self.dir, check=False, capture_output=True, text=True, timeout=600)
+        if done.returncode:
+            raise RuntimeError(f"{program} {' '.join(words)} failed: {done.stderr}")
 
     def start(self, host: Host, program: str, *flags: str) -> None:
         self.sp(*host.inside, os.path.join(self.programs, program), *flags, "-keyring", "keys", "-insecure",
@@ -69,7 +73,7 @@ class Regions(harness.Cluster):
         wait(lambda: serves(host, "/readyz"), f"{program} did not become ready", seconds=600, pause=0.05)
 
     def start_voter(self, *flags: str) -> None:
-        for key in "server", "client", "voter,replica,logger -role member":
+        for key in "server", "client -role client", "voter,replica,logger -role member":
             self.run("Client", "access", "new", *key.split())
         self.start(self.home, "Kvstore", "-id", "voter", "-init-newest", "-port", f"{self.home.back}:11000",
                    "-hjoin", f"{self.home.back}:13000", *flags)
@@ -164,6 +168,12 @@ def compare_delays(options: Options) -> None:
                         "p50 against the replica's:", "p99 against the replica's:"], rows)
 
 
+def has_all_topics(replica: Host) -> bool:
+    """A replica passes reads on to the leader until it has its own copy, so only its metrics can tell."""
+    with contextlib.closing(http.client.HTTPConnection(replica.front, HTTP_PORT, timeout=30)) as connection:
+        return re.search(rf"\nchorus_topics(\{{.*\}})? {COPIED_TOPICS}\n", request(connection, "GET", "/metrics").decode()) is not None
+
+
 def time_copies(network: Network, programs: str, round_trip_ms: int) -> dict[str, float]:
     network.shape(round_trip_ms)
     with Regions(network, programs) as regions:
@@ -174,21 +184,27 @@ def time_copies(network: Network, programs: str, round_trip_ms: int) -> dict[str
             request(regions.publisher, "POST", f"/topic/topic{number}/messages?batch", messages)
         regions.wait_until_idle(30)
         source = "-recov", f"{regions.home.back}:14000"
-        copies = {
-            "backup": lambda: regions.run("Client", "backup", "-out", "backup", "-servers", f"{regions.home.back}:11000"),
-            "Recovery -out": lambda: regions.run("Recovery", *source, "-out", "recovered"),
-            "new replica": lambda: regions.start_observer(REPLICA),
-            "new Logger": lambda: regions.start_observer(LOGGER),
-        }
+        servers = "-servers", f"{regions.home.back}:11000"
         seconds = {}
-        for name, copy in copies.items():
+
+        @contextlib.contextmanager
+        def timed(name: str) -> Iterator[None]:
             began = time.monotonic()
-            copy()
+            yield
             seconds[name] = time.monotonic() - began
-            if name == "new replica":
-                # The Logger would copy from its neighbor.
-                regions.procs[-1].kill()
-                regions.run("Client", "members", "remove", "replica", "-servers", f"{regions.home.back}:11000")
+
+        with timed("backup"):
+            regions.run("Client", "backup", "-out", "backup", *servers)
+        with timed("Recovery -out"):
+            regions.run("Recovery", *source, "-out", "recovered", "-id", "recovered")
+        with timed("new replica"):
+            regions.start_observer(REPLICA)
+            wait(lambda: has_all_topics(regions.away), "the replica did not catch up", seconds=600, pause=0.05)
+        # The Logger would copy from its neighbor.
+        regions.procs[-1].kill()
+        regions.run("Client", "members", "remove", "replica", *servers)
+        with timed("new Logger"):
+            regions.start_observer(LOGGER)
         return seconds
 
 
