@@ -96,10 +96,14 @@ internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
             () => isOver,
             () =>
             {
-                nextMicros = Meanwhile();
+                bool wasConnecting = _client.IsConnecting;
                 isOver = _client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused);
                 response = isOver && !isRefused ? body.ToArray() : null;
+                // On a slow disk, the other work may have kept the request from leaving for seconds.
+                if (wasConnecting && !_client.IsConnecting)
+                    began = clock.MonotonicMicros;
                 isOver = isOver || _client.HasTimedOut(clock.MonotonicMicros - began, timeoutMicros);
+                nextMicros = Meanwhile();
             },
             () => Math.Min(nextMicros, clock.MonotonicMicros + (_client.IsConnecting ? ConnectMicros : PollMicros)));
         if (response is null)

@@ -109,6 +109,7 @@ public sealed class AccessTableTests(GuardedServer server)
         Transfer(TransferMessageType.Describe, Trusted, Limit.Irrelevant),
         Transfer(TransferMessageType.Open, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Credit, Readers, Limit.Excludes),
+        Transfer(TransferMessageType.Follow, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Close, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Report, Readers, Limit.Excludes),
         Transfer(TransferMessageType.Topic, Readers, Limit.Excludes),

@@ -401,6 +401,61 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void A_Logger_is_not_current_while_its_source_withholds_a_catalog()
+    {
+        Partition bulk = _world.Create("bulk").Partitions[0];
+        StreamWorld.Logger logger = Start();
+        logger.Archive.WaitsForUpload = true;
+        logger.ShortageBytes = 1;
+        _world.Publish(bulk, 40, 1 << 20);
+        _world.Run(5_000);
+
+        _world.Create("new");
+        _world.Run(10_000);
+
+        Assert.False(logger.Reads.Has("new"));
+        Assert.Equal(ArchiveState.CutOff, logger.Reads.Freshness().State);
+    }
+
+    [Fact]
+    public void A_deleted_topic_that_the_upstream_Logger_lists_again_does_not_hold_up_the_report()
+    {
+        _world.Publish(_orders, 2);
+        Start();
+        StreamWorld.Logger second = Start("b");
+        _world.Delete(_orders.Topic);
+        _world.Run(500);
+        second.Near = ["a"];
+        _world.Run(7_000);
+        second.ShortageBytes = 1_000;
+        _world.RunUntil(() => second.Find(_orders) is null);
+        second.ShortageBytes = 0;
+
+        Partition events = _world.Create("events").Partitions[0];
+        _world.Run(1_000);
+        _world.Publish(events);
+
+        _world.RunUntil(() => second.Worker.DurableIndex == _world.Index);
+        Assert.Equal(0, second.Worker.Mirror.Lag);
+    }
+
+    [Fact]
+    public void The_stream_is_as_fast_as_before_after_its_source_was_silent()
+    {
+        Partition bulk = _world.Create("bulk").Partitions[0];
+        StreamWorld.Logger logger = Start();
+        for (int outage = 0; outage < 2; outage++)
+        {
+            _world.Listen("replica");
+            _world.Run(20_000);
+        }
+
+        _world.Publish(bulk, 4_000, 5_000);
+
+        Assert.InRange(_world.RunUntil(logger.HasAll), 0, 12 * 40);
+    }
+
+    [Fact]
     public void Loggers_beyond_half_of_the_limit_on_streams_copy_in_rounds()
     {
         _world.Listen("replica", new TransferServerOptions { StreamsMax = 2 });

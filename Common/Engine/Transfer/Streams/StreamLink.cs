@@ -196,7 +196,8 @@ internal sealed class StreamLink
             Close();
             State = TransferStreamState.Silent;
             bool couldSend = _isAsked && _mayStillCome > 0;
-            if (couldSend)
+            // A stream of messages never completes, which would undo this. Its source fits the chunks to the link.
+            if (couldSend && _request.Content != TransferContent.Messages)
                 _quarterings = Math.Min(_quarterings + 1, QuarteringsMax);
             string missed = couldSend ? "send" : "take a request";
             Reason = $"{Address} did not {missed} for {_options.SilenceMicros / 1000} ms.";

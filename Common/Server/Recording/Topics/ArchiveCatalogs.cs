@@ -61,7 +61,7 @@ internal sealed class ArchiveCatalogs(
     /// <summary>Takes a catalog, from a response or from the stream.</summary>
     /// <param name="source">Its sender.</param>
     /// <param name="catalog">Lists all topics, unless it is marked as unchanged.</param>
-    /// <param name="isRecent">False if it may have waited for seconds, and so says nothing about the present.</param>
+    /// <param name="isRecent">False if the source may have more topics or messages by now than it shows.</param>
     public void Take(string source, TopicCatalog catalog, bool isRecent = true)
     {
         if (!catalog.Unchanged)

@@ -66,6 +66,7 @@ internal sealed class ArchiveMirror(
             if (ChooseSource(replicas, mayStream) is not { } source)
                 return false;
             archive.SaveTopics();
+            stream?.LeaveStuckPartitions();
             string[] near = [source, .. replicas.Where(other => other != source)];
             long? heardAtMicros = stream?.Source is null ? catalogs.HeardAtMicros : stream.DrainedAtMicros;
             // The stream goes on during the round, so each partition's goal is fixed before any list is asked for. A
@@ -101,11 +102,17 @@ internal sealed class ArchiveMirror(
         NoteCaughtUp(clock.MonotonicMicros);
     }
 
+    /// <summary>Dates the archive, if it has all that the last catalog has listed.</summary>
+    public void NoteIfComplete()
+    {
+        if (catalogs.HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
+            archive.CompleteAtUnixMicros = clock.UnixMicros - (clock.MonotonicMicros - heardAt);
+    }
+
     private void NoteCaughtUp(long catalogAtMicros)
     {
         _caughtUpAtMicros = catalogAtMicros;
-        if (catalogs.HeardAtMicros is { } heardAt && archive.Partitions.All(partition => partition.Lag == 0))
-            archive.CompleteAtUnixMicros = clock.UnixMicros - (clock.MonotonicMicros - heardAt);
+        NoteIfComplete();
     }
 
     private void NoteProgress()

@@ -31,6 +31,7 @@ internal sealed class ArchiveStream(
     private int _uncredited;
     private int _staleChunks;
     private bool _isUrgent;
+    private bool _isDrained;
 
     /// <summary>The address from which it is open; null if it is closed.</summary>
     public string? Source { get; private set; }
@@ -93,6 +94,7 @@ internal sealed class ArchiveStream(
         _unsent.Clear();
         Source = null;
         DrainedAtMicros = null;
+        _isDrained = false;
         HasNews = true;
     }
 
@@ -104,7 +106,23 @@ internal sealed class ArchiveStream(
         partition.LeftStreamAt = null;
         _unsent.Add(PositionOf(partition));
         DrainedAtMicros = null;
+        _isDrained = false;
         return true;
+    }
+
+    /// <summary>Leaves those partitions to the rounds that still lag although the source has sent all that it has.
+    /// </summary>
+    /// <remarks>
+    /// Another source may have named a later end. Or the archive has removed a deleted topic, and has learned of it
+    /// again from a Logger, which takes it for sent. Such a lag would stay for as long as the stream does, and the
+    /// replicas would keep all trimmed files meanwhile.
+    /// </remarks>
+    public void LeaveStuckPartitions()
+    {
+        if (!_isDrained)
+            return;
+        foreach (ArchivedPartition partition in archive.Partitions.Where(one => one.Lag > 0 && Carries(one)))
+            partition.LeftStreamAt = partition.Next;
     }
 
     /// <summary>Takes what has arrived, up to about one full chunk, and sends what is due.</summary>
@@ -199,7 +217,7 @@ internal sealed class ArchiveStream(
     {
         HasNews |= !chunk.Catalog.Unchanged || chunk.Catalog.IsCutOff || chunk.Ranges.Count + chunk.Pieces.Count > 0;
         archive.TakeRanges(chunk.Ranges);
-        catalogs.Take(Source!, chunk.Catalog, isRecent: _staleChunks == 0);
+        catalogs.Take(Source!, chunk.Catalog, isRecent: _staleChunks == 0 && !chunk.CatalogPending);
         _staleChunks = Math.Max(0, _staleChunks - 1);
         if (!chunk.Catalog.Unchanged)
         {
@@ -213,7 +231,8 @@ internal sealed class ArchiveStream(
         }
         foreach (ulong files in chunk.Pieces.Select(piece => piece.Files).Distinct())
             links.Signal()?.NoteChange(archive.NameOf(files));
-        if (chunk.Drained && chunk.Follows == _follows && !OwesFollow)
+        _isDrained = chunk.Drained && chunk.Follows == _follows && !OwesFollow;
+        if (_isDrained)
         {
             HasNews |= DrainedAtMicros is null;
             DrainedAtMicros = catalogs.HeardAtMicros;

@@ -198,6 +198,7 @@ internal sealed class ArchiveWorker
     public void Finish()
     {
         _stream?.Close();
+        Mirror.NoteIfComplete();
         // The age of the copy alone never makes a round store the index.
         lock (_archive.Lock)
             _archive.NoteChange();

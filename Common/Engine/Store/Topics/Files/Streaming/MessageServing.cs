@@ -38,6 +38,7 @@ internal sealed class MessageServing : PacedServing
     private readonly StreamPositions _positions;
     private readonly StreamWindow _window = new();
     private ArrayBufferWriter<byte> _body = new();
+    private long _bodyNeededAtMicros;
     private int _positionsMax = PositionsMax;
     private bool _hasBegun;
     private bool _isUrgent;
@@ -107,9 +108,7 @@ internal sealed class MessageServing : PacedServing
             Refusal = Refusal.NotServed("This node serves no messages now", "Ask another node");
             return ServingStep.Refused;
         }
-        if (now - _sentAtMicros >= StatusMicros && _body.Capacity > IdleBufferBytesMax)
-            _body = new ArrayBufferWriter<byte>();
-        _body.ResetWrittenCount();
+        ResetBody(now);
         // A large catalog and a large batch together could exceed the limit on frames.
         if (!chunk.Catalog.Unchanged)
             TakeCatalog(chunk.Catalog, now);
@@ -149,7 +148,8 @@ internal sealed class MessageServing : PacedServing
             }
             // The index vouches for all deletions up to it. The Logger would report it, and the replicas would delete
             // the files of a topic of which it has not heard yet.
-            if (_marks.HasCatalog)
+            chunk.CatalogPending = _marks.HasCatalog;
+            if (chunk.CatalogPending)
                 status.Index = 0;
             foreach (PartitionKey key in _marks.TakePartitions())
             {
@@ -159,6 +159,16 @@ internal sealed class MessageServing : PacedServing
             }
             return chunk;
         }
+    }
+
+    // One large batch must not leave its buffer behind for the life of the stream.
+    private void ResetBody(long now)
+    {
+        if (_body.WrittenCount >= _body.Capacity / 4)
+            _bodyNeededAtMicros = _sentAtMicros;
+        if (now - _bodyNeededAtMicros >= StatusMicros && _body.Capacity > IdleBufferBytesMax)
+            _body = new ArrayBufferWriter<byte>();
+        _body.ResetWrittenCount();
     }
 
     private void TakeCatalog(TopicCatalog catalog, long now)
