@@ -38,7 +38,7 @@ internal static class OriginGate
         headers.AccessControlAllowOrigin = origin;
         if (!isPreflight)
         {
-            headers.AccessControlExposeHeaders = $"Retry-After, {LagHeader.Name}";
+            headers.AccessControlExposeHeaders = $"Retry-After, {LagHeader.Name}, {LanesHeader.Name}";
             context.Features.Set(new AllowedOrigin());
             return next(context);
         }

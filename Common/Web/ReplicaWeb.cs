@@ -46,6 +46,7 @@ public static class ReplicaWeb
         return OwnedWebServer.Start(endpoint, replica.Tls, replica.Tokens, replica.Options.HttpOrigins, replica.Loggers,
             [
                 routes => LagHeader.AddTo(routes, replica),
+                LanesHeader.AddTo,
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),
                 routes => MetricRoutes.Map(routes, Collect),

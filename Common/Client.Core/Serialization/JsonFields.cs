@@ -25,7 +25,7 @@ internal readonly struct JsonFields
 
     /// <summary>Parses a body; an empty one counts as an empty object.</summary>
     public static JsonElement Parse(ReadOnlySpan<byte> body) =>
-        TryParse(body) ?? throw Invalid("the body must be JSON in UTF-8");
+        TryParse(body) ?? throw NotJson(body, "the body must be JSON in UTF-8");
 
     /// <summary>The same; null if it is not JSON.</summary>
     public static JsonElement? TryParse(ReadOnlySpan<byte> body)
@@ -33,12 +33,7 @@ internal readonly struct JsonFields
         try
         {
             body = UserText.ToUtf8(body);
-            // A document finds an invalid string only when it is read.
-            for (var reader = new Utf8JsonReader(body); body.Length > 0 && reader.Read();)
-            {
-                if (reader.ValueIsEscaped)
-                    _ = reader.GetString();
-            }
+            ReadEscapedStrings(body);
             if (Utf8.IsValid(body))
                 return JsonElement.Parse(body.Length > 0 ? body : "{}"u8);
         }
@@ -49,6 +44,12 @@ internal readonly struct JsonFields
     }
 
     public static JsonFieldException Invalid(string detail) => new(detail);
+
+    /// <summary>The error for what <see cref="TryParse"/> has refused, with a more exact cause if it has one.</summary>
+    public static JsonFieldException NotJson(ReadOnlySpan<byte> body, string detail) => Invalid(HasLoneSurrogate(body)
+        ? "a string has half of a surrogate pair, which is left when text is cut within an emoji. "
+            + "Cut it between characters; in JavaScript, toWellFormed() repairs it"
+        : detail);
 
     public long? Integer(string name, long least, long most) => this[name] switch
     {
@@ -86,6 +87,29 @@ internal readonly struct JsonFields
             (_, null, _) => throw Invalid($"{name}_hex excludes {name}"),
             _ => throw Invalid($"{name}_base64 must be a string in base 64, and excludes {name}"),
         };
+
+    // A document finds an invalid string only when it is read.
+    private static void ReadEscapedStrings(ReadOnlySpan<byte> body)
+    {
+        for (var reader = new Utf8JsonReader(body); body.Length > 0 && reader.Read();)
+        {
+            if (reader.ValueIsEscaped)
+                _ = reader.GetString();
+        }
+    }
+
+    private static bool HasLoneSurrogate(ReadOnlySpan<byte> body)
+    {
+        try
+        {
+            ReadEscapedStrings(body);
+            return false;
+        }
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
+        {
+            return error is InvalidOperationException && Utf8.IsValid(body);
+        }
+    }
 
     private static ByteString FromHex(string name, string text) =>
         text.Length % 2 == 0 && text.All(char.IsAsciiHexDigit)

@@ -39,4 +39,7 @@ internal sealed class IdempotencyKey(string? caller, string key)
             hash.AppendData(part);
         return Convert.ToHexStringLower(hash.GetHashAndReset(), 0, HashBytes);
     }
+
+    /// <summary>The same for a name that several requests of the caller share.</summary>
+    public string HashOfCallerWith(string name) => new IdempotencyKey(caller, name).HashWith();
 }

@@ -74,7 +74,8 @@ internal static class PostedMessages
             int length = rest.Span.IndexOf((byte)'\n') is >= 0 and var at ? at + 1 : rest.Length;
             if (rest.Span[..length].ContainsAnyExcept(" \t\r\n"u8))
             {
-                yield return JsonFields.TryParse(rest.Span[..length]) ?? throw JsonFields.Invalid(
+                yield return JsonFields.TryParse(rest.Span[..length]) ?? throw JsonFields.NotJson(
+                    rest.Span,
                     $"the body must be JSON in UTF-8: it is no array, and line {number} is no message. "
                         + "For lines, give curl --data-binary, because -d joins them");
             }

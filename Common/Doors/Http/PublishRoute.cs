@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
@@ -12,8 +13,16 @@ namespace Chorus.Doors;
 /// <summary><c>POST /topic/NAME/messages</c>: one value, or with <c>?batch</c> several messages.</summary>
 internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
 {
+    private const int KnownTopicsMax = 4_096;
+
     private static readonly string[] Parameters =
-        ["key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone", .. TimerFields.Names];
+    [
+        "key", "header", "producer_time_ms", "partition", "offset", "batch", "tombstone", "lane", "number",
+        .. TimerFields.Names,
+    ];
+
+    // Saves a lane's single message without a key the read of its topic. It is emptied at its limit.
+    private readonly ConcurrentDictionary<string, TopicResult> _knownTopics = new();
 
     public async Task AnswerAsync(HttpContext context)
     {
@@ -32,23 +41,55 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 $"the messages have {bytes} bytes and the limit is {TopicLimits.BatchBytesMax}",
                 "Publish less at once, or store the data elsewhere and publish its address"));
         }
-        string producer = ProducerOf(context, messages);
-        bool divides = messages is not [{ Origin: null }];
-        TopicResult? opened = await OpenAsync(context, topic, divides).ConfigureAwait(false);
-        IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? opened : null, producer)];
-        if (offset is not null && parts.Length > 1)
-            throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
-        if (timer.AreGiven)
+        var key = IdempotencyKey.Of(context);
+        var lane = PostedLane.Of(context, key);
+        string? hash = key is null ? null : HashOf(key, messages);
+        string producer = lane?.Producer ?? (hash is null ? "" : "http:" + hash);
+        // The cluster would put all single messages of a lane that have no key into one partition.
+        bool spreadsOne = lane is not null && messages is [{ Partition: null, Message.HasKey: false }];
+        bool divides = spreadsOne || messages is not [{ Origin: null }];
+        bool hasConditions = TopicConditions.Of(context) is { MustExist: true } or { MustBeMissing: true };
+        if (spreadsOne && !hasConditions && _knownTopics.TryGetValue(topic, out TopicResult? known))
         {
-            await ScheduleAsync(context, TimerRoutes.Apply(timer, StepOf(parts[0]))).ConfigureAwait(false);
-            return;
+            try
+            {
+                await AnswerWithAsync(known).ConfigureAwait(false);
+                return;
+            }
+            catch (ProblemException refusal) when (refusal.Problem.Code == "no_topic")
+            {
+                // The step has the topic's id, which changes with the number of partitions, so nothing was stored.
+                _knownTopics.TryRemove(topic, out _);
+            }
         }
-        TopicResult[] results = await PublishAsync(parts, [.. parts.Select(StepOf)]).ConfigureAwait(false);
-        JsonNode?[] places = PlacesOf(parts, results);
-        await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0]!)
-            .ConfigureAwait(false);
+        TopicResult? current = await OpenAsync(context, topic, divides).ConfigureAwait(false);
+        if (spreadsOne)
+            Remember(topic, current!);
+        await AnswerWithAsync(current).ConfigureAwait(false);
 
-        TopicStep StepOf(IGrouping<int?, int> part)
+        async Task AnswerWithAsync(TopicResult? opened)
+        {
+            IGrouping<int?, int>[] parts = [.. Divide(messages, divides ? opened : null, producer, lane)];
+            if (offset is not null && parts.Length > 1)
+                throw new ProblemException(Problem.BadRequest("offset needs one partition", "Add ?partition=N"));
+            TopicStep[] steps = [.. parts.Select(part => StepOf(part, opened))];
+            if (timer.AreGiven)
+            {
+                await ScheduleAsync(context, TimerRoutes.Apply(timer, steps[0])).ConfigureAwait(false);
+                return;
+            }
+            TopicResult[] results = await PublishAsync(parts, steps).ConfigureAwait(false);
+            JsonNode?[] places = PlacesOf(parts, results);
+            if (results.Any(IsOvertaken))
+            {
+                var fields = new JsonObject { ["partial"] = true, ["places"] = new JsonArray(places) };
+                throw new ProblemException(PostedLane.Overtaken with { Fields = fields });
+            }
+            await TopicRoutes.RespondAsync(context, budget, isBatch ? new JsonArray(places) : places[0]!)
+                .ConfigureAwait(false);
+        }
+
+        TopicStep StepOf(IGrouping<int?, int> part, TopicResult? opened)
         {
             var step = new TopicStep
             {
@@ -58,8 +99,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 Messages = BatchOf(part.Select(index => messages[index])).ToByteString(),
                 Producer = producer,
             };
-            if (producer.Length > 0)
-                step.Sequences.Add(1);
+            if (hash is not null)
+                step.Sequences.Add(lane?.SequenceOf(hash) ?? 1);
             if (part.Key is { } partition)
                 (step.Partition, step.KnowsPartitioner) = ((uint)partition, part.Any(i => messages[i].Message.HasKey));
             if (offset is { } expected)
@@ -77,7 +118,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         var places = new JsonNode?[parts.Sum(part => part.Count())];
         foreach ((IGrouping<int?, int> part, TopicResult? result) in parts.Zip(results))
         {
-            if (result is null)
+            if (result is null || IsOvertaken(result))
                 continue;
             foreach ((int number, int message) in part.Index())
             {
@@ -92,6 +133,8 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
         return places;
     }
 
+    private static bool IsOvertaken(TopicResult result) => result.Skipped > 0 && !result.HasOffset;
+
     private static bool HasKnownOutcome(Task command)
     {
         if (command.Exception?.InnerException is not { } error)
@@ -100,18 +143,16 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             is < StatusCodes.Status500InternalServerError or StatusCodes.Status507InsufficientStorage;
     }
 
-    // Empty without an Idempotency-Key.
-    private static string ProducerOf(HttpContext context, PostedMessage[] messages)
+    private static string HashOf(IdempotencyKey key, PostedMessage[] messages)
     {
-        if (IdempotencyKey.Of(context) is not { } key)
-            return "";
         byte[] partitions = Encoding.UTF8.GetBytes($"{string.Join(',', messages.Select(one => one.Partition))}\n");
-        return "http:" + key.HashWith(partitions, BatchOf(messages).ToByteArray());
+        return key.HashWith(partitions, BatchOf(messages).ToByteArray());
     }
 
-    // The indexes of the messages by partition. Those without a key stay together, and a retry puts them where it did.
+    // The indexes of the messages by partition. Those without a key stay together, except that a lane gives them to
+    // the partitions in turn. Either way, a retry puts them where it did.
     private static IEnumerable<IGrouping<int?, int>> Divide(
-        PostedMessage[] messages, TopicResult? topic, string producer)
+        PostedMessage[] messages, TopicResult? topic, string producer, PostedLane? lane)
     {
         if (topic is null)
             return Enumerable.Range(0, messages.Length).GroupBy(index => messages[index].Partition);
@@ -122,10 +163,18 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
                 TopicReply.Types.Failure.NoPartition, $"the topic has no partition {highest}"));
         }
         int any = Random.Shared.Next(count);
-        int? PartitionOf(PostedMessage one) => one.Partition ?? (one.Origin % count)
-            ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer, 1, topic.Partitioner)
+        int? PartitionOf(PostedMessage one, long turn) => one.Partition ?? (one.Origin % count)
+            ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer, turn, topic.Partitioner)
             ?? any;
-        return Enumerable.Range(0, messages.Length).GroupBy(index => PartitionOf(messages[index]));
+        return Enumerable.Range(0, messages.Length)
+            .GroupBy(index => PartitionOf(messages[index], lane is null ? 1 : lane.Number + index));
+    }
+
+    private void Remember(string name, TopicResult topic)
+    {
+        if (_knownTopics.Count >= KnownTopicsMax)
+            _knownTopics.Clear();
+        _knownTopics[name] = topic;
     }
 
     // The cluster creates the topic and chooses the partition of a single message itself.

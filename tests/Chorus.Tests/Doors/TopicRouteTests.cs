@@ -93,6 +93,38 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     }
 
     [Fact]
+    public async Task A_lane_spreads_messages_without_a_key_and_refuses_a_late_request()
+    {
+        const string Lane = "POST laned/messages?batch&lane=a&number=";
+        const string Four = "[{},{},{},{}]";
+        await AskAsync("PUT laned", """{"partitions":4}""", 201);
+        JsonNode first = await AskAsync(Lane + 2, Four, key: "k");
+        List<JsonNode> singles = [];
+        for (int number = 3; number < 7; number++)
+            singles.Add((await AskAsync(Lane + number, "[{}]", key: "k"))[0]!);
+        Assert.Equal([0, 1, 2, 3], first.AsArray().Select(place => (int)place!["partition"]!).Order());
+        Assert.Equal([0, 1, 2, 3], singles.Select(place => (int)place["partition"]!).Order());
+
+        JsonNode again = await AskAsync(Lane + 2, Four, key: "k");
+        Assert.Equal(first.ToJsonString().Replace("false", "true"), again.ToJsonString());
+        JsonNode late = await AskAsync(Lane + 2, Four, 409, key: "of a clone");
+        Assert.Equal(("overtaken", "[null,null,null,null]"), ((string?)late["code"], late["places"]!.ToJsonString()));
+        await RefusedAsync(Lane + 7, Four, 400, "bad_request");
+
+        // The route still knows the topic with four partitions.
+        await AskAsync("DELETE laned");
+        JsonNode anew = (await AskAsync(Lane + 8, "[{}]", key: "k"))[0]!;
+        Assert.Equal((0, 0), ((int)anew["partition"]!, (int)anew["offset"]!));
+    }
+
+    [Fact]
+    public async Task Half_of_an_emoji_is_named_as_the_cause()
+    {
+        JsonNode problem = await AskAsync("POST bad/messages?batch", """[{"value":"a\ud83d"}]""", 400);
+        Assert.Contains("surrogate pair", (string?)problem["detail"]);
+    }
+
+    [Fact]
     public async Task A_retry_adds_nothing_and_cursors_deliver_each_message_once()
     {
         await AskAsync("PUT retried", """{"partitions":4}""", 201);
