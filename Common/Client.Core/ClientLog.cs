@@ -30,6 +30,11 @@ internal static partial class ClientLog
     [LoggerMessage(3206, LogLevel.Warning, "The store is disposed, and not all its messages were published: {Why}")]
     internal static partial void NotFlushed(this ILogger logger, string why);
 
+    [LoggerMessage(3207, LogLevel.Warning,
+        "Topic {Topic} skips messages of the producer {Producer} as repeats, beginning with number {Sequence}. If they "
+            + "are new, use a new name or none: the client's own retries are safe without one")]
+    public static partial void SkipsMessages(this ILogger logger, string topic, string producer, ulong sequence);
+
     [LoggerMessage(840, LogLevel.Error,
         "The servers belong to two clusters: {Server} to {Cluster}, {OtherServer} to {OtherCluster}. Requests are "
             + "refused; list servers of one cluster only")]

@@ -231,8 +231,9 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
     /// <summary>The client that routes its requests.</summary>
     internal ICommandClient Client => _topicRequests.Client;
 
-    /// <summary>The groups of a sharded store; null if the store was given its client.</summary>
-    internal IShardNetwork? Groups => _owned?.Routed.Groups;
+    /// <summary>Unlike <see cref="GetVersionedAsync"/>, it never writes, so the version may be 0.</summary>
+    internal async ValueTask<KeyEntry?> ReadEntryAsync(string key, CancellationToken cancellation) => KeyEntry.Of(
+        await _requests.ReadAsync("get_versioned", Encode(KvOperation.Read, key), cancellation).ConfigureAwait(false));
 
     /// <summary>As <see cref="ListAsync"/>, with the version of each value.</summary>
     internal async IAsyncEnumerable<(string Key, T Value, ulong Version)> ListVersionsAsync<T>(
@@ -268,9 +269,6 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
         ValueCodec.Put(key, ValueCodec.Encode(Serializer, value), expiry);
 
     private T Decode<T>(string key, ReadOnlyMemory<byte> value) => ValueCodec.Decode<T>(Serializer, key, value.Span);
-
-    private async ValueTask<KeyEntry?> ReadEntryAsync(string key, CancellationToken cancellation) => KeyEntry.Of(
-        await _requests.ReadAsync("get_versioned", Encode(KvOperation.Read, key), cancellation).ConfigureAwait(false));
 
     private IAsyncEnumerable<KvEntry> Scan(
         string prefix, string? after, bool keysOnly, CancellationToken cancellation) =>

@@ -55,6 +55,9 @@ internal sealed class TracedRequests(ICommandClient client)
             ActivityKind.Client, tags: [new("db.system.name", "chorus"), new("db.operation.name", operation)],
             name: operation);
 
+    /// <summary>Makes a span the parent of the calling async method's spans, unless it has ended.</summary>
+    public static void ContinueIn(Activity? span) => Activity.Current = span is { IsStopped: false } ? span : null;
+
     /// <summary>Marks a span as failed. It gets no description, because that may quote a key.</summary>
     public static void Fail(Activity? span, string? type) =>
         span?.SetStatus(ActivityStatusCode.Error).SetTag("error.type", type);

@@ -14,8 +14,9 @@ namespace Chorus.Common.Client;
 /// <param name="isNamed">Whether the caller gives the sequences.</param>
 /// <param name="gate">Guards the lane; held by the caller of <see cref="Add"/>.</param>
 /// <param name="topicIsGone">Called with the gate held.</param>
+/// <param name="skips">Used with the gate held.</param>
 internal sealed class PublishLane(
-    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone)
+    TopicRequests requests, TopicStep template, bool isNamed, Lock gate, Action topicIsGone, SkippedMessages skips)
 {
     private const int WindowBatches = 3;
     private const int WindowBytes = 768 << 10;
@@ -103,12 +104,14 @@ internal sealed class PublishLane(
         {
             // It had overtaken the one before it, which is published by now.
             (_isDraining, batch.Step.After) = (true, 0);
-            batch.Reply = SendAsync(batch.Step);
+            batch.Reply = SendAsync(batch.Step, batch.Messages[0]);
             return true;
         }
         _sent.Dequeue();
         if (reply is { Failure: Failure.None })
         {
+            if (template.Lasting && reply.Results[0].Skipped > 0)
+                skips.Note(template.Producer, batch.Messages[0].Sequence, reply.Results[0].Skipped);
             Complete(batch.Messages, reply.Results[0]);
             return true;
         }
@@ -160,14 +163,14 @@ internal sealed class PublishLane(
             if (first.Options.ExpectedOffset is { } offset)
                 step.Offset = (ulong)offset;
             _lastSent = messages[^1].Sequence;
-            _sent.Enqueue(new Batch(messages, step) { Reply = SendAsync(step) });
+            _sent.Enqueue(new Batch(messages, step) { Reply = SendAsync(step, messages[0]) });
         }
     }
 
-    // A batch has the messages of many callers, so its span belongs to the trace of none.
-    private async Task<TopicReply> SendAsync(TopicStep step)
+    // The span of a batch joins the trace of its first message, and not that of the caller who happens to send it.
+    private async Task<TopicReply> SendAsync(TopicStep step, Publication first)
     {
-        Activity.Current = null;
+        TracedRequests.ContinueIn(first.Span);
         return await requests.TryAsync(step, default).ConfigureAwait(false);
     }
 

@@ -18,6 +18,9 @@ internal sealed record Publication(byte[] Bytes, ByteString? Key, PublishOptions
     /// <summary>Its number among the messages of its producer.</summary>
     public ulong Sequence { get; set; } = (ulong)Options.Sequence;
 
+    /// <summary>The span within which it was published.</summary>
+    public Activity? Span { get; } = MessageTrace.IsOn ? Activity.Current : null;
+
     /// <summary>The result.</summary>
     public Task<PublishResult> Done => _done.Task;
 
@@ -45,6 +48,7 @@ internal sealed class Publisher(TopicRequests requests, string topic)
     private const int LanesMin = 1024;
 
     private readonly Lock _lock = new();
+    private readonly SkippedMessages _skips = new(topic, requests.Context.Logger);
     private readonly Dictionary<(int Partition, string? Producer, bool IsDoomed), PublishLane> _lanes = [];
 
     // The unsettled lanes of named producers from before the topic got more partitions.
@@ -208,7 +212,8 @@ internal sealed class Publisher(TopicRequests requests, string topic)
                 Producer = options.Producer ?? Convert.ToBase64String(Guid.NewGuid().ToByteArray(), 0, 12),
                 Lasting = options is { Producer: not null, IsBrief: false },
             };
-            lane = new PublishLane(requests, template, options.Producer is not null, _lock, () => Forget(opened));
+            lane = new PublishLane(
+                requests, template, options.Producer is not null, _lock, () => Forget(opened), _skips);
             _lanes[(partition, options.Producer, isDoomed)] = lane;
         }
         lane.Add(publication);

@@ -8,7 +8,8 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Watches the keys of a cluster or a sharded store. Each watch opens its own connections and closes them when it ends.
-/// It receives the whole log and filters it in this process.
+/// It receives the whole log and filters it in this process. With a CURVE key that may not read the log, it reads the
+/// keys that have changed instead: it then has no cursors, and may omit a value that is soon replaced.
 /// </summary>
 /// <param name="client">The servers at least. A watch always reads linearizably.</param>
 /// <param name="loggers">Gets events about connections.</param>
@@ -38,15 +39,23 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
             ? client
             : client with { Servers = [await Servers.FindAsync(client.Keys, cancellation).ConfigureAwait(false)] };
         // A stale listing could lack a write from before the start index, which the watch would never yield.
-        await using var store = new KeyValueStore(
-            own with { Reads = ReadMode.Index, CompleteInline = false }, loggers?.CreateLogger<ChorusClient>())
-        {
-            Serializer = Serializer,
-        };
+        await using var reader = new ChorusClient(
+            own with { Reads = ReadMode.Index, CompleteInline = false, ThrowsWhenCancelled = true },
+            loggers?.CreateLogger<ChorusClient>());
+        await using var store = new KeyValueStore(reader) { Serializer = Serializer };
         ulong start = options.After?.Index.Value
             ?? await store.ReadIndexAsync(prefix, cancellation).ConfigureAwait(false);
+        Status? status = options.After is null ? await StatusAsync(reader, cancellation).ConfigureAwait(false) : null;
+        if (status is { LogRefusal.Length: > 0 })
+        {
+            var watch = new ConvergingWatch(reader, prefix, loggers?.CreateLogger<KeyValueWatcher>());
+            await foreach (KeyValueChange<byte[]> change in
+                watch.WatchAsync(status, options, cancellation).ConfigureAwait(false))
+                yield return Decode<T>(change);
+            yield break;
+        }
         FeedCursor? after = options.After
-            ?? (await ShardedStore.FindAsync(store.Groups!, cancellation).ConfigureAwait(false))?.End;
+            ?? (await ShardedStore.FindAsync(reader.Routed.Groups, cancellation).ConfigureAwait(false))?.End;
         bool isSharded = options.After is null ? after is not null : after?.Others is not null;
         if (options is { After: null, SkipExisting: false })
         {
@@ -66,6 +75,32 @@ public sealed class KeyValueWatcher(ChorusClientOptions client, ILoggerFactory? 
             }
         }
     }
+
+    // That of the first server to respond; null if none does.
+    private static async Task<Status?> StatusAsync(ChorusClient reader, CancellationToken cancellation)
+    {
+        using var enough = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task<Status?>[] asked = [.. reader.KnownServers.Select(server => reader.StatusAsync(server, enough.Token))];
+        await foreach (Task<Status?> response in Task.WhenEach(asked).ConfigureAwait(false))
+        {
+            Status? status = await response.ConfigureAwait(false);
+            if (status is not { ClusterId.Length: 16 })
+                continue;
+            // From this machine, the address that a member announces may lead to another cluster.
+            if (reader.ClusterId is { } own && own != new Guid(status.ClusterId.Span))
+                continue;
+            await enough.CancelAsync().ConfigureAwait(false);
+            return status;
+        }
+        return null;
+    }
+
+    private KeyValueChange<T> Decode<T>(KeyValueChange<byte[]> change) =>
+        new(change.Key, change.IsDelete ? default : ValueCodec.Decode<T>(Serializer, change.Key, change.Value))
+        {
+            IsDelete = change.IsDelete,
+            Index = change.Index,
+        };
 
     private async ValueTask<KeyValueChange<T>> ResolveAsync<T>(
         KeyChange change, bool isCertain, KeyValueStore store, CancellationToken cancellation)

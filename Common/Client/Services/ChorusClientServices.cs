@@ -1,3 +1,4 @@
+using Chorus.Common.Messaging;
 using Microsoft.Extensions.Configuration;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
@@ -30,11 +31,11 @@ public static class ChorusClientServices
     /// <summary>Adds the clients of a cluster.</summary>
     /// <param name="services">The service collection.</param>
     /// <param name="configuration">
-    /// A section with <c>Servers</c>, and any other <see cref="ChorusClientOptions"/> to override.
+    /// A section with <c>Servers</c> or <c>KeyringFolder</c>, and any other <see cref="ChorusClientOptions"/>.
     /// </param>
     /// <exception cref="FormatException">A setting is unknown, or its value is invalid.</exception>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, IConfiguration configuration) =>
-        services.AddChorusClient(SettingsReader.Read(configuration, new ChorusClientOptions { Servers = [] }));
+        services.AddChorusClient(Read(configuration));
 
     /// <summary>Adds the clients of a cluster.</summary>
     /// <param name="services">The service collection.</param>
@@ -51,8 +52,13 @@ public static class ChorusClientServices
     /// </summary>
     /// <param name="services">The service collection.</param>
     /// <param name="client">It is not disposed.</param>
-    public static IServiceCollection AddChorusClient(this IServiceCollection services, ICommandClient client) =>
-        AddStore(services.AddSingleton(provider => new Store(provider, null, client)), null);
+    public static IServiceCollection AddChorusClient(this IServiceCollection services, ICommandClient client)
+    {
+        bool isOfTestCluster = ClientContext.Of(client).AddConsumer is not null;
+        if (isOfTestCluster)
+            services.AddSingleton(new ChorusHealthCheck([new TestClusterHealthCheck(client)]));
+        return AddStore(services.AddSingleton(provider => new Store(provider, null, client)), null);
+    }
 
     /// <summary>Adds the clients of one of several clusters, as keyed services.</summary>
     /// <param name="services">The service collection.</param>
@@ -69,8 +75,7 @@ public static class ChorusClientServices
     /// <exception cref="FormatException">A setting is unknown, or its value is invalid.</exception>
     public static IServiceCollection AddKeyedChorusClient(
         this IServiceCollection services, object key, IConfiguration configuration) =>
-        services.AddKeyedChorusClient(
-            key, SettingsReader.Read(configuration, new ChorusClientOptions { Servers = [] }));
+        services.AddKeyedChorusClient(key, Read(configuration));
 
     /// <summary>
     /// Adds the clients of one of several clusters, as keyed services: all but a <see
@@ -110,16 +115,32 @@ public static class ChorusClientServices
         object?[] keys = provider.GetService<ChorusClient>() is null
             ? [.. provider.GetServices<Registration>().Select(registration => registration.Key).Distinct()]
             : [null];
-        return CheckOf(keys[0], [.. keys.Skip(1).Select(key => CheckOf(key, []))]);
+        return new ChorusHealthCheck([.. keys.Select(CheckOf)]);
 
-        ChorusHealthCheck CheckOf(object? key, ChorusHealthCheck[] others) =>
-            new(Get<ChorusClient>(provider, key), Get<ChorusClientOptions>(provider, key)) { Others = others };
+        ServerHealthCheck CheckOf(object? key) =>
+            new(Get<ChorusClient>(provider, key), Get<ChorusClientOptions>(provider, key));
+    }
+
+    // Servers in the section take precedence over the addresses in the folder.
+    private static ChorusClientOptions Read(IConfiguration section)
+    {
+        const string Folder = "KeyringFolder";
+        ChorusClientOptions options = SettingsReader.Read(section, new ChorusClientOptions { Servers = [] }, Folder);
+        if (section[Folder] is not { Length: > 0 } folder)
+            return options;
+        string path = Path.GetFullPath(folder);
+        return options with
+        {
+            Servers = options.Servers.Count > 0 ? options.Servers : KeyringAddresses.ReadServers(path),
+            Keys = Keyring.Open(path, Keyring.ClientName),
+        };
     }
 
     private static ChorusClientOptions Checked(ChorusClientOptions options) => options.Servers is { Count: > 0 }
         ? options
         : throw new ArgumentException(
-            "a client needs the address of at least one server: set Servers, as \"host:11000\"", nameof(options));
+            "a client needs the address of at least one server: set Servers, as \"host:11000\", or KeyringFolder",
+            nameof(options));
 
     private static IServiceCollection AddClients(IServiceCollection services, object? key, ChorusClientOptions options)
     {

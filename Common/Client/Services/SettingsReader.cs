@@ -18,10 +18,11 @@ internal static class SettingsReader
     /// text.</typeparam>
     /// <param name="section">The section.</param>
     /// <param name="options">With the defaults; changed in place, so a copy that nobody else has.</param>
+    /// <param name="others">The settings that the caller reads itself.</param>
     /// <returns>The options.</returns>
     /// <exception cref="FormatException">A setting is unknown or its value is invalid.</exception>
     internal static T Read<[DynamicallyAccessedMembers(DynamicallyAccessedMemberTypes.PublicProperties)] T>(
-        IConfiguration section, T options)
+        IConfiguration section, T options, params string[] others)
         where T : class
     {
         ImmutableSortedDictionary<string, PropertyInfo> known = typeof(T)
@@ -31,10 +32,12 @@ internal static class SettingsReader
                 property => property.Name, property => property, StringComparer.OrdinalIgnoreCase);
         foreach (IConfigurationSection setting in section.GetChildren())
         {
+            if (others.Contains(setting.Key, StringComparer.OrdinalIgnoreCase))
+                continue;
             if (!known.TryGetValue(setting.Key, out PropertyInfo? property))
             {
-                throw new FormatException(
-                    $"{setting.Path}: there is no such setting. Valid settings: {string.Join(", ", known.Keys)}");
+                string valid = string.Join(", ", known.Keys.Concat(others));
+                throw new FormatException($"{setting.Path}: there is no such setting. Valid settings: {valid}");
             }
             property.SetValue(options, property.PropertyType == typeof(IReadOnlyList<string>)
                 ? ListOf(section, setting)

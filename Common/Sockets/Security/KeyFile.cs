@@ -54,7 +54,7 @@ public sealed class KeyFile
             bool isSecret = path.EndsWith(SecretEnd, StringComparison.Ordinal);
             if (isSecret && !OperatingSystem.IsWindows()
                 && (File.GetUnixFileMode(path) & (UnixFileMode.OtherRead | UnixFileMode.OtherWrite)) != 0)
-                throw new KeyringException($"every user on this machine can read {path}", $"chmod 600 {path}");
+                throw new KeyringException($"every user on this machine can read {path}", CureForMode(path));
             if (new FileInfo(path) is { Length: > FileBytesMax })
                 throw new KeyringException($"{path} is too long for a CURVE key", "Name a CURVE key file");
             string name = Path.GetFileNameWithoutExtension(path);
@@ -116,6 +116,16 @@ public sealed class KeyFile
         if (!values.TryGetValue("secret-key", out string? secret))
             return new KeyFile(owner, grant, NetMQCertificate.FromPublicKey(open));
         return Decode(secret) is { } closed ? new KeyFile(owner, grant, new NetMQCertificate(closed, open)) : null;
+    }
+
+    // Kubernetes mounts a Secret read-only, as links into ..data unless the mount has a subPath. Root owns its files.
+    private static string CureForMode(string path)
+    {
+        const string ForSecret = "Give the Secret's volume defaultMode: 0440, and the pod a securityContext.fsGroup";
+        if (new FileInfo(path).LinkTarget?.StartsWith("..data", StringComparison.Ordinal) == true)
+            return ForSecret;
+        bool isInPod = Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST") is not null;
+        return isInPod ? $"{ForSecret}. For a file that is not from a Secret: chmod 600 {path}" : $"chmod 600 {path}";
     }
 
     private static byte[]? Decode(string? text)

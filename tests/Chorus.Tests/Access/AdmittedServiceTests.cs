@@ -6,6 +6,8 @@ using Chorus.Tests.Kafka;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
 using Confluent.Kafka;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.DependencyInjection;
 
 namespace Chorus.Tests.Access;
 
@@ -61,6 +63,43 @@ public sealed class AdmittedServiceTests : IDisposable
         await using var revoked = new KvClient(options);
         while (!(await revoked.SetAsync("billing/k", "1")).IsKeyFault)
             _patience.Token.ThrowIfCancellationRequested();
+    }
+
+    [Fact]
+    public async Task A_service_finds_its_folder_in_its_settings_and_watches_its_prefix_across_a_fail_over()
+    {
+        KeyFile key = _keys.Make("billing");
+        key.Trust(_keys.TrustedFile("billing"), Billing);
+        await using ChorusClient owner = await StartClusterAsync();
+        IConfiguration settings = new ConfigurationBuilder()
+            .AddInMemoryCollection([new("KeyringFolder", WriteKeyring(key)), new("Timeout", "2m")]).Build();
+        await using ServiceProvider services = new ServiceCollection().AddChorusClient(settings).BuildServiceProvider();
+        IKeyValueStore store = services.GetRequiredService<IKeyValueStore>();
+        await store.SetAsync("billing/a", "1");
+        ulong? start = null;
+        await using IAsyncEnumerator<KeyValueChange<string>> changes = services.GetRequiredService<IKeyValueWatcher>()
+            .WatchAsync<string>("billing/", new() { Started = index => start = index })
+            .GetAsyncEnumerator(_patience.Token);
+
+        await ExpectAsync("billing/a", "1");
+        foreach (string value in (string[])["2", "3", "4"])
+        {
+            await store.SetAsync("billing/b", value);
+            await ExpectAsync("billing/b", value);
+        }
+        _replicas[0].Kill();
+        await store.DeleteAsync("billing/a");
+        await ExpectAsync("billing/a", null);
+        await store.SetAsync("billing/b", "5");
+        await ExpectAsync("billing/b", "5");
+        Assert.Equal(0UL, start);
+
+        async Task ExpectAsync(string name, string? value)
+        {
+            Assert.True(await changes.MoveNextAsync());
+            var expected = new KeyValueChange<string>(name, value) { IsDelete = value is null };
+            Assert.Equal(expected, changes.Current with { Index = 0 });
+        }
     }
 
     private async Task<ChorusClient> StartClusterAsync()

@@ -207,8 +207,9 @@ public sealed class GuardedServerTests(GuardedServer server)
             "is limited to keys",
             Assert.Throws<ClientException>(() => watch.TryReceive(TimeSpan.FromSeconds(60), out _)).Message);
         var watcher = new KeyValueWatcher(new ChorusClientOptions { Servers = [server.Process.Client], Keys = keys });
+        var resumed = new WatchOptions { After = default(Chorus.Common.Feed.FeedCursor) };
         ChangesUnavailableException refused = await Assert.ThrowsAsync<ChangesUnavailableException>(
-            async () => await watcher.WatchAsync<string>("also/none").FirstAsync());
+            async () => await watcher.WatchAsync<string>("also/none", resumed).FirstAsync());
         Assert.Contains("excludes the log", refused.Why);
     }
 

@@ -1,5 +1,8 @@
+using System.Diagnostics.Metrics;
 using Chorus.Common.Client;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Testing;
 using Chorus.Tests.Hosting;
 using Chorus.Tests.Log;
 using Microsoft.Extensions.Configuration;
@@ -83,6 +86,45 @@ public sealed class ChorusClientServicesTests
         string message = Assert.Throws<FormatException>(() => Provide((name, value))).Message;
         Assert.Contains(cause, message);
         Assert.Contains(cure, message);
+    }
+
+    [Fact]
+    public async Task With_a_test_cluster_the_check_asks_that_instead_of_the_configured_servers()
+    {
+        await using ChorusTestCluster cluster = await ChorusTestCluster.StartAsync(3, () => new KvStateMachine());
+        await using ServiceProvider services = new ServiceCollection()
+            .AddChorusClient($"127.0.0.1:{FreePorts.Take(1)[0]}").AddChorusClient(cluster.Client)
+            .BuildServiceProvider();
+        Assert.Equal(HealthStatus.Healthy, (await CheckAsync(services)).Status);
+        cluster.Kill("n0");
+        cluster.Kill("n1");
+        Assert.Equal(HealthStatus.Unhealthy, (await CheckAsync(services)).Status);
+    }
+
+    [Fact]
+    public async Task The_skipped_messages_of_a_named_producer_are_counted_and_cause_one_warning()
+    {
+        long skipped = 0;
+        using var meters = new MeterListener();
+        meters.InstrumentPublished = (instrument, listener) =>
+        {
+            if (instrument.Name == "chorus.client.skipped_messages")
+                listener.EnableMeasurementEvents(instrument);
+        };
+        meters.SetMeasurementEventCallback<long>(
+            (_, count, tags, _) => Interlocked.Add(ref skipped, tags[0].Value is "restarts" ? count : 0));
+        meters.Start();
+        using var folder = new TemporaryDirectory();
+        using var cluster = new RunningReplica("a", folder.Path);
+        var heard = new Heard();
+        await using var store = new KeyValueStore(
+            new ChorusClientOptions { Servers = [cluster.ClientAddress], Timeout = Waiting.Patience }, heard);
+
+        foreach (int sequence in (int[])[1, 2, 1, 2, 3])
+            await store.Topic("restarts").PublishAsync("new", new() { Producer = "web", Sequence = sequence });
+
+        Assert.Contains("skips messages of the producer web", Assert.Single(heard.Warnings));
+        Assert.Equal(2, skipped);
     }
 
     [Fact]

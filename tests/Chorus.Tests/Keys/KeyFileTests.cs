@@ -38,6 +38,14 @@ public sealed class KeyFileTests : IDisposable
         File.SetUnixFileMode(Path.Combine(_folder.Path, "node0.key_secret"), (UnixFileMode)0b110_100_100);
         KeyringException open = Assert.Throws<KeyringException>(() => keys.Open("node0"));
         Assert.Contains("every user on this machine can read", open.Message, StringComparison.Ordinal);
+
+        // The layout of a Kubernetes Secret.
+        string link = Path.Combine(_folder.Path, "mounted.key_secret");
+        Directory.CreateSymbolicLink(Path.Combine(_folder.Path, "..data"), ".");
+        File.CreateSymbolicLink(link, "..data/node0.key_secret");
+        Assert.Contains("defaultMode: 0440", Assert.Throws<KeyringException>(() => KeyFile.Read(link)).Cure);
+        File.SetUnixFileMode(link, UnixFileMode.UserRead | UnixFileMode.GroupRead);
+        Assert.True(KeyFile.Read(link).IsSecret);
     }
 
     [Fact]

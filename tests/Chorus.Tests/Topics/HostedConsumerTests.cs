@@ -406,6 +406,7 @@ public sealed class HostedConsumerTests : IAsyncLifetime
         await StartAsync((message, effects, _) => Task.FromResult(effects.Publish("done", message.Value)));
 
         Waiting.Until(() => spans.Count(span => span.Kind == ActivityKind.Consumer) == 8, "all are handled");
+        Assert.Contains(spans, span => span is { DisplayName: "publish", Parent.DisplayName: "send orders" });
         foreach ((Activity request, ReceivedMessage<Order> effect) in requests.Zip(await ReadAsync("done")))
         {
             Activity send = spans.Single(span => span.Parent == request && span.Kind == ActivityKind.Producer);

@@ -38,8 +38,6 @@ internal sealed class TimerLane(TopicRequests requests)
 
     private async Task RunAsync()
     {
-        // A batch has the steps of many callers, so its span belongs to the trace of none.
-        Activity.Current = null;
         while (TakeBatch() is [_, ..] batch)
         {
             try
@@ -71,6 +69,7 @@ internal sealed class TimerLane(TopicRequests requests)
 
     private async Task SendAsync(List<Call> batch)
     {
+        TracedRequests.ContinueIn(batch[0].Span);
         try
         {
             TopicStep[] steps = [.. batch.Select(call => call.Step)];
@@ -131,5 +130,7 @@ internal sealed class TimerLane(TopicRequests requests)
         : TaskCompletionSource<TopicResult>(TaskCreationOptions.RunContinuationsAsynchronously)
     {
         public TopicStep Step => step;
+
+        public Activity? Span { get; } = Activity.Current;
     }
 }
