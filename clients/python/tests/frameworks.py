@@ -85,11 +85,11 @@ def database(monkeypatch):
             shutil.chown(folder, user)
         for name, value in {"PGHOST": folder, "PGDATA": folder, "PGUSER": "shop", "PGDATABASE": "postgres"}.items():
             monkeypatch.setenv(name, value)
-        subprocess.run([programs / "initdb", "-NU", "shop", "-E", "UTF8"], check=True, user=user, cwd=folder)
+        subprocess.run([programs / "initdb", "-NU", "shop", "-E", "SQL_ASCII"], check=True, user=user, cwd=folder)
         with subprocess.Popen([programs / "postgres", "-F", "-h", "", "-k", folder], user=user, cwd=folder) as server:
             try:
                 until(lambda: succeeds(programs / "pg_isready"))
-                with psycopg.connect(autocommit=True) as connection:
+                with psycopg.connect(autocommit=True, client_encoding="utf8") as connection:
                     yield connection
             finally:
                 server.send_signal(signal.SIGQUIT)
@@ -151,7 +151,7 @@ def test_a_django_worker_needs_no_more_connections_than_its_concurrency(chorus, 
 def test_a_failed_job_leaves_nothing_in_the_scoped_session_of_sqlalchemy(chorus, database, monkeypatch):
     # pytest would keep each record with its traceback.
     monkeypatch.setattr(logging.getLogger("chorus_client"), "propagate", False)
-    session = scoped_session(sessionmaker(create_engine("postgresql+psycopg://")))
+    session = scoped_session(sessionmaker(create_engine("postgresql+psycopg://", client_encoding="utf8")))
     database.execute("CREATE TABLE bills (id integer PRIMARY KEY)")
     stop, billed = threading.Event(), []
 
