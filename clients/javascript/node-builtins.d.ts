@@ -1,6 +1,10 @@
 // What chorus-client/node uses of Node. With @types/node, the type check would also accept Node's globals in the code
 // that browsers load.
 
+declare module "node:buffer" {
+  export const Buffer: { concat(pieces: Uint8Array[]): Uint8Array };
+}
+
 declare module "node:crypto" {
   export class X509Certificate {
     constructor(pem: string);
@@ -15,7 +19,6 @@ declare module "node:http" {
   export interface IncomingMessage extends AsyncIterable<Uint8Array> {
     statusCode: number;
     headers: Record<string, string>;
-    resume(): void;
     destroy(): void;
   }
 }
@@ -23,6 +26,8 @@ declare module "node:http" {
 declare module "node:https" {
   export class Agent {
     constructor(options: { ca: string; keepAlive: boolean; timeout: number });
+    maxFreeSockets: number;
+    freeSockets: Record<string, { destroy(): void }[]>;
   }
 
   interface ClientRequest {

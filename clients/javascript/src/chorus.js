@@ -1,5 +1,5 @@
-import { Batcher } from "./batcher.js";
 import { printError, refuseUnknown } from "./errors.js";
+import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
 import { follow } from "./stream.js";
@@ -8,7 +8,7 @@ import { Transaction } from "./transaction.js";
 import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
 import { changesOf } from "./watch.js";
 import { work } from "./worker.js";
-import { publishTogether, writeOnce } from "./writes.js";
+import { messageLanes, writeOnce } from "./writes.js";
 
 /** @import { Handler } from "./job.js" */
 /** @import { ReadOptions } from "./reading.js" */
@@ -55,8 +55,9 @@ export class Chorus {
   #servers;
   #onError;
   // A compacted topic refuses messages without a key, which must not affect those that have one.
-  #keyed = new Batcher((path, messages) => publishTogether(this.#servers, path, messages));
-  #keyless = new Batcher((path, messages) => publishTogether(this.#servers, path, messages));
+  #keyed;
+  #keyless;
+  #writes = new PendingWrites();
   #warnings = new Set();
 
   /**
@@ -67,6 +68,19 @@ export class Chorus {
     refuseUnknown(rest);
     this.#servers = new Servers(servers, { token, timeoutMs, fetch });
     this.#onError = onError;
+    this.#keyed = messageLanes(this.#servers, true);
+    this.#keyless = messageLanes(this.#servers, false);
+  }
+
+  /** Waits until all earlier writes have succeeded or failed. Their errors go to their own callers. */
+  async flush() {
+    await this.#writes.flush(this.#servers.timeoutMs);
+  }
+
+  /** Flushes, and closes the client's own connections once they are idle. Streams go on, and later calls still work. */
+  async close() {
+    await this.flush();
+    this.#servers.close();
   }
 
   /**
@@ -144,11 +158,13 @@ export class Chorus {
     refuseUnknown(rest);
     const ageMs = age === undefined ? undefined : ageMsOf(age);
     const settings = { partitions, age_ms: ageMs, limit_bytes: limitBytes, until_consumed: untilConsumed, compact };
-    await this.#servers.send({ path: `/topic/${segmentOf(topic)}`, method: "PUT", body: textOf(settings), signal });
+    const request = { path: `/topic/${segmentOf(topic)}`, method: "PUT", body: textOf(settings), signal };
+    await this.#writes.track(this.#servers.send(request));
   }
 
   /**
-   * Publishes a message, and creates its topic if that is missing. Concurrent calls share a request.
+   * Publishes a message, and creates its topic if that is missing. Concurrent calls share a request, and those of one
+   * key keep their order.
    * @param {string} topic
    * @param {unknown} value A string, a Uint8Array, anything that JSON can hold, or null for none.
    * @param {MessageOptions & Repeatable} options
@@ -157,11 +173,13 @@ export class Chorus {
   async publish(topic, value, { idempotencyKey, signal, ...options } = {}) {
     const path = `/topic/${segmentOf(topic)}/messages?batch`;
     const json = JSON.stringify(messageOf(value, options));
-    const batcher = typeof options.key === "string" ? this.#keyed : this.#keyless;
-    const isAlone = idempotencyKey !== undefined || signal;
-    const { partition, offset } = isAlone
-      ? (await writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey))[0]
-      : await batcher.add(path, { json, steps: 1 });
+    const key = typeof options.key === "string" ? options.key : undefined;
+    const lanes = key === undefined ? this.#keyless : this.#keyed;
+    const write =
+      idempotencyKey === undefined
+        ? lanes.add(path, { json, steps: 1, key }, signal)
+        : writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey).then(([place]) => place);
+    const { partition, offset } = await this.#writes.track(write);
     return { partition, offset };
   }
 
@@ -193,11 +211,14 @@ export class Chorus {
    */
   async transaction(build, { idempotencyKey, signal, ...rest } = {}) {
     refuseUnknown(rest);
-    const steps = await Transaction.collect(build);
-    const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
-    if (isEmpty) return /** @type {TransactionResult} */ ({ duplicate: false });
-    const request = { path: "/txn", body: JSON.stringify(steps), signal };
-    const { duplicate } = await writeOnce(this.#servers, request, idempotencyKey);
+    let isBuilding = true;
+    const write = Transaction.collect(build).then((steps) => {
+      isBuilding = false;
+      const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
+      if (isEmpty) return { duplicate: false };
+      return writeOnce(this.#servers, { path: "/txn", body: JSON.stringify(steps), signal }, idempotencyKey);
+    });
+    const { duplicate } = await this.#writes.track(write, () => isBuilding);
     // With a key that this call has made up, the first copy was its own.
     return /** @type {TransactionResult} */ ({ duplicate: idempotencyKey !== undefined && duplicate });
   }

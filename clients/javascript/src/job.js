@@ -4,7 +4,6 @@ import { Message } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
 import { acknowledgementOf } from "./writes.js";
 
-/** @import { Batcher } from "./batcher.js" */
 /** @import { Servers } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
 /** @import { Acknowledgement } from "./writes.js" */
@@ -36,7 +35,7 @@ const RENEWAL_TIMEOUT_MS_MAX = 10_000;
  * @property {string} topic
  * @property {string} consumer
  * @property {string} path
- * @property {Batcher<Acknowledgement>} acknowledgements
+ * @property {(job: Acknowledgement) => Promise<void>} acknowledge
  * @property {Handler} handler
  * @property {number} leaseMs
  * @property {number} timeoutMs
@@ -159,7 +158,7 @@ export class Attempt {
     const acknowledgement = acknowledgementOf(this.#fields.receipt, effects);
     for (let failures = 1; ; failures++) {
       try {
-        return await this.#queue.acknowledgements.add(`${this.#queue.path}/ack`, acknowledgement);
+        return await this.#queue.acknowledge(acknowledgement);
       } catch (error) {
         if (!isTemporary(error) || this.#queue.isStopping()) throw error;
         this.#report("waits for its acknowledgement", error);
@@ -219,7 +218,7 @@ export class Attempt {
    */
   #requestOf(action, fields) {
     const body = JSON.stringify({ receipts: [this.#fields.receipt], ...fields });
-    return { path: `${this.#queue.path}/${action}`, body };
+    return { path: `${this.#queue.path}/${action}`, body, isForJob: true };
   }
 
   /**

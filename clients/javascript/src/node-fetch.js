@@ -1,6 +1,8 @@
 // As much of fetch as the client uses, on node:https. Node's own fetch cannot be given an authority.
 
+import { Buffer } from "node:buffer";
 import { Agent, request } from "node:https";
+import { CLOSE } from "./servers.js";
 
 /** @import { IncomingMessage } from "node:http" */
 
@@ -10,7 +12,7 @@ const IDLE_MS = 4_000;
 // The header X-Chorus-More holds an escaped key.
 const HEADER_BYTES_MAX = 64 << 10;
 
-const STATUSES_WITHOUT_BODY = [204, 205, 304];
+const decoder = new TextDecoder();
 
 /**
  * A fetch that accepts only the certificates of one authority, and follows no redirect.
@@ -19,8 +21,18 @@ const STATUSES_WITHOUT_BODY = [204, 205, 304];
  */
 export function fetchTrusting(authority) {
   // The agent's timeout closes only connections that are not in use.
-  const agent = new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
-  return async (url, options = {}) => {
+  const newAgent = () => new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
+  let agent = newAgent();
+
+  function close() {
+    // The connections that are in use then close with their responses.
+    agent.maxFreeSockets = 0;
+    for (const socket of Object.values(agent.freeSockets).flat()) socket.destroy();
+    agent = newAgent();
+  }
+
+  /** @type {typeof fetch} */
+  const send = async (url, options = {}) => {
     const { method, headers, body, signal } = options;
     const incoming = await new Promise((resolve, reject) => {
       const outgoing = request(String(url), { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
@@ -28,23 +40,58 @@ export function fetchTrusting(authority) {
       outgoing.on("error", (cause) => reject(errorOf(cause, signal)));
       outgoing.end(body);
     });
-    return responseOf(incoming, signal);
+    return /** @type {any} */ (new NodeResponse(incoming, signal));
   };
+  return Object.assign(send, { [CLOSE]: close });
+}
+
+/** As much of a Response as the client uses. A real one needs a web stream, which is costly for a short body. */
+class NodeResponse {
+  bodyUsed = false;
+  #incoming;
+  #signal;
+  /** @type {Response["body"] | undefined} */
+  #body;
+
+  /**
+   * @param {IncomingMessage} incoming
+   * @param {AbortSignal | null} [signal]
+   */
+  constructor(incoming, signal) {
+    this.#incoming = incoming;
+    this.#signal = signal;
+    this.status = incoming.statusCode;
+    this.ok = this.status < 300;
+    /** @type {Pick<Headers, "get">} */
+    this.headers = { get: (name) => incoming.headers[name.toLowerCase()] ?? null };
+  }
+
+  /** @returns {Response["body"]} */
+  get body() {
+    this.#body ??= streamOf(this.#incoming, this.#signal);
+    return this.#body;
+  }
+
+  async json() {
+    this.bodyUsed = true;
+    const pieces = [];
+    try {
+      for await (const piece of this.#incoming) pieces.push(piece);
+    } catch (cause) {
+      throw errorOf(cause, this.#signal);
+    }
+    return JSON.parse(decoder.decode(Buffer.concat(pieces)));
+  }
 }
 
 /**
  * @param {IncomingMessage} incoming
  * @param {AbortSignal | null} [signal]
  */
-function responseOf(incoming, signal) {
-  const head = { status: incoming.statusCode, headers: incoming.headers };
-  if (STATUSES_WITHOUT_BODY.includes(head.status)) {
-    incoming.resume();
-    return new Response(null, head);
-  }
+function streamOf(incoming, signal) {
   // The stream reads only when asked, so a slow subscriber holds the server back.
   const pieces = incoming[Symbol.asyncIterator]();
-  const body = new ReadableStream({
+  return new ReadableStream({
     async pull(controller) {
       const piece = await pieces.next().catch((cause) => Promise.reject(errorOf(cause, signal)));
       if (piece.done) controller.close();
@@ -54,7 +101,6 @@ function responseOf(incoming, signal) {
       incoming.destroy();
     },
   });
-  return new Response(body, head);
 }
 
 /**

@@ -1,5 +1,11 @@
+import { Deadline, TIMEOUT_MS_MAX } from "./deadline.js";
 import { ChorusError, isOutage } from "./errors.js";
-import { backoffMs, pause, startStopwatch } from "./wait.js";
+import { Pool } from "./pool.js";
+import { Retries } from "./retries.js";
+import { backoffMs, nowMs, onAbort, onExpiry, pause } from "./wait.js";
+
+/** The method by which a fetch of this package closes each of its connections once that is idle. */
+export const CLOSE = Symbol("close");
 
 // A server says within about ten seconds that it has no leader, so one that takes longer hangs.
 const ATTEMPT_MS = 15_000;
@@ -7,12 +13,12 @@ const ATTEMPT_MS = 15_000;
 // A new client knows nothing about the server that it has drawn, and soon tries another one.
 const FIRST_ATTEMPT_MS = 2_000;
 
+// A first attempt ends when its server has answered no request for this long, because other calls wait behind it.
+const SILENCE_MS = 3_000;
+
 // A call that is aborted after this long leaves its server. Otherwise callers whose own timeouts are shorter than an
 // attempt would stay at a hung server for ever.
 const SLOW_MS = 100;
-
-// The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
-const TIMEOUT_MS_MAX = 300_000;
 
 // A server may close the connection during a longer body. That would look like an outage, for which a worker waits.
 const BODY_BYTES_MAX = 5 << 20;
@@ -24,6 +30,9 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @typedef {object} Request
  * @property {string} path
  * @property {string} [body] Makes it a POST.
+ * @property {() => string} [makeBody] In place of `body`; is called when the first attempt begins.
+ * @property {string} [lane] Is added to the path if the servers know lanes.
+ * @property {boolean} [isForJob] Uses the second pool, so that no burst of calls lets a lease run out.
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
@@ -32,13 +41,20 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
 
 /** Sends requests to one server of a cluster, and moves on to the next when that fails. */
 export class Servers {
+  /** @type {boolean | undefined} Whether a publish may name its lane; undefined before the first response. */
+  hasLanes;
   /** @type {string[]} */
   #urls;
   #headers;
-  #timeoutMs;
   #fetch;
   #current;
-  #hasHadResponse = false;
+  /** @type {Map<string, number>} */
+  #answeredAt = new Map();
+  /** @type {ChorusError | undefined} Since the last success. */
+  #lastOutage;
+  #callPool = new Pool(() => this.url);
+  #jobPool = new Pool(() => this.url);
+  #requestCount = 0;
 
   /**
    * @param {string | string[]} servers
@@ -56,7 +72,7 @@ export class Servers {
     // The error of fetch would quote the token.
     if (token && /[\r\n]/.test(token.trim())) throw new TypeError("the token has a line break; pass only the token");
     this.#headers = token ? { Authorization: `Bearer ${token.trim()}` } : undefined;
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = Number(timeoutMs);
     this.#fetch = fetch;
     this.#current = Math.floor(Math.random() * this.#urls.length);
   }
@@ -83,60 +99,134 @@ export class Servers {
    * Repeats a request until a server responds or the time is over. It must be safe to repeat.
    * @param {Request} request
    */
-  async send(request) {
-    const { body = "", signal } = request;
-    // A character takes three bytes at most.
-    if (3 * body.length > BODY_BYTES_MAX && new TextEncoder().encode(body).length > BODY_BYTES_MAX) {
-      const detail = `a request can have at most ${BODY_BYTES_MAX} bytes`;
-      throw new ChorusError({ code: "too_large", status: 413, detail, cure: "Write less at once" });
-    }
-    const elapsedMs = startStopwatch();
+  async send(request, deadline = new Deadline(this.timeoutMs)) {
+    const { signal, makeBody } = request;
+    let { body } = request;
+    const order = this.#requestCount++;
     // One server that hangs must leave time for the others.
-    const attemptMs = Math.min(ATTEMPT_MS, this.#timeoutMs / Math.min(this.#urls.length, 2));
-    let maybeApplied = false;
-    const untrusted = new Set();
-    for (let failures = 1; ; failures++) {
-      const isProbe = failures === 1 && !this.#hasHadResponse && this.count > 1;
-      const limitMs = Math.min(isProbe ? FIRST_ATTEMPT_MS : attemptMs, attemptMs, this.#timeoutMs - elapsedMs());
+    const attemptMs = Math.min(ATTEMPT_MS, this.timeoutMs / Math.min(this.count, 2));
+    const retries = new Retries(request);
+    while (true) {
       try {
-        return await this.sendOnce(request, limitMs);
+        const reply = await this.#inPool(request, order, deadline, (url) => {
+          if (retries.failures === 0) body = checkedBody(makeBody?.() ?? body);
+          const lane = retries.chooseLane(this.hasLanes);
+          const isFirst = retries.failures === 0 && this.count > 1;
+          const isProbe = isFirst && this.#answeredAt.size === 0;
+          const limitMs = Math.min(isProbe ? FIRST_ATTEMPT_MS : attemptMs, attemptMs, deadline.leftMs());
+          return this.#attempt(url, { ...request, body, lane }, limitMs, isFirst ? SILENCE_MS : Infinity);
+        });
+        if (reply) return reply;
       } catch (error) {
         if (error === signal?.reason || !(error instanceof ChorusError)) throw error;
-        if (error.code === "bad_certificate") untrusted.add(error.problem.server);
-        else maybeApplied ||= request.body !== undefined && isOutage(error);
-        error.maybeApplied = maybeApplied;
-        if (!isOutage(error) || untrusted.size === this.#urls.length) throw error;
-        await pause(Math.min(backoffMs(failures), Math.max(0, this.#timeoutMs - elapsedMs())), signal);
-        if (elapsedMs() >= this.#timeoutMs) throw error;
+        retries.note(error);
+        if (!isOutage(error) || retries.untrusted.size === this.count) throw error;
+        await pause(Math.min(backoffMs(retries.failures), Math.max(0, deadline.leftMs())), signal);
+        continue;
       }
+      throw retries.lastError ?? this.expiry(false);
     }
   }
 
   /**
+   * Makes one attempt. Unless it is for a job, it uses no pool, because a take waits at its server.
    * @param {Request} request
-   * @returns {Promise<{json: any, headers: Headers}>}
    */
   async sendOnce(request, timeoutMs = ATTEMPT_MS) {
-    const { url } = this;
-    const { signal } = request;
+    const attempt = (/** @type {string} */ url) => this.#attempt(url, request, timeoutMs, Infinity);
+    if (!request.isForJob) return attempt(this.url);
+    const reply = await this.#inPool(request, this.#requestCount++, new Deadline(timeoutMs), attempt);
+    if (!reply) throw this.expiry(false);
+    return reply;
+  }
+
+  /**
+   * The error of a call whose time has run out while it was waiting for others.
+   * @param {boolean} wasSent
+   */
+  expiry(wasSent) {
+    const { problem } = this.#lastOutage ?? unreachable(this.url, lateness());
+    return Object.assign(new ChorusError(problem), { maybeApplied: wasSent });
+  }
+
+  close() {
+    /** @type {{[CLOSE]?: () => void}} */ (this.#fetch)[CLOSE]?.();
+  }
+
+  /**
+   * Makes an attempt once it has a slot. Returns undefined if the time is over before that.
+   * @template T
+   * @param {Request} request
+   * @param {number} order
+   * @param {Deadline} deadline
+   * @param {(url: string) => Promise<T>} attempt
+   */
+  async #inPool({ isForJob, signal }, order, deadline, attempt) {
     signal?.throwIfAborted();
-    const start = performance.now();
-    const attempt = new AbortController();
-    const abort = () => attempt.abort();
-    signal?.addEventListener("abort", abort);
-    const timer = setTimeout(() => attempt.abort(new Error("it has not responded in time")), timeoutMs);
+    const pool = isForJob ? this.#jobPool : this.#callPool;
+    const url = await pool.acquire(order, deadline, signal);
+    let hasOutcome = false;
     try {
-      const response = await this.open(url, request, attempt.signal);
-      const json = await response.json();
-      request.check?.(json);
-      return { json, headers: response.headers };
-    } catch (error) {
-      if (signal?.aborted && performance.now() - start >= SLOW_MS) this.noteFailure(url, error);
       signal?.throwIfAborted();
-      throw this.noteFailure(url, error);
+      if (url === undefined || deadline.leftMs() <= 0) return undefined;
+      deadline.noteAttempt();
+      const reply = await attempt(url);
+      hasOutcome = true;
+      return reply;
+    } catch (error) {
+      hasOutcome = error instanceof ChorusError && !isOutage(error);
+      throw error;
     } finally {
-      clearTimeout(timer);
-      signal?.removeEventListener("abort", abort);
+      if (url !== undefined) pool.release(url, hasOutcome);
+    }
+  }
+
+  /**
+   * @param {string} url
+   * @param {Request} request
+   * @param {number} timeoutMs
+   * @param {number} silenceMs
+   * @returns {Promise<{json: any, headers: Headers}>}
+   */
+  async #attempt(url, request, timeoutMs, silenceMs) {
+    const { signal } = request;
+    const start = nowMs();
+    const attempt = new AbortController();
+    let hasResponse = false;
+    const heardAt = () => (hasResponse ? Infinity : Math.max(start, this.#answeredAt.get(url) ?? start));
+    /** @type {(reason: unknown) => void} */
+    let abort = () => {};
+    const stopListening = onAbort(signal, () => abort(signal?.reason));
+    const stopTimer = onExpiry(
+      () => Math.min(start + timeoutMs, heardAt() + silenceMs) - nowMs(),
+      () => abort(lateness()),
+    );
+    const exchange = async () => {
+      const response = await this.open(url, request, attempt.signal);
+      hasResponse = true;
+      return { json: await response.json(), headers: response.headers };
+    };
+    try {
+      // A fetch that ignores its signal must not keep its slot and its lane for ever.
+      const reply = await new Promise((resolve, reject) => {
+        abort = (reason) => {
+          reject(reason);
+          attempt.abort(reason);
+        };
+        exchange().then(resolve, reject);
+      });
+      request.check?.(reply.json);
+      this.#lastOutage = undefined;
+      return reply;
+    } catch (error) {
+      if (signal?.aborted && nowMs() - start >= SLOW_MS) this.#leave(url);
+      signal?.throwIfAborted();
+      const failure = this.noteFailure(url, error);
+      if (isOutage(failure)) this.#lastOutage = failure;
+      throw failure;
+    } finally {
+      stopTimer();
+      stopListening();
     }
   }
 
@@ -146,10 +236,10 @@ export class Servers {
    * @param {Request} request
    * @param {AbortSignal} signal
    */
-  async open(url, { path, body, method = "POST", headers }, signal) {
+  async open(url, { path, lane = "", body, method = "POST", headers }, signal) {
     // Browsers refuse a fetch that is called as the method of another object.
     const fetch = this.#fetch;
-    const response = await fetch(url + path, {
+    const response = await fetch(url + path + lane, {
       method: body === undefined ? "GET" : method,
       headers: { ...this.#headers, ...headers },
       body,
@@ -157,13 +247,21 @@ export class Servers {
       // A redirect would turn a publish into a read, which succeeds.
       redirect: "error",
     });
-    this.#hasHadResponse = true;
+    this.#answeredAt.set(url, nowMs());
+    const knowsLanes = Boolean(response.headers?.get("X-Chorus-Lanes"));
+    // An error of a proxy says nothing about the servers.
+    if (knowsLanes || response.status < 500 || response.status === 507) this.hasLanes ||= knowsLanes;
     if (response.ok) return response;
     const { status } = response;
     // A proxy sends its own errors as HTML.
     const problem = response.headers.get("Content-Type")?.includes("json") ? await response.json() : {};
     // In Node, an unread body holds its connection until the garbage collector finds it.
     if (!response.bodyUsed) response.body?.cancel?.().catch(() => {});
+    if (lane && !knowsLanes && problem.code === "bad_request") {
+      this.hasLanes = false;
+      const detail = `${url} is older than 0.10.0, and cannot recognize the repeat of a publish to a newer server`;
+      throw new ChorusError({ code: "unreachable", detail, cure: "Finish the upgrade", unsent: "old_server" });
+    }
     if (!problem.code && status === 400 && url.startsWith("http:")) problem.cure = "If this port has TLS, use https://";
     throw new ChorusError({ code: "http_error", detail: `${url} responds with status ${status}`, ...problem, status });
   }
@@ -176,9 +274,29 @@ export class Servers {
    */
   noteFailure(url, cause) {
     const error = cause instanceof ChorusError ? cause : unreachable(url, cause);
-    if (isOutage(error) && url === this.url) this.#current = (this.#current + 1) % this.#urls.length;
+    if (isOutage(error)) this.#leave(url);
     return error;
   }
+
+  /** @param {string} url */
+  #leave(url) {
+    if (url !== this.url) return;
+    this.#current = (this.#current + 1) % this.count;
+    this.#callPool.admitWaiting();
+    this.#jobPool.admitWaiting();
+  }
+}
+
+const lateness = () => new Error("it has not responded in time");
+
+/** @param {string | undefined} body */
+function checkedBody(body) {
+  // A character takes three bytes at most.
+  if (body && 3 * body.length > BODY_BYTES_MAX && new TextEncoder().encode(body).length > BODY_BYTES_MAX) {
+    const detail = `a request can have at most ${BODY_BYTES_MAX} bytes`;
+    throw new ChorusError({ code: "too_large", status: 413, detail, cure: "Write less at once" });
+  }
+  return body;
 }
 
 /**
@@ -201,5 +319,6 @@ function unreachable(url, error) {
     return new ChorusError({ code: "bad_certificate", server: url, detail, cure });
   }
   const cure = "Check that the server runs, and that this is the address and certificate of its -http port";
-  return new ChorusError({ code: "unreachable", detail, cure });
+  const problem = { code: "unreachable", detail, cure };
+  return new ChorusError(error?.cause?.code === "ECONNREFUSED" ? { ...problem, unsent: "no_listener" } : problem);
 }

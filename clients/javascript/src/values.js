@@ -106,12 +106,13 @@ export function textOf(value) {
  */
 export function messageOf(value, { key, headers, ...rest }) {
   refuseUnknown(rest);
-  const hasPairs = Symbol.iterator in Object(headers) && typeof headers !== "string" && !Array.isArray(headers);
+  const isIterable = typeof headers === "object" && headers !== null && Symbol.iterator in headers;
+  const hasPairs = isIterable && !Array.isArray(headers);
+  /** @type {Fields} */
   const message = { key, headers: hasPairs ? Object.fromEntries(/** @type {any} */ (headers)) : { ...headers } };
-  if (value === null) return message;
-  return value instanceof Uint8Array
-    ? { ...message, value_base64: toBase64(value) }
-    : { ...message, value: textOf(value) };
+  if (value instanceof Uint8Array) message.value_base64 = toBase64(value);
+  else if (value !== null) message.value = textOf(value);
+  return message;
 }
 
 /**

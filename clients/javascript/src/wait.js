@@ -1,3 +1,14 @@
+// The clocks are taken to agree unless their difference changes by this much.
+const JUMP_MS_MIN = 1_000;
+
+let clockDifferenceMs = Date.now() - performance.now();
+let sleptMs = 0;
+
+/** @type {WeakMap<AbortSignal, {callbacks: Set<() => void>, listener: () => void}>} */
+const listeners = new WeakMap();
+
+const doNothing = () => {};
+
 /**
  * Waits, but no longer than until the signal is aborted.
  * @param {number} ms
@@ -8,11 +19,11 @@ export function pause(ms, signal) {
   return new Promise((resolve) => {
     const end = () => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", end);
+      stopListening();
       resolve();
     };
     const timer = setTimeout(end, ms);
-    signal?.addEventListener("abort", end);
+    const stopListening = onAbort(signal, end);
     if (signal?.aborted) end();
   });
 }
@@ -23,12 +34,52 @@ export function pause(ms, signal) {
  */
 export const backoffMs = (failures) => Math.min(20 * 2 ** failures, 2_000) * (0.5 + Math.random() / 2);
 
-/**
- * Returns a function that tells the time since now. It takes the faster of two clocks, because the monotonic one may
- * stand still while the machine sleeps, and the other may be set back.
- */
-export function startStopwatch() {
-  const wall = Date.now();
+/** A monotonic time. Unlike `performance.now()`, it also passes while the machine sleeps. */
+export function nowMs() {
   const monotonic = performance.now();
-  return () => Math.max(Date.now() - wall, performance.now() - monotonic);
+  const jumpMs = Date.now() - monotonic - clockDifferenceMs;
+  // A pause of the process between the two readings is no jump.
+  if (Math.abs(jumpMs) >= JUMP_MS_MIN && performance.now() - monotonic < JUMP_MS_MIN / 10) {
+    clockDifferenceMs += jumpMs;
+    sleptMs += Math.max(0, jumpMs);
+  }
+  return monotonic + sleptMs;
+}
+
+/**
+ * A timer for a time that may be postponed. Returns a function that stops it.
+ * @param {() => number} leftMs
+ * @param {() => void} callback
+ */
+export function onExpiry(leftMs, callback) {
+  const start = () => setTimeout(check, Math.max(0, Math.ceil(leftMs())));
+  function check() {
+    if (leftMs() > 0) timer = start();
+    else callback();
+  }
+  let timer = start();
+  return () => clearTimeout(timer);
+}
+
+/**
+ * Returns a function that removes the callback. All callbacks of a signal share one listener, because Node searches
+ * all listeners to add one, and warns of more than ten.
+ * @param {AbortSignal | undefined} signal
+ * @param {() => void} callback
+ */
+export function onAbort(signal, callback) {
+  if (!signal) return doNothing;
+  const shared = listeners.get(signal) ?? {
+    callbacks: new Set(),
+    listener() {
+      for (const one of shared.callbacks) one();
+    },
+  };
+  listeners.set(signal, shared);
+  if (shared.callbacks.size === 0) signal.addEventListener("abort", shared.listener);
+  shared.callbacks.add(callback);
+  return () => {
+    shared.callbacks.delete(callback);
+    if (shared.callbacks.size === 0) signal.removeEventListener("abort", shared.listener);
+  };
 }

@@ -1,11 +1,10 @@
 // Takes the jobs of a queue. An Attempt does the rest for each.
 
-import { Batcher } from "./batcher.js";
 import { ChorusError, hasCode, isTemporary, refuseUnknown } from "./errors.js";
 import { Attempt } from "./job.js";
 import { durationOf, segmentOf } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
-import { acknowledgeTogether } from "./writes.js";
+import { acknowledger } from "./writes.js";
 
 /** @import { Queue } from "./job.js" */
 /** @import { Fields } from "./values.js" */
@@ -60,9 +59,8 @@ export async function work(target, options) {
   const fatalErrors = [];
   const isStopping = () => Boolean(signal?.aborted) || fatalErrors.length > 0;
   const path = `/topic/${segmentOf(target.topic)}/consumer/${segmentOf(target.consumer)}`;
-  /** @type {Queue["acknowledgements"]} */
-  const acknowledgements = new Batcher((ackPath, jobs) => acknowledgeTogether(target.servers, ackPath, jobs));
-  const queue = { ...target, path, acknowledgements, leaseMs, timeoutMs, isStopping, fatalErrors };
+  const acknowledge = acknowledger(target.servers, `${path}/ack`);
+  const queue = { ...target, path, acknowledge, leaseMs, timeoutMs, isStopping, fatalErrors };
   const places = new Places(concurrency);
   // Jobs whose workers may have crashed because of them. The cluster gives a worker one at a time.
   const suspects = new Set();

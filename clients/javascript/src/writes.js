@@ -1,13 +1,21 @@
 // Sends writes so that each is applied once, and gives each call in a batch its own outcome.
 
 import { ChorusError, hasCode, isOutage } from "./errors.js";
+import { LaneNames } from "./lane-names.js";
+import { AGAIN, IN_HALVES, Lanes } from "./lanes.js";
 import { randomName } from "./values.js";
 
-/** @import { Item } from "./batcher.js" */
+/** @import { Item } from "./batches.js" */
+/** @import { Shipment } from "./lanes.js" */
 /** @import { Request, Servers } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
 
 /** @typedef {Item & {receipt: string, effects: Fields}} Acknowledgement */
+
+const MESSAGES_MAX = 1_000;
+
+// The limit of a transaction.
+const STEPS_MAX = 127;
 
 /**
  * @param {Servers} servers
@@ -21,30 +29,62 @@ export async function writeOnce(servers, request, idempotencyKey = randomName())
 }
 
 /**
- * Returns the place of each message.
- *
- * If a batch is refused, its messages are sent one by one, so that only the bad ones fail. They then have new
- * idempotency keys, so this is done only with those that certainly are not in the topic.
+ * Lanes whose results are the places of messages.
  * @param {Servers} servers
- * @param {string} path
- * @param {Item[]} messages
- * @returns {Promise<(Fields | Promise<Fields>)[]>}
+ * @param {boolean} haveKeys
  */
-export async function publishTogether(servers, path, messages) {
+export function messageLanes(servers, haveKeys) {
+  const names = new LaneNames();
+  return new Lanes(servers, {
+    stepsMax: MESSAGES_MAX,
+    send: (path, shipment) => publishTogether(servers, names, path, shipment),
+    // A request that names no lane puts all its messages without a key into one partition.
+    sendsSingly: () => !haveKeys && servers.hasLanes === undefined,
+  });
+}
+
+/**
+ * @param {Servers} servers
+ * @param {LaneNames} names
+ * @param {string} path
+ * @param {Shipment<Item>} shipment
+ * @returns {Promise<unknown[]>}
+ */
+async function publishTogether(servers, names, path, { seal, deadline, signal, isSecondTry }) {
+  // A clone of this process may be using the same names.
+  if (isSecondTry) names.forget(path);
+  const name = names.borrow(path);
+  const lane = `&lane=${name.name}&number=${name.number}`;
+  const headers = { "Idempotency-Key": randomName() };
+  const makeBody = () => `[${seal().map((message) => message.json)}]`;
   try {
-    return await writeOnce(servers, { path, body: `[${messages.map((message) => message.json).join()}]` });
+    return [...(await servers.send({ path, lane, headers, makeBody, signal }, deadline)).json];
   } catch (error) {
-    if (messages.length === 1 || !(error instanceof ChorusError) || isOutage(error)) throw error;
-    const { partial, places } = error.problem;
-    // A copy whose response was lost has had the same content, and was refused too.
-    if (!partial && hasCode(error, "bad_request", "too_large", "no_key")) error.maybeApplied = false;
-    if (partial && !places) error.maybeApplied = true;
-    return messages.map(async (message, index) => {
-      if (places?.[index]) return places[index];
-      if (error.maybeApplied) throw error;
-      return (await publishTogether(servers, path, [message]))[0];
-    });
+    if (!(error instanceof ChorusError) || isOutage(error)) throw error;
+    const messages = seal();
+    const outcome = outcomeOfRefusal(error, messages.length, isSecondTry);
+    return messages.map((_, index) => error.problem.places?.[index] ?? outcome);
+  } finally {
+    names.giveBack(path, name);
   }
+}
+
+/**
+ * What becomes of the messages for which a refusal names no place. In another batch they would not be recognized as
+ * repeats, so they are sent again only if they certainly are not in the topic.
+ * @param {ChorusError} error
+ * @param {number} count
+ * @param {boolean} isSecondTry
+ */
+function outcomeOfRefusal(error, count, isSecondTry) {
+  const { partial, places } = error.problem;
+  // A copy whose response was lost has had the same content, and was refused too.
+  if (!partial && hasCode(error, "bad_request", "too_large", "no_key")) error.maybeApplied = false;
+  if (partial && !places) error.maybeApplied = true;
+  if (error.maybeApplied) return error;
+  // An http_error is from a proxy, which may have its own rules for size and content.
+  if (count > 1 && hasCode(error, "bad_request", "too_large", "http_error")) return IN_HALVES;
+  return !isSecondTry && hasCode(error, "no_topic", "overtaken") ? AGAIN : error;
 }
 
 /**
@@ -66,13 +106,33 @@ export function acknowledgementOf(receipt, effects) {
 }
 
 /**
- * If a batch is refused, each job is acknowledged alone. That is always safe, because a receipt is valid only once.
+ * Returns a function that acknowledges a job, together with others. If their batch is refused, each is acknowledged
+ * alone. That is always safe, because a receipt is valid only once.
  * @param {Servers} servers
  * @param {string} path
- * @param {Acknowledgement[]} jobs
- * @returns {Promise<unknown[]>}
+ * @returns {(job: Acknowledgement) => Promise<void>}
  */
-export async function acknowledgeTogether(servers, path, jobs) {
+export function acknowledger(servers, path) {
+  const lanes = new Lanes(servers, {
+    stepsMax: STEPS_MAX,
+    async send(_, { seal, deadline }) {
+      try {
+        await servers.send({ path, makeBody: () => bodyOf(seal()), isForJob: true }, deadline);
+        return seal().map(() => true);
+      } catch (error) {
+        if (isOutage(error) || seal().length === 1) throw error;
+        return seal().map(() => false);
+      }
+    },
+  });
+  return async (job) => {
+    const isAcknowledged = await lanes.add(path, job);
+    if (!isAcknowledged) await servers.send({ path, body: bodyOf([job]), isForJob: true });
+  };
+}
+
+/** @param {Acknowledgement[]} jobs */
+function bodyOf(jobs) {
   /** @type {Fields} */
   const body = { receipts: jobs.map((job) => job.receipt) };
   for (const { effects } of jobs) {
@@ -82,11 +142,5 @@ export async function acknowledgeTogether(servers, path, jobs) {
       else body[name] = Object.assign(body[name] ?? Object.create(null), steps);
     }
   }
-  try {
-    await servers.send({ path, body: JSON.stringify(body) });
-    return [];
-  } catch (error) {
-    if (jobs.length === 1 || isOutage(error)) throw error;
-    return jobs.map((job) => acknowledgeTogether(servers, path, [job]));
-  }
+  return JSON.stringify(body);
 }

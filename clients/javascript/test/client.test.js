@@ -241,7 +241,7 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
     const places = await Promise.all(values.map(publish));
     const stored = await valuesOf(name);
     assert.deepEqual([stored.length, places.map(({ offset }) => stored[offset])], [200, values]);
-    assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 127, 72]));
+    assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 198]));
   });
 
   it("fails only the bad messages of a batch", async (name) => {
@@ -272,7 +272,7 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
     const full = (fields) => Response.json({ code: "topic_full", ...fields }, { status: 507 });
     for (const responses of [[full({ partial: true })], [new Response("", { status: 504 }), full()]]) {
       const { client, bodies } = spying("/messages", async () => responses.shift());
-      const calls = [1, 2].map((value) => client.publish(name, value));
+      const calls = [1, 2].map((value) => client.publish(name, value, { key: "k" }));
       await Promise.all(calls.map((call) => assert.rejects(call, { code: "topic_full", maybeApplied: true })));
       assert.ok(bodies.every((body) => body.length === 2));
     }
@@ -352,13 +352,10 @@ test("calls whose signals time out before an attempt does leave a hung server", 
   assert.equal(urls.size, 2);
 });
 
-test("a lone publish waits for no timer, and the next not for a request that hangs", async (t) => {
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+test("a fetch that ignores its signal does not block its lane", async () => {
   const { client, bodies } = spying("/messages", () => new Promise(() => {}));
   for (const count of [1, 2]) {
-    client.publish("t", count);
-    if (count === 2) t.mock.timers.tick(10);
-    await new Promise(setImmediate);
+    await assert.rejects(client.publish("t", count, { signal: AbortSignal.timeout(10) }), { name: "TimeoutError" });
     assert.equal(bodies.length, count);
   }
 });

@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
+import { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -74,6 +75,34 @@ test("it closes the connection of a subscription that is ended", { timeout: 60_0
   const onConnect = () => setImmediate(() => stop.abort());
   assert.ok((await fromKeyring(folder).subscribe("t", { signal: stop.signal, onConnect }).next()).done);
   await closed;
+});
+
+test("close leaves only streams open", { timeout: 60_000 }, async (t) => {
+  // Otherwise both sides would close idle connections after a few seconds anyway.
+  t.mock.method(Socket.prototype, "setTimeout", () => {});
+  const sockets = new Set();
+  const held = new Map();
+  const folder = await keyringFor(t, (request, response) => {
+    const isStream = request.url.startsWith("/topic");
+    if (!isStream) sockets.add(request.socket);
+    if (isStream || request.url.endsWith("slow")) held.set(isStream ? "stream" : "get", response);
+    else response.end("[null]");
+  });
+  const client = fromKeyring(folder);
+  const messages = client.subscribe("t");
+  const [next, slow] = [messages.next(), client.get("slow")];
+  do await Promise.all(Array.from({ length: 100 }, () => client.set("k", 1)));
+  while (held.size < 2);
+  const open = [...sockets].filter((socket) => !socket.destroyed);
+  const closed = Promise.all(open.map((socket) => once(socket, "close")));
+  assert.ok(open.length <= 32);
+  await client.close();
+  held.get("get").end("[null]");
+  assert.equal(await slow, null);
+  await closed;
+  held.get("stream").write('id: 1\ndata: {"value":"a"}\n\n');
+  assert.equal((await next).value.value, "a");
+  await messages.return();
 });
 
 test("it names a file that is damaged or missing", async (t) => {

@@ -79,6 +79,40 @@ async function follow(count) {
   }
 }
 
-const roles = { order, follow, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
+async function burst(count) {
+  const client = new Chorus(SERVERS, { token: TOKEN });
+  const callsFor = (_, number) => [
+    client.publish(`${PREFIX}keyless`, number),
+    client.publish(`${PREFIX}keyed`, number, { key: `${number % 10}` }),
+    client.publish(`${PREFIX}named`, number, { idempotencyKey: `${number}` }),
+    client.transaction((steps) => steps.set(`${PREFIX}burst/${number}`, 1).publish(`${PREFIX}transacted`, number)),
+    client.get(`${PREFIX}burst/${number}`),
+  ];
+  await Promise.all(Array.from({ length: count }, callsFor).flat());
+}
+
+// Publishes one message, which loses its response, and cannot be repeated until many others have been published.
+async function repeat(others) {
+  let flood;
+  async function publishOthers() {
+    await chorus.createTopic(`${PREFIX}flood`, { partitions: 256 });
+    for (let first = 0; first < others; first += 40) {
+      const keys = Array.from({ length: 40 }, (_, i) => `${first + i}`);
+      await Promise.all(keys.map((key) => chorus.publish(`${PREFIX}flood`, 1, { key })));
+    }
+  }
+  async function lossy(url, request) {
+    await flood;
+    const response = await fetch(url, request);
+    if (flood || !request.body) return response;
+    flood = publishOthers();
+    throw new Error("lost");
+  }
+  const client = new Chorus(SERVERS, { token: TOKEN, timeoutMs: 300_000, fetch: lossy });
+  await client.get(PREFIX);
+  await client.publish(`${PREFIX}repeated`, 0);
+}
+
+const roles = { order, follow, burst, repeat, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
 const [role, ...numbers] = process.argv.slice(2);
 await roles[role](...numbers.map(Number));

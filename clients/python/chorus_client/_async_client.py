@@ -22,6 +22,9 @@ from ._writes import commit, publish
 
 T = TypeVar("T")
 
+# A new task begins in the next round of the loop, and each gather or wait_for within it can add a round.
+START_ROUNDS = 4
+
 
 class AsyncChorus:
     """The client for asyncio. It needs aiohttp, and has the calls and options that `Chorus` describes."""
@@ -53,9 +56,18 @@ class AsyncChorus:
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
+    async def flush(self) -> None:
+        """Waits until all earlier writes of this loop have succeeded or failed. Errors go to their own callers."""
+        for _ in range(START_ROUNDS):
+            await asyncio.sleep(0)
+        await self._servers.scope().writes.flush()
+
     async def close(self) -> None:
-        """Closes the connections of the running loop. A later call opens a new one."""
-        await self._runtime.close()
+        """Flushes, and closes this loop's connections once they are idle. Streams go on, and later calls still work."""
+        try:
+            await self.flush()
+        finally:
+            await self._runtime.close()
 
     async def get(self, key: str) -> Entry | None:
         """Returns None if the key does not exist."""

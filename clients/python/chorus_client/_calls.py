@@ -19,7 +19,8 @@ async def get(servers: Servers, key: str) -> Entry | None:
 async def create_topic(servers: Servers, topic: str, age: Duration | None, **settings: int | None) -> None:
     settings["age_ms"] = None if age is None else age_ms_of(age)
     given = {name: value for name, value in settings.items() if value is not None}
-    await servers.send(Request(f"/topic/{segment_of(topic)}", encode(given), method="PUT"))
+    request = Request(f"/topic/{segment_of(topic)}", encode(given), method="PUT")
+    await servers.scope().writes.track(servers.send(request))
 
 
 class Listing:

@@ -54,8 +54,12 @@ class Chorus:
         keyring = read_keyring(folder)
         return cls(keyring.urls, token=keyring.token, timeout=timeout, tls=keyring.tls)
 
+    def flush(self) -> None:
+        """Waits until the earlier writes of other threads have succeeded or failed. Errors go to their own callers."""
+        complete(self._servers.scope().writes.flush())
+
     def close(self) -> None:
-        """Closes the connections that are not in use. A later call opens a new one."""
+        """Closes each connection once it is idle, without waiting. Streams go on, and later calls still work."""
         self._runtime.close()
 
     def get(self, key: str) -> Entry | None:

@@ -12,7 +12,8 @@ from http.client import HTTPConnection, HTTPResponse, HTTPSConnection, Incomplet
 from typing import Any, cast
 from urllib.parse import urlsplit
 
-from ._runtime import Deadline, Request, Stopped
+from ._clock import Deadline
+from ._runtime import Request, Stopped
 
 # Servers and proxies close idle connections, and a request on one of those would look like a lost write.
 IDLE_SECONDS_MAX = 20
@@ -33,6 +34,8 @@ class Connections:
         self._address = parts.netloc
         self._tls = tls if parts.scheme == "https" else None
         self._idle: deque[tuple[HTTPConnection, int, Deadline]] = deque()
+        # Counts the calls of close().
+        self.generation = 0
 
     def take(self, timeout: float) -> HTTPConnection:
         with suppress(IndexError):
@@ -46,10 +49,18 @@ class Connections:
             return HTTPSConnection(self._address, timeout=timeout, context=self._tls)
         return HTTPConnection(self._address, timeout=timeout)
 
-    def keep(self, connection: HTTPConnection) -> None:
+    def keep(self, connection: HTTPConnection, generation: int) -> None:
+        """`generation` is that from before the connection was taken."""
         self._idle.append((connection, os.getpid(), Deadline(IDLE_SECONDS_MAX)))
+        if generation != self.generation:
+            self.close_idle()
 
     def close(self) -> None:
+        """Those that are in use are closed when they come back."""
+        self.generation += 1
+        self.close_idle()
+
+    def close_idle(self) -> None:
         with suppress(IndexError):
             while True:
                 self._idle.pop()[0].close()
@@ -58,13 +69,14 @@ class Connections:
 class Exchange:
     """Sends a request, and is its Response."""
 
-    def __init__(self, connections: Connections, request: Request, timeout: float) -> None:
+    def __init__(self, connections: Connections, request: Request, deadline: Deadline) -> None:
         self._connections = connections
         self._request = request
-        self._timeout = timeout
-        self._deadline = Deadline(timeout)
+        self._deadline = deadline
+        self._generation = connections.generation
         self._is_complete = False
-        self._connection = connections.take(min(timeout, CONNECT_SECONDS_MAX))
+        # To a socket, a timeout of zero means something else.
+        self._connection = connections.take(min(max(0.001, deadline.left()), CONNECT_SECONDS_MAX))
         try:
             self._response = self._send()
         except BaseException:
@@ -77,7 +89,7 @@ class Exchange:
 
     async def read(self) -> bytes:
         if self._request.is_stream:
-            self._reader.deadline = Deadline(self._timeout)
+            self._reader.deadline = Deadline(self._deadline.seconds)
         piece = self._response.read1(PIECE_BYTES)
         if not piece and self._response.length:
             raise IncompleteRead(piece, self._response.length)
@@ -87,7 +99,7 @@ class Exchange:
     def close(self) -> None:
         self._response.close()
         if self._is_complete:
-            self._connections.keep(self._connection)
+            self._connections.keep(self._connection, self._generation)
         else:
             self._connection.close()
 

@@ -240,7 +240,7 @@ class Attempt:
 
     def _request_of(self, action: str, fields: Fields) -> Request:
         body = encode({"receipts": [self._fields["receipt"]], **fields})
-        return Request(f"{self._queue.path}/{action}", body, method="POST")
+        return Request(f"{self._queue.path}/{action}", body, method="POST", is_for_job=True)
 
 
 def describe(error: BaseException) -> str:

@@ -1,4 +1,4 @@
-"""Frees what a failed handler has left behind, such as a database connection with an open transaction."""
+"""Frees what a failed handler or a closed event loop has left behind, such as a connection with a transaction."""
 
 import gc
 import sys

@@ -6,27 +6,30 @@ blocks instead of suspending, so a coroutine is an ordinary call, and needs no l
 
 import random
 import threading
-import time
 from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
-Work = Coroutine[Any, Any, None]
+from ._clock import Deadline
 
 
-@dataclass(frozen=True)
-class Request:
+class Request(NamedTuple):
     """The timeout of a stream limits each silence, and that of any other request the whole exchange."""
 
     path: str
     body: bytes | None = None
-    headers: Mapping[str, str] = field(default_factory=dict)
+    headers: Mapping[str, str] = {}
     method: str = "GET"
     is_stream: bool = False
     # Makes a blocking read raise Stopped. With asyncio, the task is cancelled instead.
     stop: threading.Event | None = None
     # Gets the JSON of a successful response, and raises if that is of no use.
     check: Callable[[Any], None] | None = None
+    # In place of the body; is called when an attempt begins, and always returns the same.
+    make_body: Callable[[], bytes] | None = None
+    # Is added to the path if the servers know lanes.
+    lane: str = ""
+    # Uses the second pool, so that no burst of calls lets a lease run out.
+    is_for_job: bool = False
 
 
 class Stopped(Exception):
@@ -75,16 +78,13 @@ class Runner(Protocol):
 class Runtime(Protocol):
     is_async: bool
 
-    async def open(self, url: str, request: Request, timeout: float) -> Response:
+    async def open(self, url: str, request: Request, deadline: Deadline) -> Response:
         """If the network fails, this and the response raise an OSError or an HTTPException."""
 
     async def sleep(self, seconds: float) -> None: ...
 
-    async def detach(self, work: Work) -> Callable[[], object]:
-        """Runs work so that it goes on if this caller's task is cancelled. Returns a function that cancels it."""
-
-    def scope(self) -> object:
-        """Callers with the same scope can use each other's mailboxes."""
+    def can_queue(self) -> bool:
+        """Whether this caller may use the lanes and pools that it would share with others."""
 
     def mailbox(self) -> Mailbox: ...
 
@@ -94,14 +94,3 @@ class Runtime(Protocol):
 def backoff(failures: int) -> float:
     """The pause after some failures in a row. It is random, so that clients do not all return together."""
     return min(0.02 * 2.0 ** min(failures, 10), 2) * random.uniform(0.5, 1)
-
-
-class Deadline:
-    """Goes by two clocks: the monotonic one may stand still while the machine sleeps, and the other may be set back."""
-
-    def __init__(self, seconds: float) -> None:
-        self._wall = time.time() + seconds
-        self._monotonic = time.monotonic() + seconds
-
-    def left(self) -> float:
-        return max(0, min(self._wall - time.time(), self._monotonic - time.monotonic()))

@@ -1,19 +1,23 @@
 import asyncio
+import itertools
 import json
+import math
 import os
 import random
 import ssl
-import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import replace
 from http.client import BadStatusLine, HTTPException, RemoteDisconnected, UnknownProtocol
 from numbers import Number
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from ._errors import ChorusError, check_type, is_outage
-from ._runtime import Deadline, Request, Response, Runtime, backoff
+from ._clock import Deadline, now
+from ._errors import OUTAGES, ChorusError, check_type, is_outage
+from ._pool import TIMEOUT_SECONDS_MAX, RequestDeadline
+from ._retries import Retries
+from ._runtime import Request, Response, Runtime, backoff
+from ._scope import Scope, Scopes
 
 # A server says within about ten seconds that it has no leader, so one that takes longer hangs.
 ATTEMPT_SECONDS = 15.0
@@ -25,8 +29,8 @@ FIRST_ATTEMPT_SECONDS = 2.0
 # attempt would stay at a hung server for ever.
 SLOW_SECONDS = 0.1
 
-# The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
-TIMEOUT_SECONDS_MAX = 300
+# A first attempt ends when its server has answered no request for this long, because other calls wait behind it.
+SILENCE_SECONDS = 3.0
 
 # A server may close the connection during a longer body. That would look like an outage, for which a worker waits.
 BODY_BYTES_MAX = 5 << 20
@@ -42,12 +46,15 @@ class Reply(NamedTuple):
 
 def encode(body: object) -> bytes:
     # Half a surrogate pair, which an error may quote, becomes an escape of JSON.
-    return json.dumps(body, ensure_ascii=False, allow_nan=False, default=refuse).encode(errors="backslashreplace")
+    return ENCODER.encode(body).encode(errors="backslashreplace")
 
 
 def refuse(value: object) -> NoReturn:
     """Values are text by the time that a body is encoded, so this is another argument."""
     raise TypeError(f"keys, names, headers and settings cannot be of type {type(value).__name__}; convert it first")
+
+
+ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, default=refuse)
 
 
 def urls_of(servers: str | Sequence[str]) -> list[str]:
@@ -74,6 +81,34 @@ def context_of(tls: Tls, urls: list[str]) -> ssl.SSLContext | None:
     return tls
 
 
+class AttemptDeadline(Deadline):
+    # If it is set, it tells when the server has last answered any request, and a silence ends the attempt early.
+    answered_at: Callable[[], float] | None = None
+
+    def left(self) -> float:
+        end = self.start + self.seconds
+        if self.answered_at:
+            end = min(end, max(self.start, self.answered_at()) + SILENCE_SECONDS)
+        return max(0, end - now())
+
+
+class Rotation:
+    """Which server is in use."""
+
+    def __init__(self, urls: list[str]) -> None:
+        self._urls = urls
+        self._current = random.randrange(len(urls))
+
+    def url(self) -> str:
+        return self._urls[self._current]
+
+    def leave(self, url: str) -> None:
+        number = self._urls.index(url)
+        # Another request may have left this server already.
+        if number == self._current:
+            self._current = (number + 1) % len(self._urls)
+
+
 class Servers:
     """Sends requests to one server of a cluster, and moves on to the next when that fails. Thread-safe."""
 
@@ -87,70 +122,103 @@ class Servers:
             raise ValueError("the token has a line break or another control character; pass only the token")
         self.runtime = runtime
         self.urls = urls
-        self._current = random.randrange(len(urls))
+        self._rotation = Rotation(urls)
         self._headers = {"Accept": "*/*"}
         if token:
             self._headers["Authorization"] = f"Bearer {token.strip()}"
-        self._timeout = timeout
-        self._has_had_response = False
+        self.timeout = timeout
+        # Whether a publish may name its lane; None before the first response.
+        self.has_lanes: bool | None = None
+        self._answered_at: dict[str, float] = {}
+        # The problem of the last outage, unless an attempt has succeeded since.
+        self._last_outage: dict[str, Any] | None = None
+        self._orders = itertools.count()
+        self._scopes = Scopes(runtime, self._rotation.url)
+
+    def scope(self) -> Scope:
+        # A child process lacks the threads of its parent's calls, and must not use the names of its lanes.
+        if self._scopes.process != os.getpid():
+            self._scopes = Scopes(self.runtime, self._rotation.url)
+        return self._scopes.current()
 
     def url_except(self, excluded: set[str]) -> str:
         """The server that is in use, or any other if that is excluded."""
-        url = self.urls[self._current]
+        url = self._rotation.url()
         return random.choice([other for other in self.urls if other not in excluded]) if url in excluded else url
 
     async def send(self, request: Request) -> Reply:
         """Repeats a request until a server responds or the time is over. It must be safe to repeat."""
-        if len(request.body or b"") > BODY_BYTES_MAX:
-            detail = f"a request can have at most {BODY_BYTES_MAX} bytes"
-            raise ChorusError({"code": "too_large", "status": 413, "detail": detail, "cure": "Write less at once"})
-        deadline = Deadline(self._timeout)
-        # One server that hangs must leave time for the others.
-        attempt_seconds = min(ATTEMPT_SECONDS, self._timeout / min(len(self.urls), 2))
-        failures = 0
-        maybe_applied = False
-        untrusted: set[str] = set()
+        return await self.resume(Retries(request), RequestDeadline(self.timeout))
+
+    async def resume(self, retries: Retries, deadline: RequestDeadline) -> Reply:
+        """The same for a request that may have had attempts already."""
+        order = next(self._orders)
         while True:
-            # To the HTTP libraries, a timeout of zero means something else.
-            seconds = max(0.001, min(attempt_seconds, deadline.left()))
-            if failures == 0 and not self._has_had_response and len(self.urls) > 1:
-                seconds = min(seconds, FIRST_ATTEMPT_SECONDS)
             try:
-                return await self.send_once(request, seconds)
+                reply = await self._attempt_in_pool(retries.request, order, deadline, retries)
+                break
             except ChorusError as error:
-                if error.code == "bad_certificate":
-                    untrusted.add(error.problem["server"])
-                elif is_outage(error):
-                    maybe_applied = request.body is not None
-                if is_outage(error):
-                    failures += 1
-                    await self.runtime.sleep(min(backoff(failures), deadline.left()))
-                if not is_outage(error) or not deadline.left() or len(untrusted) == len(self.urls):
-                    error.maybe_applied = maybe_applied
+                retries.note(error)
+                if not is_outage(error) or len(retries.untrusted) == len(self.urls):
                     raise
+            await self.runtime.sleep(min(backoff(retries.failures), deadline.left()))
+        if reply is None:
+            raise retries.final_error(self.expiry(was_sent=False))
+        return reply
 
     async def send_once(self, request: Request, timeout: float = ATTEMPT_SECONDS) -> Reply:
-        url = self.urls[self._current]
-        start = time.monotonic()
+        """Makes one attempt. Unless it is for a job, it uses no pool, because a take waits at its server."""
+        if not request.is_for_job:
+            return await self.attempt(self._rotation.url(), request, AttemptDeadline(timeout))
+        reply = await self._attempt_in_pool(request, next(self._orders), RequestDeadline(timeout), None)
+        if reply is None:
+            raise self.expiry(was_sent=False)
+        return reply
+
+    def expiry(self, was_sent: bool) -> ChorusError:
+        """The error of a call whose time has run out while it was waiting for others."""
+        silence = TimeoutError("it has not responded in time")
+        error = ChorusError(self._last_outage or unreachable(self._rotation.url(), silence).problem)
+        error.maybe_applied = was_sent
+        return error
+
+    async def attempt(self, url: str, request: Request, deadline: AttemptDeadline) -> Reply:
         try:
-            with self.noting_failures(url), closing(await self.open(url, request, timeout)) as response:
+            with self.noting_failures(url), closing(await self.open(url, request, deadline)) as response:
+                deadline.answered_at = None
                 content = json.loads(await body_of(response))
                 if request.check:
                     request.check(content)
+                self._last_outage = None
                 return Reply(content, response.header("X-Chorus-More"))
+        except ChorusError as error:
+            if is_outage(error):
+                self._last_outage = error.problem
+            raise
         except asyncio.CancelledError:
-            if time.monotonic() - start >= SLOW_SECONDS:
-                self._leave(url)
+            if now() - deadline.start >= SLOW_SECONDS:
+                self._rotation.leave(url)
             raise
 
-    async def open(self, url: str, request: Request, timeout: float) -> Response:
+    async def open(self, url: str, request: Request, deadline: Deadline) -> Response:
         """Returns a successful response, which the caller must close. Use it within `noting_failures`."""
-        response = await self.runtime.open(url, replace(request, headers={**self._headers, **request.headers}), timeout)
-        self._has_had_response = True
+        whole = request._replace(path=request.path + request.lane, headers={**self._headers, **request.headers})
+        response = await self.runtime.open(url, whole, deadline)
+        self._answered_at[url] = now()
+        knows_lanes = bool(response.header("X-Chorus-Lanes"))
+        # An error of a proxy says nothing about the servers.
+        if knows_lanes or response.status not in OUTAGES:
+            self.has_lanes = self.has_lanes or knows_lanes
         if response.status < 300:
             return response
         with closing(response):
-            raise refusal_of(url, response, await body_of(response))
+            refusal = refusal_of(url, response, await body_of(response))
+        if request.lane and not knows_lanes and refusal.code == "bad_request":
+            self.has_lanes = False
+            detail = f"{url} is older than 0.10.0, and cannot recognize the repeat of a publish to a newer server"
+            cure = "Finish the upgrade"
+            raise ChorusError({"code": "unreachable", "detail": detail, "cure": cure, "unsent": "old_server"})
+        raise refusal
 
     @contextmanager
     def noting_failures(self, url: str) -> Iterator[None]:
@@ -159,20 +227,64 @@ class Servers:
             yield
         except ChorusError as error:
             if is_outage(error):
-                self._leave(url)
+                self._rotation.leave(url)
             raise
         except (OSError, HTTPException, json.JSONDecodeError, UnicodeDecodeError) as cause:
-            self._leave(url)
+            self._rotation.leave(url)
             # These errors quote the bytes of the response, which must not reach a terminal, even in a traceback.
             if isinstance(cause, BadStatusLine | UnknownProtocol) and not isinstance(cause, RemoteDisconnected):
                 raise unreachable(url, HTTPException("its response is not HTTP")) from None
             raise unreachable(url, cause) from cause
 
-    def _leave(self, url: str) -> None:
-        number = self.urls.index(url)
-        # Another request may have left this server already.
-        if number == self._current:
-            self._current = (number + 1) % len(self.urls)
+    async def _attempt_in_pool(
+        self, request: Request, order: int, deadline: RequestDeadline, retries: Retries | None
+    ) -> Reply | None:
+        """Returns None if the time is over before it has a slot."""
+        pool = None
+        if self.runtime.can_queue():
+            pool = self.scope().job_pool if request.is_for_job else self.scope().call_pool
+        url = await pool.acquire(order, deadline) if pool else self._rotation.url()
+        if url is None:
+            return None
+        has_outcome = False
+        try:
+            limit = AttemptDeadline(deadline.left())
+            if not limit.seconds:
+                return None
+            deadline.note_attempt(limit.start)
+            if retries:
+                request = request._replace(body=checked_body(request), lane=retries.choose_lane(self.has_lanes))
+                self._shorten(limit, url, is_first=retries.failures == 0)
+            reply = await self.attempt(url, request, limit)
+            has_outcome = True
+            return reply
+        except ChorusError as error:
+            has_outcome = not is_outage(error)
+            raise
+        except BaseException:
+            if retries:
+                retries.note_interruption()
+            raise
+        finally:
+            if pool:
+                pool.release(url, has_outcome)
+
+    def _shorten(self, limit: AttemptDeadline, url: str, is_first: bool) -> None:
+        """One server that hangs must leave time for the others."""
+        limit.seconds = min(limit.seconds, ATTEMPT_SECONDS, self.timeout / min(len(self.urls), 2))
+        if not is_first or len(self.urls) == 1:
+            return
+        limit.answered_at = lambda: self._answered_at.get(url, -math.inf)
+        if not self._answered_at:
+            limit.seconds = min(limit.seconds, FIRST_ATTEMPT_SECONDS)
+
+
+def checked_body(request: Request) -> bytes | None:
+    body = request.make_body() if request.make_body else request.body
+    if len(body or b"") > BODY_BYTES_MAX:
+        detail = f"a request can have at most {BODY_BYTES_MAX} bytes"
+        raise ChorusError({"code": "too_large", "status": 413, "detail": detail, "cure": "Write less at once"})
+    return body
 
 
 async def body_of(response: Response) -> bytearray:
@@ -188,7 +300,8 @@ def unreachable(url: str, cause: Exception) -> ChorusError:
         cure = "Pass its authority's file as tls= (or in a keyring as ca.crt), and check its host names and dates"
         return ChorusError({"code": "bad_certificate", "server": url, "detail": detail, "cure": cure})
     cure = "Check that the server runs, and that this is the address and certificate of its -http port"
-    return ChorusError({"code": "unreachable", "detail": detail, "cure": cure})
+    problem = {"code": "unreachable", "detail": detail, "cure": cure}
+    return ChorusError({**problem, "unsent": "no_listener"} if isinstance(cause, ConnectionRefusedError) else problem)
 
 
 def refusal_of(url: str, response: Response, body: bytearray) -> ChorusError:

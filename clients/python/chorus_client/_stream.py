@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from typing import Generic, TypeVar
 
 from ._callbacks import call, headers_of, refuse_async
+from ._clock import Deadline
 from ._errors import ChorusError, is_outage, log
 from ._runtime import Request, Response, Stopped, backoff
 from ._servers import Servers
@@ -142,7 +143,7 @@ class Stream(ABC, Generic[T]):
         headers = await headers_of(self._servers.runtime, self._ticket)
         request = Request(path, headers=headers, is_stream=True, stop=stop)
         with self._servers.noting_failures(self._url):
-            return Connection(self._url, await self._servers.open(self._url, request, SILENCE_SECONDS))
+            return Connection(self._url, await self._servers.open(self._url, request, Deadline(SILENCE_SECONDS)))
 
     async def _recover(self, error: ChorusError) -> None:
         """Waits until the next connection is due, or raises the error."""

@@ -11,9 +11,10 @@ from dataclasses import dataclass
 from queue import SimpleQueue
 from typing import Any, TypeVar, cast
 
+from ._clock import Deadline
 from ._connections import Connections, Exchange
 from ._leftovers import Collector, close_django_connections, drop_tracebacks
-from ._runtime import Mailbox, Request, Work
+from ._runtime import Mailbox, Request
 
 T = TypeVar("T")
 
@@ -127,23 +128,20 @@ class ThreadRuntime:
     def __init__(self, urls: list[str], tls: ssl.SSLContext | None) -> None:
         self._connections = {url: Connections(url, tls) for url in urls}
 
-    async def open(self, url: str, request: Request, timeout: float) -> Exchange:
+    async def open(self, url: str, request: Request, deadline: Deadline) -> Exchange:
         try:
-            return Exchange(self._connections[url], request, timeout)
+            return Exchange(self._connections[url], request, deadline)
         except OSError:
             # The other connections to this server are probably broken too.
-            self._connections[url].close()
+            self._connections[url].close_idle()
             raise
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 - this runtime blocks
 
-    async def detach(self, work: Work) -> Callable[[], object]:
-        await work
-        return lambda: None
-
-    def scope(self) -> object:
-        return None
+    def can_queue(self) -> bool:
+        # Signal handlers interrupt the main thread, which must not fail or hold up the calls of other threads.
+        return threading.current_thread() is not threading.main_thread()
 
     def mailbox(self) -> ThreadMailbox:
         return ThreadMailbox()

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from functools import lru_cache
 from typing import Any, NamedTuple
 from urllib.parse import quote
 from uuid import UUID
@@ -138,6 +139,11 @@ def escape(name: str, text: str) -> str:
 def segment_of(name: str) -> str:
     """The name of a topic or consumer in a path, where ".." would lead elsewhere."""
     check_type("the name of a topic or consumer", name, str, "a string")
+    return escape_name(name)
+
+
+@lru_cache(maxsize=1024)
+def escape_name(name: str) -> str:
     if not re.fullmatch(r"[\w:{}][\w.:/{}-]*", name, re.ASCII):
         raise ValueError(f"{name!r} is not a name: use letters, digits and ._-:/{{}}, and do not begin with - . or /")
     # Proxies decode %2F, so the API takes a tilde for a slash.

@@ -2,16 +2,23 @@
 
 import copy
 import json
-import uuid
 from collections.abc import Sequence
 from typing import Any
 
-from ._batcher import ALONE, Batcher, Item
+from ._batches import Item, Shipment
 from ._errors import ChorusError, is_outage
+from ._lane_names import random_name
+from ._lanes import AGAIN, IN_HALVES, Carrier, Lanes
+from ._retries import Retries
 from ._runtime import Request
 from ._servers import Servers, encode
 from ._transaction import Transaction, finish
 from ._values import Fields, Place, escape, segment_of
+
+MESSAGES_MAX = 1000
+
+# The limit of a transaction.
+STEPS_MAX = 127
 
 
 async def commit(servers: Servers, transaction: Transaction, idempotency_key: str | None) -> None:
@@ -24,8 +31,9 @@ async def commit(servers: Servers, transaction: Transaction, idempotency_key: st
 async def publish(servers: Servers, topic: str, message: Fields, idempotency_key: str | None) -> Place:
     path = f"/topic/{segment_of(topic)}/messages?batch"
     if idempotency_key is None:
-        batcher = keyless_messages if message["key"] is None else keyed_messages
-        place = await batcher.add(servers, path, Item(encode(message)))
+        key = message["key"] if isinstance(message["key"], str) else None
+        lanes = Lanes(servers, KEYLESS_MESSAGES if key is None else KEYED_MESSAGES, path)
+        place = await lanes.scope.writes.track(lanes.add(Item(encode(message), key)))
     else:
         [place] = await write_once(servers, path, encode([message]), idempotency_key)
     return Place(place["partition"], place["offset"])
@@ -40,37 +48,81 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
     messages = [*effects.get("cancel", []), *effects.get("publish", [])]
     timers = [message["timer"] for message in messages if message.get("timer")]
     steps = max(1, len(keys) + len(messages))
-    item = Item(encode({"receipts": [receipt], **effects}), steps, frozenset(keys + timers))
-    await acknowledgements.add(servers, path, item)
+    item = Item(encode({"receipts": [receipt], **effects}), steps=steps, names=frozenset(keys + timers))
+    is_acknowledged = await Lanes(servers, ACKNOWLEDGEMENTS, path).add(item)
+    # Its batch was refused. Sending it alone is safe, because a receipt is valid only once.
+    if not is_acknowledged:
+        await servers.send(Request(path, item.json, method="POST", is_for_job=True))
 
 
-async def write_once(servers: Servers, path: str, body: bytes, idempotency_key: str | None = None) -> Any:
-    key = uuid.uuid4().hex if idempotency_key is None else escape("idempotency_key", idempotency_key)
-    return (await servers.send(Request(path, body, {"Idempotency-Key": key}, "POST"))).json
+async def write_once(servers: Servers, path: str, body: bytes, idempotency_key: str | None) -> Any:
+    key = random_name() if idempotency_key is None else escape("idempotency_key", idempotency_key)
+    request = Request(path, body, {"Idempotency-Key": key}, "POST")
+    return (await servers.scope().writes.track(servers.send(request))).json
 
 
-async def publish_together(servers: Servers, path: str, messages: list[Item]) -> Sequence[object]:
-    """If a batch is refused, its messages are sent one by one, so that only the bad ones fail.
+def prepare_publish(lanes: Lanes, shipment: Shipment) -> Request:
+    names = lanes.scope.lane_names
+    # A clone of this process may be using the same names.
+    if shipment.is_second_try:
+        names.forget(lanes.target)
+    name = names.borrow(lanes.target)
+    shipment.on_end = lambda: names.give_back(lanes.target, name)
+    seal = shipment.seal
+    return Request(
+        lanes.path,
+        headers={"Idempotency-Key": random_name()},
+        method="POST",
+        make_body=lambda: b"[%b]" % b",".join([message.json for message in seal()]),
+        lane=f"&lane={name.name}&number={name.number}",
+    )
 
-    They then have new idempotency keys, so this is done only with those that certainly are not in the topic.
-    """
+
+async def publish_together(lanes: Lanes, shipment: Shipment) -> Sequence[object]:
+    shipment.retries = shipment.retries or Retries(prepare_publish(lanes, shipment))
     try:
-        return list(await write_once(servers, path, b"[%b]" % b",".join(message.json for message in messages)))
+        places = (await lanes.servers.resume(shipment.retries, shipment.deadline)).json
+        return [place for place, _ in zip(places, shipment.seal(), strict=True)]
     except ChorusError as error:
-        if len(messages) == 1:
+        if is_outage(error):
             raise
-        is_partial, places = error.problem.get("partial"), error.problem.get("places")
-        # A copy whose response was lost has had the same content, and was refused too.
-        if not is_partial and error.code in ("bad_request", "too_large", "no_key"):
-            error.maybe_applied = False
-        if is_partial and not places:
-            error.maybe_applied = True
-        is_final = error.maybe_applied or is_outage(error)
-        return [place or (copy.copy(error) if is_final else ALONE) for place in places or [None] * len(messages)]
+        count = len(shipment.seal())
+        retry = judge_refusal(error, count, shipment.is_second_try)
+        return [place or retry or copy.copy(error) for place in error.problem.get("places") or [None] * count]
 
 
-async def acknowledge_together(servers: Servers, path: str, jobs: list[Item]) -> Sequence[object]:
-    """If a batch is refused, each job is acknowledged alone. That is safe, because a receipt is valid only once."""
+def judge_refusal(error: ChorusError, count: int, is_second_try: bool) -> object:
+    """Returns how to send the messages for which a refusal names no place, or None if they fail.
+
+    In another batch they would not be recognized as repeats, so they must certainly not be in the topic.
+    """
+    is_partial = error.problem.get("partial")
+    # A copy whose response was lost has had the same content, and was refused too.
+    if not is_partial and error.code in ("bad_request", "too_large", "no_key"):
+        error.maybe_applied = False
+    if is_partial and not error.problem.get("places"):
+        error.maybe_applied = True
+    if error.maybe_applied:
+        return None
+    # An http_error is from a proxy, which may have its own rules for size and content.
+    if count > 1 and error.code in ("bad_request", "too_large", "http_error"):
+        return IN_HALVES
+    return AGAIN if not is_second_try and error.code in ("no_topic", "overtaken") else None
+
+
+async def acknowledge_together(lanes: Lanes, shipment: Shipment) -> Sequence[object]:
+    """Returns for each job whether it is acknowledged."""
+    request = Request(lanes.path, method="POST", make_body=lambda: merge(shipment.seal()), is_for_job=True)
+    try:
+        await lanes.servers.resume(Retries(request), shipment.deadline)
+        return [True] * len(shipment.seal())
+    except ChorusError as error:
+        if is_outage(error) or len(shipment.seal()) == 1:
+            raise
+        return [False] * len(shipment.seal())
+
+
+def merge(jobs: list[Item]) -> bytes:
     body: Fields = {}
     for job in jobs:
         for name, steps in json.loads(job.json).items():
@@ -78,16 +130,11 @@ async def acknowledge_together(servers: Servers, path: str, jobs: list[Item]) ->
                 body.setdefault(name, []).extend(steps)
             else:
                 body.setdefault(name, {}).update(steps)
-    try:
-        await servers.send(Request(path, encode(body), method="POST"))
-        return [True] * len(jobs)
-    except ChorusError as error:
-        if len(jobs) == 1:
-            raise
-        return [copy.copy(error) if is_outage(error) else ALONE for _ in jobs]
+    return encode(body)
 
 
-# A compacted topic refuses messages without a key, which must not affect those that have one.
-keyed_messages = Batcher(publish_together)
-keyless_messages = Batcher(publish_together)
-acknowledgements = Batcher(acknowledge_together)
+# A compacted topic refuses messages without a key, which must not affect those that have one. And a request that names
+# no lane puts all of them into one partition.
+KEYLESS_MESSAGES = Carrier(MESSAGES_MAX, publish_together, begins_singly=True)
+KEYED_MESSAGES = Carrier(MESSAGES_MAX, publish_together)
+ACKNOWLEDGEMENTS = Carrier(STEPS_MAX, acknowledge_together)

@@ -6,7 +6,7 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from chorus_client import Chorus
+from chorus_client import Chorus, ChorusError
 
 PREFIX = os.environ["PREFIX"]
 chorus = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=120)
@@ -75,5 +75,44 @@ def follow(count):
             break
 
 
-ROLES = {"order": order, "follow": follow, "bill": lambda: work(bill), "bill-carelessly": lambda: work(bill_carelessly)}
+def burst(count):
+    def make_calls(number):
+        client.publish(f"{PREFIX}keyless", number)
+        client.publish(f"{PREFIX}keyed", number, key=str(number % 10))
+        client.publish(f"{PREFIX}named", number, idempotency_key=str(number))
+        client.get(f"{PREFIX}burst/{number}")
+        with client.transaction() as steps:
+            steps.set(f"{PREFIX}burst/{number}", 1)
+            steps.publish(f"{PREFIX}transacted", number)
+
+    client = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    # More threads than the process has descriptors.
+    with ThreadPoolExecutor(2000) as pool:
+        list(pool.map(make_calls, range(count)))
+
+
+def repeat(others):
+    """Publishes one message, which loses its response, and is repeated after many others."""
+
+    async def lose_response(*arguments):
+        await attempt(*arguments)
+        client._servers.attempt = attempt
+        with ThreadPoolExecutor(40) as pool:
+            list(pool.map(lambda number: chorus.publish(f"{PREFIX}flood", 1, key=str(number)), range(others)))
+        raise ChorusError({"code": "unreachable"})
+
+    client = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=300)
+    client.create_topic(f"{PREFIX}flood", partitions=256)
+    attempt, client._servers.attempt = client._servers.attempt, lose_response
+    client.publish(f"{PREFIX}repeated", 0)
+
+
+ROLES = {
+    "order": order,
+    "follow": follow,
+    "burst": burst,
+    "repeat": repeat,
+    "bill": lambda: work(bill),
+    "bill-carelessly": lambda: work(bill_carelessly),
+}
 ROLES[sys.argv[1]](*map(int, sys.argv[2:]))

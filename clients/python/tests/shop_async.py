@@ -5,7 +5,7 @@ import os
 import signal
 import sys
 
-from chorus_client import AsyncChorus
+from chorus_client import AsyncChorus, ChorusError
 
 PREFIX = os.environ["PREFIX"]
 chorus = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=120)
@@ -79,5 +79,45 @@ async def follow(count):
             break
 
 
-ROLES = {"order": order, "follow": follow, "bill": lambda: work(bill), "bill-carelessly": lambda: work(bill_carelessly)}
+async def burst(count):
+    async def transact(number):
+        async with client.transaction() as steps:
+            steps.set(f"{PREFIX}burst/{number}", 1)
+            steps.publish(f"{PREFIX}transacted", number)
+
+    client = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    kinds = [
+        lambda number: client.publish(f"{PREFIX}keyless", number),
+        lambda number: client.publish(f"{PREFIX}keyed", number, key=str(number % 10)),
+        lambda number: client.publish(f"{PREFIX}named", number, idempotency_key=str(number)),
+        lambda number: client.get(f"{PREFIX}burst/{number}"),
+        transact,
+    ]
+    await asyncio.gather(*(call(number) for number in range(count) for call in kinds))
+
+
+async def repeat(others):
+    """Publishes one message, which loses its response, and is repeated after many others."""
+
+    async def lose_response(*arguments):
+        await attempt(*arguments)
+        client._servers.attempt = attempt
+        for first in range(0, others, 40):
+            await asyncio.gather(*(chorus.publish(f"{PREFIX}flood", 1, key=str(first + i)) for i in range(40)))
+        raise ChorusError({"code": "unreachable"})
+
+    client = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=300)
+    await client.create_topic(f"{PREFIX}flood", partitions=256)
+    attempt, client._servers.attempt = client._servers.attempt, lose_response
+    await client.publish(f"{PREFIX}repeated", 0)
+
+
+ROLES = {
+    "order": order,
+    "follow": follow,
+    "burst": burst,
+    "repeat": repeat,
+    "bill": lambda: work(bill),
+    "bill-carelessly": lambda: work(bill_carelessly),
+}
 asyncio.run(ROLES[sys.argv[1]](*map(int, sys.argv[2:])))

@@ -1,11 +1,15 @@
 """What the asyncio client does differently. test_client.py covers the logic that both clients share."""
 
 import asyncio
+import gc
 import logging
 import os
 import threading
 import unittest
 import uuid
+import warnings
+from contextlib import closing
+from pathlib import Path
 from unittest.mock import patch
 
 from chorus_client import AsyncChorus, ChorusError
@@ -15,6 +19,18 @@ from chorus_client._threads import ThreadMailbox, complete
 URL = os.environ["CHORUS_URL"]
 logging.getLogger("chorus_client").disabled = True
 logging.getLogger("asyncio").setLevel(logging.ERROR)
+
+
+def count_sockets():
+    return sum(path.is_socket() for path in Path("/dev/fd").iterdir())
+
+
+async def until(condition):
+    for _ in range(1200):
+        if condition():
+            return
+        await asyncio.sleep(0.05)
+    raise TimeoutError
 
 
 class OldestPythonTests(unittest.TestCase):
@@ -34,8 +50,8 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         patch("chorus_client._worker.WAIT_SECONDS", 0.2).start()
 
     def count_requests(self, route):
-        spy = patch.object(Servers, "send", autospec=True, side_effect=Servers.send).start()
-        return lambda: sum(route in call.args[1].path for call in spy.call_args_list)
+        spy = patch.object(Servers, "resume", autospec=True, side_effect=Servers.resume).start()
+        return lambda: sum(route in call.args[1].request.path for call in spy.call_args_list)
 
     def publish_all(self, values, **options):
         calls = (self.chorus.publish(self.name, value, **options) for value in values)
@@ -55,6 +71,7 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([entry.key async for entry in self.chorus.list(prefix, limit=1)], [prefix + "b"])
 
     async def test_publishes_share_a_request_which_outlasts_the_cancellation_of_the_first(self):
+        await self.chorus.create_topic(self.name)
         requests = self.count_requests("/messages")
         first = asyncio.create_task(self.chorus.publish(self.name, "first"))
         others = self.publish_all(range(20))
@@ -85,11 +102,12 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": 1}))
         self.assertEqual((sorted(place.offset for place in good), bad.code), ([0, 1], "bad_request"))
 
-    async def test_of_a_partial_batch_only_messages_that_are_known_to_be_missing_are_sent_again(self):
+    async def test_of_a_partial_batch_each_message_gets_what_is_known_of_it(self):
         place = {"partition": 0, "offset": 5}
         full = {"code": "topic_full", "status": 507}
-        refusals = [{**full, "partial": True, "places": [place, None]}, full, {**full, "partial": True}]
-        patch.object(Servers, "send_once", side_effect=map(ChorusError, refusals)).start()
+        refusals = [{**full, "partial": True, "places": [place, None]}, {**full, "partial": True}]
+        await self.chorus.create_topic(self.name)
+        patch.object(Servers, "attempt", side_effect=map(ChorusError, refusals)).start()
         stored, refused = await self.publish_all("ab")
         self.assertEqual((stored.offset, refused.maybe_applied), (5, False))
         self.assertEqual([error.maybe_applied for error in await self.publish_all("ab")], [True, True])
@@ -212,3 +230,34 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         for value in "ab":
             await asyncio.to_thread(asyncio.run, self.chorus.publish(self.name, value))
         self.assertEqual((await self.chorus.publish(self.name, "c")).offset, 2)
+
+    async def test_leaving_the_client_finishes_its_writes_and_leaves_only_streams_open(self):
+        gc.collect()
+        before = count_sockets()
+        messages = self.chorus.subscribe(self.name, from_="start", keys="k")
+        async with self.chorus:
+            await self.chorus.publish(self.name, "first", key="k")
+            await anext(messages)
+            calls = [self.chorus.set(self.name, i) if i % 2 else self.chorus.publish(self.name, i) for i in range(50)]
+            tasks = list(map(asyncio.create_task, calls))
+        self.assertEqual([task.exception() for task in tasks], 50 * [None])
+        await until(lambda: count_sockets() == before + 1)
+        await self.chorus.publish(self.name, "second", key="k")
+        self.assertEqual((await anext(messages)).value, "second")
+        await asyncio.gather(self.chorus.get(self.name), self.chorus.close(), messages.aclose())
+        await until(lambda: count_sockets() == before)
+
+    async def test_the_connections_of_closed_loops_do_not_pile_up(self):
+        def publish():
+            with closing(asyncio.new_event_loop()) as loop:
+                loop.run_until_complete(self.chorus.publish(self.name, "a"))
+
+        gc.disable()
+        self.addCleanup(gc.enable)
+        before = count_sockets()
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", ResourceWarning)
+            for _ in range(20):
+                await asyncio.to_thread(publish)
+            await self.chorus.close()
+            await until(lambda: count_sockets() <= before)

@@ -4,6 +4,7 @@ import contextvars
 import gc
 import json
 import logging
+import multiprocessing
 import os
 import signal
 import socket
@@ -62,16 +63,16 @@ class ClientTests(unittest.TestCase):
         return caught.exception
 
     def lose_first_responses(self):
-        send_once, seen = Servers.send_once, set()
+        attempt, seen = Servers.attempt, set()
 
-        async def lossy(servers, request, *timeout):
-            reply = await send_once(servers, request, *timeout)
+        async def lossy(servers, url, request, deadline):
+            reply = await attempt(servers, url, request, deadline)
             if not request.body or request.body in seen:
                 return reply
             seen.add(request.body)
             raise ChorusError({"code": "unreachable"})
 
-        self.use(patch.object(Servers, "send_once", lossy))
+        self.use(patch.object(Servers, "attempt", lossy))
 
     def serve(self, respond):
         methods = {"do_GET": respond, "do_POST": respond, "log_message": lambda *_: None}
@@ -444,7 +445,7 @@ class ClientTests(unittest.TestCase):
         self.assertEqual([offsets[int(value)] for value in self.values()], list(range(95)))
 
     def test_an_interruption_of_the_main_thread_fails_no_publish_of_another(self):
-        send_once, under_way, interrupted = Servers.send_once, threading.Event(), threading.Event()
+        attempt, under_way, interrupted = Servers.attempt, threading.Event(), threading.Event()
 
         async def interrupt_main(servers, *arguments):
             if threading.current_thread() is threading.main_thread():
@@ -452,20 +453,71 @@ class ClientTests(unittest.TestCase):
                 raise KeyboardInterrupt
             under_way.set()
             interrupted.wait()
-            return await send_once(servers, *arguments)
+            return await attempt(servers, *arguments)
 
         def publish_later():
             interrupted.wait(0.1)
             self.chorus.publish(self.name, "b")
 
-        self.use(patch.object(Servers, "send_once", interrupt_main))
-        self.use(patch("chorus_client._batcher.LINGER_SECONDS", 0.5))
+        self.use(patch.object(Servers, "attempt", interrupt_main))
         with ThreadPoolExecutor() as pool:
             pool.submit(self.chorus.publish, self.name, "a")
             under_way.wait()
             pool.submit(publish_later)
             self.assertRaises(KeyboardInterrupt, self.chorus.publish, self.name, "main")
         self.assertEqual(sorted(self.values()), ["a", "b"])
+
+    def test_a_signal_handler_or_finalizer_can_publish_flush_and_close_within_a_publish(self):
+        attempt = Servers.attempt
+
+        async def interrupted(servers, url, request, deadline):
+            if b"outer" in request.body:
+                self.chorus.publish(self.name, "inner")
+                self.chorus.flush()
+                self.chorus.close()
+            return await attempt(servers, url, request, deadline)
+
+        self.chorus.create_topic(self.name)
+        self.use(patch.object(Servers, "attempt", interrupted))
+        self.chorus.publish(self.name, "outer")
+        with ThreadPoolExecutor() as pool:
+            pool.submit(self.chorus.publish, self.name, "outer").result()
+        self.assertEqual(self.values(), 2 * ["inner", "outer"])
+
+    def test_a_child_process_does_not_wait_for_the_batches_of_its_parent(self):
+        attempt, under_way, forked = Servers.attempt, threading.Event(), threading.Event()
+
+        async def held(servers, url, request, deadline):
+            if b"parent" in request.body:
+                under_way.set()
+                forked.wait()
+            return await attempt(servers, url, request, deadline)
+
+        def publish_in_thread(value):
+            threading.Thread(target=self.chorus.publish, args=[self.name, value]).start()
+
+        self.use(patch.object(Servers, "attempt", held))
+        publish_in_thread("parent")
+        under_way.wait()
+        child = multiprocessing.get_context("fork").Process(target=publish_in_thread, args=["child"])
+        child.start()
+        child.join()
+        forked.set()
+        self.chorus.flush()
+        self.assertEqual(self.values(), ["child", "parent"])
+
+    def test_a_connection_that_is_in_use_at_close_is_closed_after_its_response(self):
+        closed = threading.Event()
+
+        def respond(request):
+            client.close()
+            request.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n[null]")
+            request.rfile.read()
+            closed.set()
+
+        client = self.connect_in_order(self.serve(respond))
+        self.assertIsNone(client.get("a"))
+        self.assertTrue(closed.wait(60))
 
     def test_a_list_has_a_start_and_a_limit_and_a_topic_its_retention(self):
         for key in "abcd":
@@ -537,9 +589,9 @@ class ClientTests(unittest.TestCase):
 
         slow = self.serve(trickle)
         self.assertIn("in time", str(self.failure_of(Chorus(slow, timeout=0.3).get, "a")))
-        with patch.object(Servers, "send_once", autospec=True, side_effect=Servers.send_once) as attempts:
+        with patch.object(Servers, "attempt", autospec=True, side_effect=Servers.attempt) as attempts:
             self.connect_in_order(slow, URL).get(self.name)
-        self.assertEqual([call.args[2] for call in attempts.call_args_list[:2]], [2, 15])
+        self.assertEqual([call.args[3].seconds for call in attempts.call_args_list[:2]], [2, 15])
 
     def test_a_connection_that_a_proxy_has_closed_is_not_used_again(self):
         closed = threading.Semaphore(0)

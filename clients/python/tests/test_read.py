@@ -9,7 +9,6 @@ import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
-from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
@@ -127,7 +126,7 @@ class ShortPageTests(ReadTests):
     @staticmethod
     async def open(servers, url, request, timeout):
         path = request.path if request.is_stream else re.sub(r"last=\d+", "last=1", request.path)
-        return await OPEN(servers, url, replace(request, path=path), timeout)
+        return await OPEN(servers, url, request._replace(path=path), timeout)
 
 
 class ReleasedServerTests(ReadTests):

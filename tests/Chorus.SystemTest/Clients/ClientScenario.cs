@@ -9,13 +9,17 @@ namespace Chorus.SystemTest;
 /// <remarks>
 /// Each shop takes 2,000 orders over TLS, while its handlers throw and hang. Each order must have one job, one bill
 /// and one confirmation, which travel in batches, and one reminder unless that was cancelled. A worker that bills
-/// outside its effects must fail this check.
+/// outside its effects must fail this check. Then each client, which has 1,024 descriptors, makes a burst of calls.
 /// </remarks>
 internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster)
 {
     private const int Orders = 2_000;
     private const int Rounds = 4;
     private const int ControlOrders = 20;
+    private const int BurstCalls = 10_000;
+
+    // More than the table of producers has entries.
+    private const int FloodMessages = 40_000;
 
     private readonly LossyProxy[] _proxies =
         [.. cluster.Nodes.Select(node => new LossyProxy(run, programs.NewAddress(), node.Http))];
@@ -31,6 +35,8 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         {
             await SellAsync(new Shop(store, script, $"m/{script}/"));
             await SellCarelesslyAsync(new Shop(store, script, $"m/careless-{script}/"));
+            await BurstAsync(new Shop(store, script, $"m/{script}/"));
+            await RepeatAmidOthersAsync(new Shop(store, script, $"m/{script}/"));
         }
         await cluster.EqualAsync();
     }
@@ -105,6 +111,34 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  with a careless worker the check fails, as it should: {mismatch}");
     }
 
+    private async Task BurstAsync(Shop shop)
+    {
+        Server program = Start(shop, "burst", "burst", $"{BurstCalls}");
+        for (int calls = 50; calls < BurstCalls; calls += BurstCalls / 5)
+        {
+            await run.UntilAsync(
+                "the burst advances", async () => !program.IsRunning || await shop.CountAsync("transacted") > calls);
+            if (calls < BurstCalls / 5)
+                await cluster.FailOverAsync();
+        }
+        await AwaitEndAsync(program);
+        await cluster.HealthyAsync();
+        foreach (string topic in (string[])["keyless", "keyed", "named", "transacted"])
+            ExpectOnce(Enumerable.Range(0, BurstCalls), await shop.ReadAsync(topic), $"{topic} messages");
+        bool isOrdered = (await shop.ReadAsync("keyed")).GroupBy(number => number % 10)
+            .All(numbers => numbers.SequenceEqual(numbers.Order()));
+        // Threads make their calls in any order.
+        Run.Expect(isOrdered || shop.Script == "shop.py", "the messages of a key have overtaken each other");
+        run.Say($"  {BurstCalls} concurrent calls of each kind have succeeded over a fail-over");
+    }
+
+    private async Task RepeatAmidOthersAsync(Shop shop)
+    {
+        await AwaitEndAsync(Start(shop, "repeat", "repeat", $"{FloodMessages}"));
+        ExpectOnce([0], await shop.ReadAsync("repeated"), "copies");
+        run.Say($"  a repeat was recognized after {FloodMessages} other publishes");
+    }
+
     private Task AwaitBillingAsync(Shop shop) => run.UntilAsync(
         "all jobs are finished", async () => await shop.Topic("orders").DescribeAsync() is { Consumers: [{ Lag: 0 }] });
 
@@ -123,8 +157,8 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         ];
         var program = new Server(run, programs, $"{shop.Script}-{name}", "/usr/bin/env", 0);
         program.Start(
-            [.. settings, shop.Interpreter, $"shop/{shop.Script}", .. arguments],
-            mayExit: arguments[0] is "order" or "follow");
+            [.. settings, "prlimit", "--nofile=1024", shop.Interpreter, $"shop/{shop.Script}", .. arguments],
+            mayExit: arguments[0] is "order" or "follow" or "burst" or "repeat");
         return program;
     }
 

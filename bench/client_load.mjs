@@ -1,0 +1,25 @@
+// The load of client_sending.py: client_load.mjs CLIENTS KEYRING TOPIC CALLERS CALLS_EACH SIZE
+
+import { readFileSync } from "node:fs";
+
+const [clients, keyring, topic] = process.argv.slice(2);
+const [callers, callsEach, size] = process.argv.slice(5).map(Number);
+const { fromKeyring } = await import(`${clients}/javascript/src/node.js`);
+const chorus = fromKeyring(keyring);
+const value = "x".repeat(size);
+let failures = 0;
+
+// The figure of getrusage begins at that of the parent process.
+const peakKib = () => Number(/VmHWM:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))[1]);
+
+async function publishAll() {
+  for (let call = 0; call < callsEach; call++) await chorus.publish(topic, value).catch(() => failures++);
+}
+
+await chorus.publish(topic, value);
+const start = { time: performance.now(), cpu: process.cpuUsage(), kib: peakKib() };
+await Promise.all(Array.from({ length: callers }, publishAll));
+const seconds = (performance.now() - start.time) / 1_000;
+const { user, system } = process.cpuUsage(start.cpu);
+const kib = peakKib() - start.kib;
+console.log(JSON.stringify({ seconds, cpu: (user + system) / 1e6, kib, failures }));

@@ -1,0 +1,207 @@
+// A cluster, a network and a clock in memory. model.test.js compares the cluster with a real replica.
+
+import { Heap } from "../src/heap.js";
+
+export function seededRandom(seed) {
+  let state = Math.imul(seed + 1, 0x9e3779b1) | 1;
+  return () => {
+    state ^= state << 13;
+    state ^= state >>> 17;
+    state ^= state << 5;
+    return (state >>> 0) / 2 ** 32;
+  };
+}
+
+/** One topic and the table of its producers. */
+export class ModelCluster {
+  partitions = [[], [], [], []];
+  full = new Set();
+  table = new Map();
+  hashes = new Map();
+  /** For each value, when it was stored, and how often the table had been emptied by then. */
+  copies = new Map();
+  #epoch = 0;
+  #stored = 0;
+
+  constructor(random) {
+    this.random = random;
+  }
+
+  forget() {
+    this.table.clear();
+    this.#epoch++;
+  }
+
+  /** With `growsMidway`, the topic gets another partition after the first part of the request. */
+  publish({ lane, number, key, messages }, isNew, growsMidway = false) {
+    const isBad = messages.some((message) => message.headers?.bad);
+    if (isBad || (lane && !isNew)) return { status: 400, code: "bad_request" };
+    const producer = lane ?? key;
+    const sequence = lane ? number * 2 ** 32 + this.#hash(key) : 1;
+    const parts = new Map();
+    messages.forEach((message, index) => {
+      const turn = lane && !message.key ? number + index : 0;
+      const partition = (this.#hash(message.key ?? producer) + turn) % this.partitions.length;
+      if (!parts.has(partition)) parts.set(partition, []);
+      parts.get(partition).push(index);
+    });
+    const places = messages.map(() => null);
+    let refusal;
+    for (const [partition, indexes] of parts) {
+      if (growsMidway && indexes[0] > 0) {
+        refusal = { status: 404, code: "no_topic" };
+        break;
+      }
+      const values = indexes.map((index) => messages[index].value);
+      const first = this.#apply(partition, producer, sequence, values);
+      if (first === "full") refusal = { status: 507, code: "topic_full" };
+      else if (first === undefined) refusal ??= { status: 409, code: "overtaken" };
+      else for (const [i, index] of indexes.entries()) places[index] = { partition, offset: first + i };
+    }
+    if (growsMidway) {
+      this.partitions.push([]);
+      this.forget();
+    }
+    if (!refusal) return places;
+    return parts.size > 1 || refusal.code === "overtaken" ? { ...refusal, partial: true, places } : refusal;
+  }
+
+  #apply(partition, producer, sequence, values) {
+    const entry = `${partition} ${producer}`;
+    const known = this.table.get(entry) ?? [];
+    if (sequence <= known.at(-1)?.sequence) return known.find((one) => one.sequence === sequence)?.offset;
+    if (this.full.has(partition)) return "full";
+    const offset = this.partitions[partition].push(...values) - values.length;
+    this.table.set(entry, [...known.slice(-4), { sequence, offset }]);
+    for (const value of values) {
+      this.copies.set(value, [...(this.copies.get(value) ?? []), { order: this.#stored++, epoch: this.#epoch }]);
+    }
+    return offset;
+  }
+
+  #hash(name) {
+    if (!this.hashes.has(name)) this.hashes.set(name, Math.floor(this.random() * 2 ** 32));
+    return this.hashes.get(name);
+  }
+}
+
+export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Three servers before a cluster. The faults are probabilities for each request. */
+export class World {
+  now = 0;
+  faults = {};
+  latencyMs = 20;
+  requests = [];
+  /** When the client last got a clear response. */
+  answeredAt = 0;
+  /** Responses in place of the usual ones, by the last part of the path. */
+  routes = {};
+  #timers = new Heap();
+
+  constructor(seed, kinds = ["new", "new", "new"]) {
+    this.random = seededRandom(seed);
+    this.cluster = new ModelCluster(this.random);
+    this.servers = kinds.map((kind, i) => ({ url: `http://s${i}.invalid`, kind, state: "up", open: 0, openMax: 0 }));
+  }
+
+  chance(probability = 0) {
+    return this.random() < probability;
+  }
+
+  pick(choices) {
+    return choices[Math.floor(this.random() * choices.length)];
+  }
+
+  /** Runs a scenario in simulated time, until no timer is left. */
+  async run(scenario) {
+    const setTimer = (callback, ms) => {
+      const timer = { order: this.now + Math.max(1, ms), callback };
+      this.#timers.push(timer);
+      return timer;
+    };
+    const fakes = [
+      [globalThis, "setTimeout", setTimer],
+      [globalThis, "clearTimeout", (timer) => Object.assign(timer ?? {}, { callback: undefined })],
+      [Date, "now", () => this.now],
+      [performance, "now", () => this.now],
+      [Math, "random", this.random],
+    ];
+    const originals = fakes.map(([owner, name]) => [owner, name, owner[name]]);
+    for (const [owner, name, fake] of fakes) owner[name] = fake;
+    try {
+      const result = scenario();
+      result.catch(() => {});
+      do await new Promise(setImmediate);
+      while (this.#fireTimer() && this.now < 3_600_000);
+      await Promise.race([result, Promise.reject(new Error("the scenario never ends"))]);
+    } finally {
+      for (const [owner, name, original] of originals) owner[name] = original;
+    }
+  }
+
+  fetch = async (address, { body, headers, signal }) => {
+    const { origin, pathname, searchParams } = new URL(address);
+    const server = this.servers.find(({ url }) => url === origin);
+    const request = {
+      server,
+      at: this.now,
+      route: pathname.split("/").at(-1),
+      lane: searchParams.get("lane"),
+      number: Number(searchParams.get("number")),
+      key: headers["Idempotency-Key"],
+      messages: searchParams.has("batch") ? JSON.parse(body) : undefined,
+    };
+    this.requests.push(request);
+    server.openMax = Math.max(server.openMax, ++server.open);
+    try {
+      const json = await new Promise((resolve, reject) => {
+        signal.onabort = () => reject(signal.reason);
+        this.#exchange(request).then(resolve, reject);
+      });
+      if (json instanceof Response) return json;
+      this.answeredAt = this.now;
+      const fields = { "Content-Type": "application/json", "X-Chorus-Lanes": server.kind === "new" ? "1" : null };
+      return {
+        ok: !json.status,
+        status: json.status ?? 200,
+        headers: { get: (name) => fields[name] },
+        json: () => json,
+      };
+    } finally {
+      server.open--;
+    }
+  };
+
+  async #exchange(request) {
+    const { server, messages } = request;
+    const apply = () => {
+      if (!messages) return this.routes[request.route]?.() ?? [];
+      return this.cluster.publish(request, server.kind === "new", this.chance(this.faults.growth));
+    };
+    await sleep(this.latencyMs * (0.5 + this.random()));
+    if (server.state === "down") throw new Error("failed", { cause: { code: "ECONNREFUSED" } });
+    if (server.state === "hung" || this.chance(this.faults.lateCopy)) {
+      setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
+      return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
+    }
+    if (request.lane && this.chance(this.faults.clone)) {
+      const key = `clone ${this.now}`;
+      const number = request.number + this.pick([0, 0, 3]);
+      this.cluster.publish({ ...request, number, key, messages: [{ value: `${key} a` }, { value: `${key} b` }] }, true);
+    }
+    if (this.chance(this.faults.eviction)) this.cluster.forget();
+    const json = apply();
+    if (this.chance(this.faults.lostResponse)) throw new Error("reset");
+    return json;
+  }
+
+  #fireTimer() {
+    let timer = this.#timers.pop();
+    while (timer && !timer.callback) timer = this.#timers.pop();
+    if (!timer) return false;
+    this.now = Math.max(this.now, timer.order);
+    timer.callback();
+    return true;
+  }
+}

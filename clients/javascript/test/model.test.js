@@ -1,0 +1,234 @@
+// How the client sends, under seeded faults in simulated time. CHORUS_SEEDS sets the number of seeds.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Chorus } from "../src/index.js";
+import { ModelCluster, seededRandom, sleep, World } from "./model.js";
+
+const SEEDS = Number(process.env.CHORUS_SEEDS ?? 45);
+const TIMEOUT_MS = 30_000;
+const BUSY_MS = 2_000;
+const KINDS = ["new new new", "old old old", "new old new"].map((kinds) => kinds.split(" "));
+
+// No sound call may fail because of the first ones.
+const MILD = { lostResponse: 0.15, lateCopy: 0.1, eviction: 0.03, cancel: 0.1, busy: 0.1, bad: 0.01 };
+const HARSH = { growth: 0.03, clone: 0.1, full: 0.3, outage: 0.4 };
+
+const connect = ({ servers, fetch }, options) => new Chorus(`${servers.map(({ url }) => url)}`, { fetch, ...options });
+const times = (length, make) => Array.from({ length }, (_, i) => make(i));
+
+function startCall(world, client, number) {
+  const call = {
+    start: world.now,
+    isBad: world.chance(world.faults.bad),
+    key: world.pick([undefined, "a", "b", `k${number}`]),
+  };
+  const stop = world.chance(world.faults.cancel) ? new AbortController() : undefined;
+  if (stop) setTimeout(() => stop.abort("cancelled"), world.pick([1, 30, 5_000]));
+  if (world.chance(0.9)) call.value = `${number}`.padEnd(world.chance(0.03) ? 70_000 : 0);
+  const options = { key: call.key, headers: call.isBad ? { bad: 1 } : {}, signal: stop?.signal };
+  const write = call.value ? client.publish("t", call.value, options) : client.set("k", 1, { signal: stop?.signal });
+  const end = (outcome) =>
+    Object.assign(call, outcome, { stalledMs: world.now - Math.max(call.start, world.answeredAt) });
+  write.then(
+    (place) => end({ place }),
+    (error) => end({ error }),
+  );
+  return call;
+}
+
+async function runSchedule(world, calls) {
+  const { faults, cluster } = world;
+  const client = connect(world);
+  const flushes = [];
+  for (let round = 0; round < 12; round++) {
+    for (const server of world.servers)
+      server.state = world.chance(faults.outage) ? world.pick(["hung", "down"]) : "up";
+    cluster.full = new Set(world.chance(faults.full) ? [world.pick([0, 1, 2, 3])] : []);
+    times(world.pick([1, 1, 5, 20, 150]), () => calls.push(startCall(world, client, calls.length)));
+    if (world.chance(faults.busy)) world.now += BUSY_MS;
+    const earlier = [...calls];
+    flushes.push(client[world.pick(["flush", "close"])]().then(() => earlier.every((call) => "stalledMs" in call)));
+    await sleep(world.pick([1, 10, 100, 4_000, 35_000]));
+  }
+  assert.ok((await Promise.all(flushes)).every(Boolean), "no earlier write outlives a flush");
+}
+
+function checkOutcomes({ cluster, servers, faults }, calls, mayFail) {
+  const lastOfKey = new Map();
+  for (const { value, key, isBad, place, error, stalledMs } of calls) {
+    const copies = cluster.copies.get(value) ?? [];
+    assert.ok(stalledMs <= TIMEOUT_MS + (faults.busy ? 2 * BUSY_MS : 0) + 2, "a call ends when nothing advances");
+    assert.equal(new Set(copies.map((copy) => copy.epoch)).size, copies.length, "nothing doubles");
+    if (error && error !== "cancelled") {
+      assert.ok(error.maybeApplied || copies.length === 0, "a clear failure is not stored");
+      assert.ok(isBad || (mayFail && error.code !== "bad_request"), `a sound call does not fail with ${error.code}`);
+    }
+    if (!place) continue;
+    assert.ok(cluster.partitions[place.partition][place.offset] === value, "a message is at its place");
+    assert.ok(!key || copies[0].order > (lastOfKey.get(key) ?? -1), "a key keeps its order");
+    lastOfKey.set(key, copies[0].order);
+  }
+  assert.ok(
+    servers.every((server) => server.openMax <= 32 && server.open === 0),
+    "connections are bounded",
+  );
+}
+
+test("each call gets a true outcome in time, under any mix of faults", async () => {
+  for (let seed = 0; seed < SEEDS; seed++) {
+    const world = new World(seed, KINDS[seed % KINDS.length]);
+    const isHarsh = seed % 4 > 0;
+    const faults = Object.entries(isHarsh ? { ...MILD, ...HARSH } : MILD);
+    world.faults = Object.fromEntries(faults.filter(() => world.chance(0.6)));
+    const calls = [];
+    try {
+      await world.run(() => runSchedule(world, calls));
+      checkOutcomes(world, calls, isHarsh);
+    } catch (cause) {
+      throw new Error(`seed ${seed}: ${cause.message}`, { cause });
+    }
+  }
+});
+
+function scenario(name, run, options) {
+  test(name, () => {
+    const world = new World(1);
+    return world.run(() => run(world, connect(world, options)));
+  });
+}
+
+scenario("a lone call awaits no timer, and a hung server costs three seconds", async (world, client) => {
+  await client.publish("t", "first");
+  assert.equal(world.requests[0].at, 0);
+  world.requests[0].server.state = "hung";
+  await Promise.all(times(300, (i) => (i % 2 ? client.get("k") : client.publish("t", i))));
+  assert.ok(world.now > 3_000 && world.now < 3_500, `${world.now} ms`);
+});
+
+scenario("a slow request stays at a server that answers others", async (world, client) => {
+  await client.get("k");
+  world.routes.txn = () => sleep(8_000).then(() => ({}));
+  const slow = client.set("k", 1);
+  for (let second = 0; second < 9; second++) await Promise.all([client.get("k"), sleep(1_000)]);
+  await slow;
+  assert.equal(world.requests.filter(({ route }) => route === "txn").length, 1);
+});
+
+scenario("messages without a key spread, share requests and take few entries", async (world, client) => {
+  const sizes = () => world.cluster.partitions.map((messages) => messages.length);
+  await Promise.all(times(4_001, (i) => client.publish("t", i)));
+  assert.ok(world.requests.length <= 10 && sizes().every((size) => size > 990), `${sizes()}`);
+  const before = sizes();
+  for (let i = 0; i < 400; i++) await client.publish("t", `single ${i}`);
+  assert.deepEqual(
+    sizes(),
+    before.map((size) => size + 100),
+  );
+  assert.ok(world.cluster.table.size <= 25);
+});
+
+scenario("large messages use all lanes", async (world, client) => {
+  await Promise.all(times(96, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: `${i}` })));
+  assert.ok(world.now <= 3 * 1.5 * world.latencyMs, `${world.now} ms`);
+});
+
+scenario("callers in a loop stay in one batch", async (world, client) => {
+  async function loop() {
+    for (let i = 0; i < 20; i++) await client.publish("t", i);
+  }
+  await Promise.all(times(32, loop));
+  assert.equal(world.requests.length, 21);
+});
+
+scenario("a lane that a clone has overtaken takes another name", async (world, client) => {
+  for (const value of "ab") await client.publish("t", value, { key: "k" });
+  world.cluster.publish({ ...world.requests[1], number: 99 }, true);
+  assert.equal((await client.publish("t", "c", { key: "k" })).offset, 3);
+});
+
+scenario("a publish goes on to old servers if the only new one refuses connections", async (world, client) => {
+  await client.get("k");
+  for (const server of world.servers) server.kind = "old";
+  world.requests[0].server.state = "down";
+  assert.equal((await client.publish("t", "a")).offset, 0);
+});
+
+scenario("an unsent call is removed by its signal, or expires without maybeApplied", async (world, client) => {
+  const stop = new AbortController();
+  const cancelled = client.publish("t", "cancelled", { signal: stop.signal });
+  stop.abort();
+  await assert.rejects(cancelled, { name: "AbortError" });
+  assert.equal(world.requests.length, 0);
+  for (const server of world.servers) server.state = "hung";
+  const calls = times(1_000, (i) => (i % 2 ? client.set("k", 1) : client.publish("t", i)).catch((error) => error));
+  const errors = await Promise.all(calls);
+  assert.deepEqual(
+    [errors[1], errors[998], errors[999]].map((error) => error.maybeApplied),
+    [true, false, false],
+  );
+  assert.ok(world.now <= TIMEOUT_MS + 2);
+});
+
+scenario(
+  "a burst outlasts its timeout in order, and starves no stream or renewal",
+  async (world, client) => {
+    world.latencyMs = 100;
+    world.routes.take = () => ({ messages: [{ offset: 0, receipt: "r" }] });
+    world.routes.messages = () => new Response('id: 1\ndata: {"value":"a"}\n\n');
+    const sets = times(2_000, () => client.set("k", 1).then(() => world.now));
+    await sleep(1);
+    const publishes = times(30, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: "k" }));
+    for await (const _ of client.subscribe("t")) break;
+    const stop = new AbortController();
+    await client.work("t", "c", () => sleep(1_000).then(() => stop.abort()), { leaseMs: 600, signal: stop.signal });
+    assert.ok(world.now < 1_500 && world.requests.filter(({ route }) => route === "extend").length >= 2);
+    const ends = await Promise.all(sets);
+    assert.ok(ends.slice(100).every((end, i) => end > ends[i]));
+    await Promise.all(publishes);
+  },
+  { timeoutMs: 1_000 },
+);
+
+scenario("a flush waits for a transaction's function, but not for ever if that awaits it", async (world, client) => {
+  client.transaction((steps) => sleep(500).then(() => steps.set("k", 1)));
+  await client.flush();
+  assert.ok(world.answeredAt > 500);
+  await client.transaction(() => sleep(1).then(() => client.flush()));
+});
+
+test("the model responds as the replica at CHORUS_URL does", async () => {
+  const topic = `${process.env.CHORUS_URL}/topic/${crypto.randomUUID()}`;
+  const isNew = (await fetch(topic, { method: "PUT", body: '{"partitions": 4}' })).headers.has("X-Chorus-Lanes");
+  const random = seededRandom(1);
+  const below = (limit) => Math.floor(random() * limit);
+  const model = new ModelCluster(random);
+  const requests = times(50, (i) => ({
+    lane: i % 4 ? "lane" : undefined,
+    number: i + 1,
+    key: `request ${i}`,
+    messages: times(1 + below(5), () => ({
+      value: "v",
+      key: below(3) ? undefined : "k",
+      headers: below(40) ? {} : { bad: 1 },
+    })),
+  }));
+  const essence = (json) => [
+    json.code,
+    (json.code ? json.places : json)?.map((one) => one && [one.partition, one.offset]),
+  ];
+  for (let step = 0; step < 150; step++) {
+    const request = requests[below(2) ? Math.floor(step / 3) : below(step / 3)];
+    const { lane, number, key, messages } = request;
+    const url = `${topic}/messages?batch${lane ? `&lane=${lane}&number=${number}` : ""}`;
+    const options = { method: "POST", headers: { "Idempotency-Key": key }, body: JSON.stringify(messages) };
+    const real = await (await fetch(url, options)).json();
+    // The model learns each hash from the first place that shows it.
+    messages.forEach((message, index) => {
+      const name = message.key ?? lane ?? key;
+      const turn = name === lane ? number + index : 0;
+      if (real[index] && !model.hashes.has(name)) model.hashes.set(name, real[index].partition + 400 - turn);
+    });
+    assert.deepEqual(essence(model.publish(request, isNew)), essence(real), `step ${step}`);
+  }
+});

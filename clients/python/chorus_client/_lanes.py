@@ -1,0 +1,196 @@
+"""Lets concurrent calls share requests, and keeps those of one key in order. See docs/design/http-clients.md."""
+
+import asyncio
+import copy
+import threading
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from ._batches import Batch, Call, Item, Lane, Shipment, Target
+from ._clock import now
+from ._errors import is_outage
+from ._pool import RequestDeadline
+from ._servers import Servers
+
+# The outcomes by which an item returns to the front of its lane: with all others, or in one of two halves.
+AGAIN = object()
+IN_HALVES = object()
+
+# Tells a thread to send the batch of its call.
+TURN = object()
+
+
+@dataclass(frozen=True, eq=False)
+class Carrier:
+    """Sends one kind of batch."""
+
+    steps_max: int
+    # Returns for each item its result, its error, AGAIN or IN_HALVES.
+    send: Callable[["Lanes", Shipment], Awaitable[Sequence[object]]]
+    # Whether a batch has only one item until a server has responded.
+    begins_singly: bool = False
+
+
+class Lanes:
+    """A caller's access to the lanes of one carrier and path.
+
+    With asyncio, a task sends each batch. The blocking client has no thread of its own, so there the last caller of a
+    batch sends it: that one expires last.
+    """
+
+    __slots__ = ("_carrier", "path", "scope", "servers", "target")
+
+    def __init__(self, servers: Servers, carrier: Carrier, path: str) -> None:
+        self.servers = servers
+        self.scope = servers.scope()
+        self.path = path
+        self.target = (carrier, path)
+        self._carrier = carrier
+
+    async def add(self, item: Item) -> Any:
+        """Returns the result of the item."""
+        runtime, threads = self.servers.runtime, self.scope.threads_in_lanes
+        if runtime.is_async:
+            outcome = await self._join(item)
+        # A finalizer that publishes would wait for the call that it has interrupted.
+        elif not runtime.can_queue() or threading.get_ident() in threads:
+            outcome = await self._send_alone(item)
+        else:
+            try:
+                threads.add(threading.get_ident())
+                outcome = await self._join(item)
+            finally:
+                threads.discard(threading.get_ident())
+        if isinstance(outcome, Exception):
+            raise outcome
+        return outcome
+
+    async def _send_alone(self, item: Item) -> object:
+        for is_second_try in (False, True):
+            shipment = Shipment(lambda: [item], RequestDeadline(self.servers.timeout), is_second_try)
+            try:
+                [outcome] = await self._carrier.send(self, shipment)
+            finally:
+                shipment.end()
+            if outcome is not AGAIN:
+                break
+        return outcome
+
+    async def _join(self, item: Item) -> object:
+        call = self._enqueue(item)
+        lane = call.batch.lane
+        left = self.servers.timeout
+        try:
+            while True:
+                outcome = await call.mailbox.get(left)
+                if outcome is TURN:
+                    await self._send_first(lane)
+                    self._hand_over(lane)
+                elif outcome is not None:
+                    return outcome
+                with self.scope.lock:
+                    left = max(0, lane.start_of(call) + self.servers.timeout - now())
+                    if not left and call in call.batch.calls:
+                        del call.batch.calls[call]
+                        return self.servers.expiry(was_sent=call.batch.sent is not None)
+        finally:
+            self._leave(call)
+
+    def _enqueue(self, item: Item) -> Call:
+        with self.scope.lock:
+            targets = self.scope.targets
+            if self.target not in targets:
+                targets[self.target] = Target(self._carrier.steps_max)
+            batch = targets[self.target].place(item)
+            call = Call(item, now(), self.servers.runtime.mailbox(), batch)
+            batch.calls[call] = None
+            if not batch.lane.is_running:
+                batch.lane.is_running = True
+                self._choose_sender(batch.lane)
+            return call
+
+    def _leave(self, call: Call) -> None:
+        with self.scope.lock:
+            batch, lane = call.batch, call.batch.lane
+            batch.calls.pop(call, None)
+            if lane.sender is call:
+                self._hand_over(lane)
+            # Its retries would store the messages long after their callers have given up, or have published anew.
+            elif lane.cancel and not batch.calls and batch is lane.batches[0]:
+                lane.cancel()
+
+    def _choose_sender(self, lane: Lane) -> None:
+        if self.servers.runtime.is_async:
+            # The calls that come before this task begins still join its batch.
+            task = asyncio.create_task(self._send_first(lane))
+            task.add_done_callback(lambda _: self._hand_over(lane))
+            lane.cancel = task.cancel
+        else:
+            lane.sender = next(reversed(self._close_first(lane).calls))
+            lane.sender.mailbox.put(TURN)
+
+    def _close_first(self, lane: Lane) -> Batch:
+        if self._carrier.begins_singly and self.servers.has_lanes is None and len(lane.batches[0].calls) > 1:
+            lane.split_first(1)
+        lane.batches[0].is_open = False
+        return lane.batches[0]
+
+    async def _send_first(self, lane: Lane) -> None:
+        with self.scope.lock:
+            batch = self._close_first(lane)
+            if not batch.calls:
+                return
+            shipment = batch.shipment = batch.shipment or Shipment(
+                lambda: self._seal(batch), RequestDeadline(self.servers.timeout), batch.is_second_try
+            )
+            deadline = shipment.deadline
+            # A busy loop may have kept the lane from beginning.
+            if lane.deadline is None:
+                lane.advanced_at = deadline.start
+            deadline.start = lane.start_of(next(reversed(batch.calls)))
+            lane.deadline = deadline
+            count = len(batch.sent or batch.calls)
+        try:
+            outcomes = await self._carrier.send(self, shipment)
+        except Exception as error:  # noqa: BLE001 - each caller raises it
+            outcomes = [error, *(copy.copy(error) for _ in range(count - 1))]
+            has_advanced = not is_outage(error)
+        else:
+            has_advanced = True
+        with self.scope.lock:
+            if has_advanced:
+                lane.advanced_at = now()
+            self._settle(batch, outcomes)
+
+    def _seal(self, batch: Batch) -> list[Item]:
+        with self.scope.lock:
+            if batch.sent is None:
+                batch.sent = list(batch.calls)
+            return [call.item for call in batch.sent]
+
+    def _settle(self, batch: Batch, outcomes: Sequence[object]) -> None:
+        """Leaves in the batch the calls that must be sent again."""
+        for call, outcome in zip(batch.sent or list(batch.calls), outcomes, strict=False):
+            if outcome is not AGAIN and outcome is not IN_HALVES:
+                call.settle(outcome)
+        batch.end_shipment()
+        batch.lane.cancel = None
+        if not batch.calls:
+            return
+        batch.is_second_try |= AGAIN in outcomes
+        if len(batch.calls) > 1 and IN_HALVES in outcomes:
+            batch.lane.split_first(len(batch.calls) // 2)
+
+    def _hand_over(self, lane: Lane) -> None:
+        """Follows each sender, however that has ended."""
+        with self.scope.lock:
+            lane.sender = lane.cancel = None
+            if lane.deadline:
+                lane.advanced_at = max(lane.advanced_at, lane.deadline.advanced_at())
+            target = self.scope.targets[self.target]
+            target.remove_finished(lane)
+            if lane.batches:
+                self._choose_sender(lane)
+            elif not target.lanes:
+                del self.scope.targets[self.target]

@@ -1,0 +1,78 @@
+"""What a client keeps about the calls that are under way."""
+
+import asyncio
+import os
+import threading
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+from ._batches import Target
+from ._lane_names import LaneNames
+from ._pool import Pool
+from ._runtime import Mailbox, Runtime
+
+T = TypeVar("T")
+
+
+class PendingWrites:
+    """The writes that a flush waits for. It has no lock, so signal handlers can use it too."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self._runtime = runtime
+        # For each write, its thread, and the flushes that wait for it.
+        self._writes: dict[object, tuple[int, list[Mailbox]]] = {}
+
+    async def track(self, write: Awaitable[T]) -> T:
+        flushes: list[Mailbox] = []
+        try:
+            self._writes[write] = (threading.get_ident(), flushes)
+            return await write
+        finally:
+            self._writes.pop(write, None)
+            for flush in flushes:
+                flush.put(True)
+
+    async def flush(self) -> None:
+        for write, (thread, flushes) in self._writes.copy().items():
+            # A signal handler has interrupted this write, which cannot go on before the handler returns.
+            if not self._runtime.is_async and thread == threading.get_ident():
+                continue
+            ended = self._runtime.mailbox()
+            flushes.append(ended)
+            if write in self._writes:
+                await ended.get()
+
+
+class Scope:
+    """What the callers of one event loop share, or all threads of the blocking client."""
+
+    def __init__(self, runtime: Runtime, current_url: Callable[[], str], lane_names: LaneNames) -> None:
+        # Guards the pools and the lanes.
+        self.lock = threading.RLock()
+        self.call_pool = Pool(runtime, self.lock, current_url)
+        self.job_pool = Pool(runtime, self.lock, current_url)
+        self.targets: dict[object, Target] = {}
+        self.threads_in_lanes: set[int] = set()
+        self.lane_names = lane_names
+        self.writes = PendingWrites(runtime)
+
+
+class Scopes:
+    """The scopes of one client in one process."""
+
+    def __init__(self, runtime: Runtime, current_url: Callable[[], str]) -> None:
+        self.process = os.getpid()
+        self._runtime = runtime
+        self._current_url = current_url
+        # They outlast a loop, because some programs make a new one for each call.
+        self._lane_names = LaneNames()
+        self._by_loop: dict[asyncio.AbstractEventLoop | None, Scope] = {}
+
+    def current(self) -> Scope:
+        loop = asyncio.get_running_loop() if self._runtime.is_async else None
+        if scope := self._by_loop.get(loop):
+            return scope
+        for other in self._by_loop.copy():
+            if other and other.is_closed():
+                self._by_loop.pop(other, None)
+        return self._by_loop.setdefault(loop, Scope(self._runtime, self._current_url, self._lane_names))

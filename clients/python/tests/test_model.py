@@ -1,0 +1,245 @@
+"""How both clients send, under seeded faults in simulated time. CHORUS_SEEDS sets the number of seeds."""
+
+import asyncio
+import json
+import os
+import random
+import unittest
+import uuid
+from contextlib import closing
+from http.client import HTTPConnection
+from types import SimpleNamespace
+
+from chorus_client import ChorusError
+from tests.model import ModelCluster, World
+
+SEEDS = int(os.environ.get("CHORUS_SEEDS", "30"))
+TIMEOUT = 30
+BUSY_SECONDS = 2
+KINDS = [("new", "new", "new"), ("old", "old", "old"), ("new", "old", "new")]
+
+# No sound call may fail because of the first ones.
+MILD = {"lost_response": 0.15, "late_copy": 0.1, "eviction": 0.03, "cancel": 0.1, "busy": 0.1, "bad": 0.01, "fork": 0.1}
+HARSH = {"growth": 0.03, "clone": 0.1, "full": 0.3, "outage": 0.4}
+
+
+def start_call(world, client, number):
+    pick = world.random.choice
+    call = SimpleNamespace(is_bad=world.strikes("bad"), value=None, place=None, error=None)
+    call.key = pick([None, "a", "b", f"k{number}"])
+    if world.random.random() < 0.9:
+        call.value = str(number).ljust(200_000 if world.random.random() < 0.015 else 0)
+
+    async def write():
+        start = world.now
+        try:
+            if call.value:
+                call.place = await client.publish("t", call.value, key=call.key, headers=call.is_bad and {"bad": 1})
+            else:
+                await client.set("k", 1)
+        except ChorusError as error:
+            call.error = error
+        finally:
+            call.stalled = world.now - max(start, world.answered_at)
+
+    call.task = asyncio.create_task(write(), name="main" if number % 200 == 7 and not call.key else None)
+    if world.strikes("cancel"):
+        asyncio.get_running_loop().call_later(pick([0.001, 0.03, 5]), call.task.cancel)
+    return call
+
+
+async def run_schedule(world, client, calls):
+    async def flush(earlier):
+        await pick([client.flush, client.close])()
+        assert all(call.task.done() for call in earlier), "no earlier write outlives a flush"
+
+    pick, flushes = world.random.choice, []
+    for _ in range(12):
+        for server in world.servers.values():
+            server.state = pick(["hung", "down"]) if world.strikes("outage") else "up"
+        world.cluster.full = {pick(range(4))} if world.strikes("full") else set()
+        for _ in range(pick([1, 1, 5, 20, 150])):
+            calls.append(start_call(world, client, len(calls)))
+        flushes.append(asyncio.create_task(flush(calls.copy())))
+        await asyncio.sleep(0)
+        if world.strikes("busy"):
+            world.now += BUSY_SECONDS
+        await asyncio.sleep(pick([0.001, 0.01, 0.1, 4, 35]))
+        if world.strikes("fork"):
+            await flushes[-1]
+            world.process += 1
+    await asyncio.gather(*flushes)
+
+
+def check_outcomes(world, calls, may_fail):
+    last_of_key, process_of_lane = {}, {}
+    slack = 2 * BUSY_SECONDS if "busy" in world.faults else 0
+    for call in calls:
+        copies = world.cluster.copies[call.value]
+        assert call.task.cancelled() or not call.task.result()
+        assert call.stalled <= TIMEOUT + slack + 0.01, "a call ends when nothing advances"
+        assert len({copy.epoch for copy in copies}) == len(copies), "nothing doubles"
+        if call.error:
+            assert call.error.maybe_applied or not copies, "a clear failure is not stored"
+            assert call.is_bad or (may_fail and call.error.code != "bad_request"), f"a sound call: {call.error.problem}"
+        if call.place:
+            partition, offset = call.place
+            assert world.cluster.partitions[partition][offset] == call.value, "a message is at its place"
+            assert not call.key or copies[0].order > last_of_key.get(call.key, -1), "a key keeps its order"
+            last_of_key[call.key] = copies[0].order
+    for request in world.requests:
+        if request.lane:
+            assert process_of_lane.setdefault(request.lane, request.process) == request.process, "a fork resets lanes"
+    assert all(one.open_max <= 33 and one.open == 0 for one in world.servers.values()), "connections are bounded"
+
+
+def scenario(**options):
+    def decorate(run):
+        def test(self):
+            world = World(1, self.is_async)
+            world.run(lambda client: run(self, world, client), **options)
+
+        return test
+
+    return decorate
+
+
+class AsyncioTests(unittest.TestCase):
+    is_async = True
+
+    def test_each_call_gets_a_true_outcome_in_time_under_any_mix_of_faults(self):
+        for seed in range(SEEDS):
+            with self.subTest(seed=seed):
+                self.run_seed(seed)
+
+    def run_seed(self, seed):
+        world, calls = World(seed, self.is_async, KINDS[seed % len(KINDS)]), []
+        is_harsh = seed % 4 > 0
+        faults = MILD | HARSH if is_harsh else MILD
+        world.faults = {name: chance for name, chance in faults.items() if world.random.random() < 0.6}
+        world.run(lambda client: run_schedule(world, client, calls))
+        check_outcomes(world, calls, is_harsh)
+
+    @scenario()
+    async def test_a_lone_call_awaits_no_timer_and_a_hung_server_costs_three_seconds(self, world, client):
+        await client.publish("t", "first")
+        self.assertLess(world.requests[0].at, 1e-4)
+        world.requests[0].server.state = "hung"
+        await asyncio.gather(*(client.get("k") if i % 2 else client.publish("t", i) for i in range(300)))
+        self.assertAlmostEqual(world.now, 3.25, delta=0.25)
+        self.assertEqual(max(server.open_max for server in world.servers.values()), 32)
+
+    @scenario()
+    async def test_a_slow_request_stays_at_a_server_that_answers_others(self, world, client):
+        await client.get("k")
+        world.latency = 8
+        slow = asyncio.create_task(client.set("k", 1))
+        while not slow.done():
+            await asyncio.sleep(1)
+            world.latency = 0.02
+            await client.get("k")
+        self.assertEqual(sum(request.route == "txn" for request in world.requests), 1)
+
+    @scenario()
+    async def test_messages_without_a_key_spread_share_requests_and_take_few_entries(self, world, client):
+        burst = asyncio.gather(*(client.publish("t", i) for i in range(4001)))
+        await asyncio.sleep(0)
+        world.now += 1.5
+        await burst
+        before = list(map(len, world.cluster.partitions))
+        self.assertGreater(min(before), 990)
+        self.assertLessEqual(len(world.requests), 10)
+        for i in range(400):
+            await client.publish("t", f"single {i}")
+        self.assertEqual(list(map(len, world.cluster.partitions)), [size + 100 for size in before])
+        self.assertLessEqual(len(world.cluster.table), 25)
+
+    @scenario()
+    async def test_large_messages_use_all_lanes(self, world, client):
+        await asyncio.gather(*(client.publish("t", str(i).ljust(200_000), key=str(i)) for i in range(96)))
+        self.assertLess(world.now, 3 * 1.5 * world.latency)
+
+    @scenario()
+    async def test_a_lane_that_a_clone_has_overtaken_takes_another_name(self, world, client):
+        await client.get("k")
+        for thread in ("main", "other"):
+            asyncio.current_task().set_name(thread)
+            before = await client.publish("t", "a", key="k")
+            world.cluster.publish(world.requests[-1].lane, 99, "clone", world.requests[-1].messages)
+            self.assertEqual((await client.publish("t", "b", key="k")).offset, before.offset + 2)
+
+    @scenario()
+    async def test_a_publish_goes_on_to_old_servers_if_the_only_new_one_refuses_connections(self, world, client):
+        await client.get("k")
+        for server in world.servers.values():
+            server.kind = "old"
+        world.requests[0].server.state = "down"
+        self.assertEqual((await client.publish("t", "a")).offset, 0)
+
+    @scenario()
+    async def test_an_unsent_call_can_be_cancelled_and_expires_without_maybe_applied(self, world, client):
+        calls = [asyncio.create_task(client.publish("t", value)) for value in "abc"]
+        await asyncio.sleep(0.001)
+        calls[1].cancel()
+        await client.flush()
+        self.assertEqual(list(world.cluster.copies), ["a", "c"])
+        for server in world.servers.values():
+            server.state = "hung"
+        calls = [*(client.set("k", 1) for _ in range(500)), client.publish("t", "d")]
+        errors = await asyncio.gather(*calls, return_exceptions=True)
+        self.assertEqual([errors[i].maybe_applied for i in (0, -2, -1)], [True, False, False])
+        self.assertLess(world.now, TIMEOUT + 0.1)
+
+    @scenario(timeout=1)
+    async def test_a_burst_outlasts_its_timeout_and_starves_no_stream_or_renewal(self, world, client):
+        async def handler(job, effects):
+            await asyncio.sleep(1)
+            stop.set()
+
+        job = {"partition": 0, "offset": 0, "time": "2030-01-01T00:00:00Z", "receipt": "r", "attempt": 1}
+        world.routes = {"take": {"messages": [job]}, "messages": f"id: 1\ndata: {json.dumps(job)}\n\n".encode()}
+        world.latency, stop = 0.1, asyncio.Event()
+        publishes = [client.publish("t", str(i).ljust(200_000), key="k") for i in range(30)]
+        burst = asyncio.gather(*(client.set("k", 1) for _ in range(2000)), *publishes)
+        await asyncio.sleep(0.001)
+        await anext(client.subscribe("t"))
+        # A blocking handler cannot wait in simulated time.
+        await client.work("t", "c", handler if self.is_async else lambda *_: stop.set(), lease=0.6, stop=stop)
+        self.assertLess(world.now, 1.5)
+        self.assertIn("extend" if self.is_async else "ack", [request.route for request in world.requests])
+        await burst
+
+
+class ThreadTests(AsyncioTests):
+    is_async = False
+
+
+class ReplicaTests(unittest.TestCase):
+    def test_the_model_responds_as_the_replica_does(self):
+        def ask(method, route, body, key=""):
+            with closing(HTTPConnection(os.environ["CHORUS_URL"].removeprefix("http://"))) as connection:
+                connection.request(method, topic + route, json.dumps(body), {"Idempotency-Key": key, "Accept": "*/*"})
+                response = connection.getresponse()
+                return json.load(response), bool(response.getheader("X-Chorus-Lanes"))
+
+        def essence(content):
+            code, places = (content["code"], content.get("places", [])) if "code" in content else (None, content)
+            return code, [place and (place["partition"], place["offset"]) for place in places]
+
+        def message():
+            return {"value": "v", "key": None if below(3) else "k", "headers": {} if below(40) else {"bad": 1}}
+
+        topic, below = f"/topic/{uuid.uuid4()}", random.Random(1).randrange
+        ask("PUT", "", {"partitions": 4})
+        model = ModelCluster(random.Random(1))
+        batches = [[message() for _ in range(1 + below(5))] for _ in range(51)]
+        for step in range(150):
+            number = 1 + (step // 3 if below(2) else below(step // 3 + 1))
+            lane, key, messages = "lane" if number % 4 else None, f"request {number}", batches[number]
+            query = f"&lane={lane}&number={number}" if lane else ""
+            real, is_new = ask("POST", f"/messages?batch{query}", messages, key)
+            # The model learns each hash from the first place that shows it.
+            for index, place in enumerate([] if "code" in real else real):
+                name = messages[index]["key"] or lane or key
+                model.hashes.setdefault(name, (place["partition"] - (number + index if name == lane else 0)) % 4)
+            self.assertEqual(essence(model.publish(lane, number, key, messages, is_new)), essence(real), step)
