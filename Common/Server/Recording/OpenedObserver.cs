@@ -205,7 +205,8 @@ internal sealed class OpenedObserver : IDisposable
     {
         State = "repairing",
         Why = "its log is damaged, and it is fetching the missing part from other members",
-        Cure = $"Its server log names the file. If no member keeps that part, stop it, move {folder} out of its "
-            + "-logfolder, and start it again. Keep that folder: the new one lacks its history",
+        Cure = "Its server log names the file. If no member keeps that part, remove it with Client members remove, "
+            + $"stop it, move {folder} out of its -logfolder, and start it again. Keep that folder: the new one "
+            + "lacks its history",
     };
 }

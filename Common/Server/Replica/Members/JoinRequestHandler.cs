@@ -27,8 +27,10 @@ internal sealed class JoinRequestHandler(
     /// <summary>What to do about a node whose join has reached another cluster.</summary>
     public static string OtherClusterCure(Protocol.Member caller) =>
         "Has the node at -join started without its volume, and founded an empty cluster? Then stop it, and start it "
-        + $"with its data. Otherwise correct -join. Only if {caller.Id} should begin without its data, give it another "
-        + (IsObserver(caller) ? "-logfolder" : "-data directory");
+        + $"with its data. Otherwise correct -join. Only if {caller.Id} should begin without its data, "
+        + (IsObserver(caller)
+            ? $"stop the Logger, move the folder of {caller.Id} out of its -logfolder, and start it again"
+            : "give it another -data directory");
 
     /// <summary>Takes what has arrived on the join socket.</summary>
     public bool Receive()
