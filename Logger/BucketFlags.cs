@@ -24,9 +24,9 @@ internal sealed class BucketFlags
     private readonly FlagOption<long> _base = Flag.Value(
         "bucket-base", "TIME", "time between uploads of a snapshot, from which a restore begins, 1s to 30d",
         text => ParseMicros("-bucket-base", text, "1s", "30d"), Defaults.BaseMicros, "24h");
-    private readonly FlagOption<long?> _keep = Age(
+    private readonly FlagOption<long> _keep = Age(
         "bucket-keep", "how far back a restore must be possible, such as 30d; older log and snapshots are deleted");
-    private readonly FlagOption<long?> _history = Age(
+    private readonly FlagOption<long> _history = Age(
         "bucket-history", "delete messages from the bucket that are older than this and that no restore needs");
     private readonly FlagOption<long> _cache = Flag.Value(
         "bucket-cache", "SIZE", "disk space of each cluster for old messages that are read from the bucket",
@@ -53,8 +53,8 @@ internal sealed class BucketFlags
         {
             EveryMicros = parsed.GetValue(_every),
             BaseMicros = parsed.GetValue(_base),
-            KeepMicros = parsed.GetValue(_keep),
-            HistoryMicros = parsed.GetValue(_history),
+            KeepMicros = LimitOf(parsed.GetValue(_keep)),
+            HistoryMicros = LimitOf(parsed.GetValue(_history)),
             CacheBytes = parsed.GetValue(_cache),
             ReadBackBytesPerDay = parsed.GetValue(_audit),
         };
@@ -66,9 +66,11 @@ internal sealed class BucketFlags
             _endpoint.Complete(parsed, address, variable), new BucketCredentials(variable), upload);
     }
 
-    private static FlagOption<long?> Age(string name, string help) => Flag.Value<long?>(
-        name, "TIME", help, text => text == KeepAll ? null : ParseMicros($"-{name}", text, "1s", "36500d"),
-        null, KeepAll);
+    private static FlagOption<long> Age(string name, string help) => Flag.Value(
+        name, "TIME", help, text => text == KeepAll ? 0 : ParseMicros($"-{name}", text, "1s", "36500d"),
+        0, KeepAll);
+
+    private static long? LimitOf(long ageMicros) => ageMicros == 0 ? null : ageMicros;
 
     // A unit is required: 30 could mean days as well as seconds.
     private static long ParseMicros(string flag, string text, string min, string max) =>

@@ -20,6 +20,9 @@ namespace Chorus.Client.Commands;
 /// <summary><c>backup</c>: a copy of a cluster's data, taken while it works.</summary>
 internal static class BackupCommand
 {
+    // System.CommandLine cannot take null from the parser of a number.
+    private const long KeepAll = 0;
+
     public static Command Create(CommandContext context)
     {
         FlagOption<string?> directory = Flag.Path(
@@ -31,9 +34,9 @@ internal static class BackupCommand
             .WithoutVariable();
         FlagOption<bool> custom = CustomFlag();
         // CHORUS_KEEPFOR is meant for the servers, and must not delete backups.
-        FlagOption<long?> keep = Flag.Value<long?>(
+        FlagOption<long> keep = Flag.Value(
             "keepfor", "TIME", "how far back a restore must be possible, such as 30d; older files are deleted",
-            ParseKeepMicros, null, "all").WithoutVariable();
+            ParseKeepMicros, KeepAll, "all").WithoutVariable();
         return new Command(
             "backup", "Copies the data of a running cluster into a directory: a snapshot and the log after it. If "
                 + "the directory holds an earlier backup, only newer records are copied. Then it rebuilds the "
@@ -46,8 +49,8 @@ internal static class BackupCommand
                 new("Client backup -out /backup/kv -recov :14003", "copy from a logger, without load on the replicas"))
             .Does((parsed, stop) => RunAsync(
                 context, parsed, Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(directory)!),
-                parsed.GetValue(sources)!, parsed.GetValue(group), parsed.GetValue(custom), parsed.GetValue(keep),
-                stop));
+                parsed.GetValue(sources)!, parsed.GetValue(group), parsed.GetValue(custom),
+                parsed.GetValue(keep) == KeepAll ? null : parsed.GetValue(keep), stop));
     }
 
     /// <summary>The flag for the rare data of which the tools cannot tell.</summary>
@@ -80,10 +83,10 @@ internal static class BackupCommand
     }
 
     // A unit is required: a user who writes 30 for days must not be left with 30 seconds.
-    private static long? ParseKeepMicros(string text)
+    private static long ParseKeepMicros(string text)
     {
         if (text == "all")
-            return null;
+            return KeepAll;
         return TimeText.Duration(text) is { TotalSeconds: >= 1 } time
             ? time.Ticks / TimeSpan.TicksPerMicrosecond
             : throw ChorusException.Usage(

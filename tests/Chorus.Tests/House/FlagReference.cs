@@ -16,7 +16,7 @@ internal static partial class FlagReference
     // A flag that this many commands describe in the same words is listed once.
     private const int SharedMin = 10;
 
-    private static readonly (string Name, string Manual, Func<RootCommand> Create)[] Programs =
+    public static readonly (string Name, string Manual, Func<RootCommand> Create)[] Programs =
     [
         ("Kvstore", "kvstore.md", () => KvstoreCommand.Create((_, _) => 0)),
         ("DiskStorage", "diskstorage.md", () => DiskStorageCommand.Create((_, _) => 0)),
@@ -51,7 +51,7 @@ internal static partial class FlagReference
     }
 
     // `keys` repeats the commands of `access`, and its help says so.
-    private static IEnumerable<(string[] Path, Command Command)> Commands(string[] path, Command command) =>
+    public static IEnumerable<(string[] Path, Command Command)> Commands(string[] path, Command command) =>
         command.Subcommands.Where(sub => !sub.Hidden && path is not ["keys"])
             .SelectMany(sub => Commands([.. path, sub.Name], sub)).Prepend((path, command));
 
