@@ -17,6 +17,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     private const int RecordLettersMax = 100;
     private const int RecordBytesMax = 512 << 10;
     private const int WarningsMax = 20;
+    private const string PlainMessageCode = "plain_message";
     private const string PublishCure =
         "Pass -all, without -alone, to publish for all consumers, or -to TOPIC to publish elsewhere";
 
@@ -46,6 +47,11 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
 
     private string TargetName => Target ?? topic;
 
+    // A worker chooses its dead-letter topic, and may write other messages there. Unless the operator has made a choice
+    // too, a replay must not publish those with the operator's rights to a topic that the worker may only consume.
+    private bool TakesPlainMessages =>
+        Source is not null || Target is not null || _source.Name == JobRules.DeadLettersOf(topic, consumer);
+
     public async Task<int> RunAsync()
     {
         TopicDescription origin = await topics.DescribeAsync(topic).ConfigureAwait(false);
@@ -69,7 +75,7 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
         {
             throw ChorusException.Failed("not_reopened", refusal.Message, PublishCure);
         }
-        catch (Exception) when (_replayed > 0)
+        catch (Exception error) when (_replayed > 0 && error is not ChorusException { Code: PlainMessageCode })
         {
             topics.Warn($"note: {Summary()}; the same command continues after them");
             throw;
@@ -225,6 +231,16 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
             {
                 await jobs.KeepForAsync(origin.Topic, origin.Consumer).ConfigureAwait(false);
                 continue;
+            }
+            if (origin is null && !TakesPlainMessages)
+            {
+                await CommitAsync(owned, stored.Offset, publishes).ConfigureAwait(false);
+                throw ChorusException.Failed(
+                    PlainMessageCode,
+                    $"{Summary()}, but the message at offset {stored.Offset} of partition {stored.Partition} of "
+                        + $"{_source.Name} is no dead letter",
+                    "Pass -alone, or -job OFFSET, to replay only dead jobs. To publish the other messages too, pass "
+                        + $"-dead-letters {_source.Name}");
             }
             TopicStep publish = DeadLetters.ReplayOf(TargetName, message, origin, _partitions);
             if (publishes.Count == RecordLettersMax || bytes + publish.Messages.Length > RecordBytesMax)

@@ -80,6 +80,27 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
     }
 
     [LinuxFact]
+    public void Plain_messages_in_a_topic_that_only_the_worker_has_named_are_not_replayed()
+    {
+        foreach (string job in (string[])["tea", "cake"])
+        {
+            Store.Run("publish", "noted", job);
+            Work("noted", "-dead-letters", "notes", "--", "sh", "-c", "exit 65");
+            Store.Run("publish", "notes", "note");
+        }
+
+        for (int attempt = 0; attempt < 2; attempt++)
+        {
+            Assert.Equal(1, Store.TryRun("consumer", "replay", "noted", "c"));
+            Assert.Contains("pass -dead-letters notes", Store.Program.Error);
+        }
+        Assert.StartsWith("replayed 1 ", Store.Run("consumer", "replay", "noted", "c", "-alone"));
+        Assert.Equal(["cake", "tea", "tea"], Values("noted"));
+        Store.Run("consumer", "replay", "noted", "c", "-dead-letters", "notes");
+        Assert.Equal(["cake", "note", "note", "tea", "tea"], Values("noted"));
+    }
+
+    [LinuxFact]
     public void A_shared_topic_of_dead_letters_is_drained_and_each_queue_gets_its_own()
     {
         foreach (string topic in (string[])["left", "right", "left", "right"])
