@@ -13,22 +13,10 @@ namespace Chorus.Client.Shards;
 /// <summary><c>shards</c>, and those of its commands that change the map.</summary>
 internal static class ShardCommands
 {
-    private const string TagRule =
-        "All keys and topics of a transaction must have the same tag, as in {order7}/state and {order7}/total.";
-
-    private static readonly string[] OldProgramNotes =
-    [
-        "Clients older than 0.3.0 get an error for keys that have moved to another group, and for listings. Upgrade "
-            + "them, or let them use an HTTP or memcached port.",
-        "Subscribers and Loggers older than 0.3.0 see this group only, and are not told what they miss. Upgrade them "
-            + "before another group joins.",
-        "The members can no longer go back to 0.2.0.",
-    ];
-
     public static Command Create(CommandContext context) => new(
         "shards", "Spreads the keys over several clusters, called groups. Any address of any group leads to all keys.")
     {
-        Init(context),
+        ShardInitCommand.Create(context),
         Join(context),
         Leave(context),
         Move(context),
@@ -66,41 +54,6 @@ internal static class ShardCommands
             : ChorusException.Failed("refused", error.Message, error.Cure);
 
     private static Argument<string> Name(string description) => new("NAME") { Description = description };
-
-    private static Command Init(CommandContext context)
-    {
-        Argument<string> name = Name("name of this cluster as a group: lowercase letters, digits and hyphens");
-        FlagOption<bool> force = Flag.Switch(
-            "force", "continue even though programs have used transactions that will be refused").WithoutVariable();
-        return Does(
-            new Command(
-                "init", "Makes a running cluster, with its data, the first group of a sharded store. This group, the "
-                    + "home, holds the shard map. It cannot be undone. " + TagRule)
-            {
-                name,
-            },
-            context, [force], [new("Client shards init a", "this cluster becomes group a, with all keys")],
-            async (parsed, answer, calls) =>
-            {
-                var clusterId = new Guid((await calls.StatusAsync(null).ConfigureAwait(false)).ClusterId.Span);
-                ShardLayout layout = await new ShardAdmin(calls)
-                    .InitAsync(parsed.GetRequiredValue(name), parsed.GetValue(force)).ConfigureAwait(false);
-                // A cluster that was founded by 0.5.0 or later has never had programs that are so old.
-                bool isOld = ClusterIds.FoundingVersionOf(clusterId) <= CommandVersions.AlwaysEnabled;
-                string[] notes = isOld ? [TagRule, .. OldProgramNotes] : [TagRule];
-                answer.Tell(
-                    $"{layout.Home.Name} is the home of a sharded store, and serves all {ShardSlots.Count} slots. "
-                        + $"From now on:\n{string.Concat(notes.Select(line => $"- {line}\n"))}"
-                        + "Add a group with: Client shards join NAME ADDRESSES",
-                    () => new JsonObject
-                    {
-                        ["version"] = layout.Map.Version,
-                        ["group"] = layout.Home.Name,
-                        ["notes"] = new JsonArray([.. notes.Select(line => (JsonNode)line)]),
-                    });
-                return ExitCodes.Ok;
-            });
-    }
 
     private static Command Join(CommandContext context)
     {

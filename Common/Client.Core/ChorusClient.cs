@@ -220,6 +220,12 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
             _loop.Submit(OperationKind.Read, query, server, call.Cancellation, ReadMode.Stale, routing).AsTask());
     }
 
+    /// <summary>Sends a stale read to one server.</summary>
+    internal ValueTask<ClientResult> ReadAtReplicaAsync(string address, ReadOnlyMemory<byte> query, ShardCall call) =>
+        _loop.Submit(
+            OperationKind.Read, query, Endpoint.Parse(address), call.Cancellation, ReadMode.Stale,
+            new ShardCall(DeadlineMs: call.DeadlineMs));
+
     private static Endpoint[] EndpointsOf(IEnumerable<string> servers) =>
         [.. servers.SelectMany(static some => some.Split(',')).Select(Endpoint.Parse)];
 

@@ -37,6 +37,10 @@ internal sealed class GroupClients(ChorusClient first, TimeProvider time) : ISha
     }
 
     /// <inheritdoc/>
+    public ValueTask<ClientResult> ReadAtAsync(Member replica, ReadOnlyMemory<byte> query, ShardCall call) =>
+        first.ReadAtReplicaAsync(replica.ClientAddress, query, call);
+
+    /// <inheritdoc/>
     public async ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call)
     {
         await using ChorusClient? own = group is { ClusterId.IsEmpty: true } ? Connect(group) : null;

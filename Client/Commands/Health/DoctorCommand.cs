@@ -42,14 +42,14 @@ internal static class DoctorCommand
             if (newest is { Topics.IsEmpty: false, CommandVersion: >= CommandVersions.Newest }
                 && CommandVersions.LossesAt(newest.EnabledCommandVersion) is { } losses)
                 text += $"\n    Until then, {losses}";
-            string? advice = SetupAdvice.MissingCopies(status);
-            if (advice is not null)
-                text += $"\nadvice: {advice}";
+            string?[] possible = [SetupAdvice.MissingCopies(status), SetupAdvice.SpanningRefusals(status, store)];
+            string[] advice = [.. possible.OfType<string>()];
+            text += string.Concat(advice.Select(line => $"\nadvice: {line}"));
             answer.Tell(text, () => new JsonObject
             {
                 ["enabled_command_version"] = newest.EnabledCommandVersion,
                 ["findings"] = Finding.Json(findings),
-                ["advice"] = advice,
+                ["advice"] = advice.Length == 0 ? null : string.Join('\n', advice),
             });
             return findings.Count == 0 ? ExitCodes.Ok : ExitCodes.CheckFailed;
         });

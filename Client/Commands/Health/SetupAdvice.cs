@@ -1,5 +1,6 @@
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -100,6 +101,19 @@ internal static class SetupAdvice
             return null;
         return "no Logger uploads to a bucket, so the data does not survive the loss of the cluster's machines. "
             + "Give a Logger -bucket, or run Client backup regularly on another machine";
+    }
+
+    /// <summary>Says that a sharded store has refused writes that span slots; otherwise null.</summary>
+    /// <remarks>This is no finding, because the count stays after the program has been corrected.</remarks>
+    public static string? SpanningRefusals(ClusterStatus status, StoreStatus? store)
+    {
+        ClusterStatus[] groups = [status, .. store?.OtherGroups.Values ?? []];
+        long count = groups.SelectMany(group => group.Answered)
+            .Sum(node => (long)node.Status!.Counters.GetValueOrDefault("chorus_shard_spanning_refusals_total"));
+        if (count == 0)
+            return null;
+        return $"since their start, the replicas have refused {Plural.Grouped(count, "write")} whose keys and topics "
+            + $"are in several slots. {ShardRefusal.SpansSlots.Cure}";
     }
 
     private static string? MachineOf(Member member) =>

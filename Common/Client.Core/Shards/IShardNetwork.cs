@@ -21,6 +21,10 @@ internal interface IShardNetwork
     /// <summary>As <c>ChorusClient.ReadAsync</c>.</summary>
     ValueTask<ClientResult> ReadAsync(ShardGroup? group, ReadOnlyMemory<byte> query, ShardCall call);
 
+    /// <summary>A stale read at one replica of the cluster that the client was given.</summary>
+    ValueTask<ClientResult> ReadAtAsync(Member replica, ReadOnlyMemory<byte> query, ShardCall call) =>
+        ReadAsync(new ShardGroup { Members = { replica } }, query, call with { Reads = ReadMode.Stale });
+
     /// <summary>A serialized <see cref="Status"/> of the group's leader, or why there is none.</summary>
     ValueTask<ClientResult> StatusAsync(ShardGroup? group, ShardCall call);
 

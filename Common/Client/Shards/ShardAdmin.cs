@@ -20,24 +20,21 @@ internal sealed class ShardAdmin(ShardCalls calls)
 
     /// <summary>Makes the cluster that the client was given the home of a sharded store.</summary>
     /// <param name="name">Its name as a group.</param>
-    /// <param name="force">Whether to go on although programs use transactions that will be refused.</param>
-    public async Task<ShardLayout> InitAsync(string name, bool force)
+    public async Task<ShardLayout> InitAsync(string name)
+    {
+        ShardLayout first = await PlanInitAsync(name).ConfigureAwait(false);
+        var step = new ShardStep { Kind = Kind.Init, Map = first.Bytes, ClusterId = first.Home.ClusterId };
+        await calls.StepAsync(first.Home, step).ConfigureAwait(false);
+        return first;
+    }
+
+    /// <summary>The map that <see cref="InitAsync"/> would write. <see cref="InitCheck"/> says what breaks.</summary>
+    public async Task<ShardLayout> PlanInitAsync(string name)
     {
         ShardReport report = await calls.ReportAsync(null).ConfigureAwait(false);
         if (report.State is not null)
             throw new ShardException("the cluster is already sharded", "Client shards status shows its groups");
-        if (report.SpanningTransactions > 0 && !force)
-        {
-            throw new ShardException(
-                "programs use transactions whose keys belong to several slots, and a sharded store refuses those (the "
-                    + $"leader has applied {report.SpanningTransactions} since it started)",
-                "Give the keys of each transaction one tag, as in {order7}/state, then run this with -force");
-        }
-        ShardLayout first =
-            ShardPlanner.First(ShardCalls.GroupOf(name, await calls.StatusAsync(null).ConfigureAwait(false)));
-        var step = new ShardStep { Kind = Kind.Init, Map = first.Bytes, ClusterId = first.Home.ClusterId };
-        await calls.StepAsync(first.Home, step).ConfigureAwait(false);
-        return first;
+        return ShardPlanner.First(ShardCalls.GroupOf(name, await calls.StatusAsync(null).ConfigureAwait(false)));
     }
 
     /// <summary>Adds an empty cluster as a group. After a failure it can be run again.</summary>

@@ -10,6 +10,8 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
     // Each attempt loses only to another change of the map.
     private const int ChangeAttemptsMax = 20;
 
+    private const long ReplicaPatienceMs = 5_000;
+
     private readonly ShardCall _call = new(ReadMode.Index, null, cancellation);
 
     /// <summary>Monotonic time.</summary>
@@ -72,6 +74,23 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         if (report.State is { Unbound: false } state)
             CheckCluster(group, state.ClusterId);
         return report;
+    }
+
+    /// <summary>The report of one replica, with its topics; null if it does not give one soon.</summary>
+    public async Task<ShardReport?> TryReportAtAsync(Member replica)
+    {
+        ShardCall call = _call with { DeadlineMs = NowMs + ReplicaPatienceMs };
+        ClientResult result =
+            await network.ReadAtAsync(replica, ShardCommand.Report(withTopics: true), call).ConfigureAwait(false);
+        return result.IsOk ? ShardReport.Parser.ParseOrNull(result.Payload.Span) : null;
+    }
+
+    /// <summary>Asks the given cluster; null if it does not know the query, or the caller may not send it.</summary>
+    public async Task<T?> TryQueryAsync<T>(MessageParser<T> parser, byte[] query)
+        where T : class, IMessage<T>
+    {
+        ClientResult result = await network.ReadAsync(null, query, _call).ConfigureAwait(false);
+        return result.Code == Code.BadRequest || result.IsDenied ? null : Parse(parser, null, result);
     }
 
     /// <summary>The next piece of an export.</summary>

@@ -41,7 +41,8 @@ internal static class ShardSlots
             ", ", runs.Select(run => run.First == run.Last ? $"{run.First}" : $"{run.First}-{run.Last}"));
     }
 
-    private static ReadOnlySpan<byte> TagOf(ReadOnlySpan<byte> key) =>
+    /// <summary>The text in the first braces of a name; empty if it has none.</summary>
+    public static ReadOnlySpan<byte> TagOf(ReadOnlySpan<byte> key) =>
         key.IndexOf((byte)'{') is >= 0 and var open && key[(open + 1)..].IndexOf((byte)'}') is > 0 and var length
             ? key.Slice(open + 1, length)
             : default;

@@ -152,6 +152,8 @@ public static class MetricCatalogue
         new("chorus_shard_moves_obstructed", MetricKind.Gauge, "", "1 while the shard map names an obstacle to moves."),
         new("chorus_shard_misrouted_writes_total", MetricKind.Counter, "",
             "Logged writes for another group's slots; 0 unless there is a bug."),
+        new("chorus_shard_spanning_refusals_total", MetricKind.Counter, "",
+            "Writes refused because their keys and topics are in several slots."),
         new("chorus_record_live", MetricKind.Gauge, "observer", "1 while a Logger follows the cluster live."),
         new(
             "chorus_record_recording", MetricKind.Gauge, "observer",

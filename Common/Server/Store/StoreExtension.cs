@@ -34,7 +34,7 @@ internal sealed class StoreExtension : IReplicaExtension
         Guard = StoreGuard.For(replica.Machine, new AccessLog(replica.Logger, replica.Clock));
         _shards = replica.Machine.Find<ShardMachine>();
         _gate = _shards is null ? null : new ShardGate(replica, _shards);
-        _shardStatus = new ShardStatus(_shards);
+        _shardStatus = new ShardStatus(_shards, _gate);
         if (replica.Ports.Feed is { } feed)
         {
             _watchers = new ClientWatchers(feed, replica.Ports.Clients, replica.Responder, replica.Clock);

@@ -23,7 +23,7 @@ internal sealed class ShardOperator(SimulatedStore store)
         double pauseMs = _random.Pick([60.0, 200, 400]);
         await _clock.DelayAsync(_random.Between(100, 500));
         while (store.Layout is null)
-            await TryAsync("init", store.NewAdmin().InitAsync(store.Home.Name, force: false));
+            await TryAsync("init", store.NewAdmin().InitAsync(store.Home.Name));
         while (!isOver())
         {
             await ChangeAsync(store.Layout);

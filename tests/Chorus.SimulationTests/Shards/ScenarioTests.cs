@@ -178,7 +178,7 @@ public sealed class ScenarioTests
         var store = new SimulatedStore(new RunId(RunKind.Sharded, 1));
         store.Moves = store.Moves with { SlotsMax = ShardSlots.Count };
         store.RunFor(500_000);
-        store.Await(store.NewAdmin().InitAsync(store.Home.Name, force: false));
+        store.Await(store.NewAdmin().InitAsync(store.Home.Name));
         foreach (SimulatedGroup group in store.Groups.Skip(1))
             store.Await(store.NewAdmin().JoinAsync(group.Name, group.Addresses));
         foreach ((int i, ModelSlot slot) in store.Ledger.Slots.Index())

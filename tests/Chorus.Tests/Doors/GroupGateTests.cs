@@ -24,7 +24,7 @@ public sealed class GroupGateTests : IShardNetwork, IAsyncLifetime
     public async Task InitializeAsync()
     {
         var groups = new MemoryGroups("a", "b");
-        await groups.Admin.InitAsync("a", force: false);
+        await groups.Admin.InitAsync("a");
         await groups.Admin.JoinAsync("b", ["b"]);
         (_a, _b) = (groups.Layout.Find("a")!, groups.Layout.Find("b")!);
         _gate = new GroupGate(

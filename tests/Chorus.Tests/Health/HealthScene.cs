@@ -105,7 +105,7 @@ internal sealed class HealthScene : IDisposable
     public async Task<MemoryGroups> ShardAsync()
     {
         var groups = new MemoryGroups("a", "b");
-        await groups.Admin.InitAsync("a", force: false);
+        await groups.Admin.InitAsync("a");
         await groups.Admin.JoinAsync("b", ["b"]);
         Leader.Shards = new ShardSummary { Group = "a", Home = groups.Own.ClusterId }.ToByteString();
         _store = new StoreProbe(groups, _ => Task.FromResult(OtherGroup), default);

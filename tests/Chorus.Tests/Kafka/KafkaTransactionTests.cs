@@ -183,10 +183,12 @@ public sealed class KafkaTransactionTests(KafkaServer server)
         using Producer producer = Start(clients);
         Stage(producer, "before");
 
-        Assert.NotEqual(0, store.TryRun("shards", "init", "a"));
+        Assert.NotEqual(0, store.TryRun("shards", "init", "a", "-force", "-dry-run"));
         Assert.Contains($"open Kafka transaction {_name}", store.Program.Error, StringComparison.Ordinal);
         producer.CommitTransaction(Waiting.Patience);
-        store.Init();
+        Assert.NotEqual(0, store.TryRun("shards", "init", "a"));
+        Assert.Contains($"use the transactional id {_name}", store.Program.Error, StringComparison.Ordinal);
+        store.Run("shards", "init", "a", "-force");
 
         // Java's client shows the reason only with this error.
         Waiting.Until(() => FindCoordinator(clients) == KafkaError.InvalidRequest, "the port knows of the shards");

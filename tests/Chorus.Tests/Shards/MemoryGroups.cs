@@ -35,6 +35,9 @@ internal sealed class MemoryGroups : IShardNetwork
     /// <summary>The servers that clients were given: the home, unless a test has restored it.</summary>
     public Group Own { get; set; }
 
+    /// <summary>Further replicas that each status lists.</summary>
+    public List<MemberStatus> Followers { get; } = [];
+
     /// <summary>Runs whenever time has passed.</summary>
     public Action? Waits { get; set; }
 
@@ -104,7 +107,11 @@ internal sealed class MemoryGroups : IShardNetwork
             DiskHangs = found.DiskHangs,
             CommitsHang = found.CommitsHang,
             WritesRefused = found.WritesRefused,
-            Members = { new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } } },
+            Members =
+            {
+                new MemberStatus { Member = new Member { Id = found.Name, ClientAddress = found.Name } },
+                Followers,
+            },
             ClusterQuotaBytes = found.QuotaBytes,
             ClockAheadMs = found.WallAheadMs - found.ClockAheadMs,
             StateBytes = (ulong)((Chorus.Common.State.IStateSize)found.Machine).UsedBytes,

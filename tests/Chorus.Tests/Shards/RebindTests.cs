@@ -146,7 +146,7 @@ public sealed class RebindTests
     [Fact]
     public async Task A_home_from_before_later_moves_gives_up_the_slots_that_running_groups_have()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await WriteAllAsync("old");
         Records alone = BackUp("a");
         await JoinAsync("b");
@@ -420,7 +420,7 @@ public sealed class RebindTests
 
     private async Task BeginAsync()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await JoinAsync("b");
         await WriteAllAsync("old");
     }
@@ -428,7 +428,7 @@ public sealed class RebindTests
     // The home's backup is from before b joined, and b has newer values.
     private async Task<Records> RestoreLoneHomeAsync()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await WriteAllAsync("old");
         Records alone = BackUp("a");
         await JoinAsync("b");

@@ -36,7 +36,7 @@ public sealed class ShardMoveTests
         await FillAsync(100);
         KvEntry[] before = await ListAsync();
 
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.Admin.JoinAsync("c", ["c"]);
         await _groups.Admin.LeaveAsync("a");
@@ -56,7 +56,7 @@ public sealed class ShardMoveTests
         var random = new Random(seed);
         Dictionary<string, string> model = [];
         Dictionary<string, ulong> versions = [];
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         _groups["a"].Index += 1_000_000;
         void Write()
         {
@@ -90,7 +90,7 @@ public sealed class ShardMoveTests
     public async Task A_move_ends_whichever_step_its_target_or_source_fails_at()
     {
         await FillAsync(300);
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.SettleAsync();
         KvEntry[] before = await ListAsync();
@@ -113,7 +113,7 @@ public sealed class ShardMoveTests
     [Fact]
     public async Task A_client_without_a_router_is_served_only_slots_that_never_moved()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.SettleAsync();
         await _groups.Admin.LeaveAsync("b");
@@ -126,7 +126,7 @@ public sealed class ShardMoveTests
     }
 
     [Fact]
-    public async Task A_transaction_needs_one_slot_and_init_warns_of_others()
+    public async Task A_transaction_needs_one_slot_after_init()
     {
         KvCommand Pair(string one, string other) => new(Command(Operation.Edit, one))
         {
@@ -134,8 +134,7 @@ public sealed class ShardMoveTests
         };
         await WriteAsync(Pair("x", "y"));
 
-        Assert.Contains("-force", (await Refusal(_groups.Admin.InitAsync("a", force: false))).Cure);
-        await _groups.Admin.InitAsync("a", force: true);
+        await _groups.Admin.InitAsync("a");
 
         await WriteAsync(Pair("{t}x", "{t}y"));
         Assert.False((await _groups.Router.WriteAsync(Pair("x", "y").ToByteArray(), default)).IsAnswer);
@@ -146,13 +145,13 @@ public sealed class ShardMoveTests
     {
         await FillAsync(100);
         Assert.Contains("not sharded", (await Refusal(_groups.Admin.JoinAsync("b", ["b"]))).Message);
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         _groups["c"].Apply(Command(Operation.Set, "k").ToByteArray(), _groups.NowMs);
         _groups["b"].QuotaBytes = 1_000;
         await _groups.DelayAsync(100, default);
         ulong[] indexes = [.. "abc".Select(name => _groups[$"{name}"].Index)];
 
-        Assert.Contains("already sharded", (await Refusal(_groups.Admin.InitAsync("a", force: true))).Message);
+        Assert.Contains("already sharded", (await Refusal(_groups.Admin.InitAsync("a"))).Message);
         Assert.Contains("already joined", (await Refusal(_groups.Admin.JoinAsync("x", ["a"]))).Message);
         Assert.Contains("already a group a", (await Refusal(_groups.Admin.JoinAsync("a", ["b"]))).Message);
         Assert.Contains("not empty", (await Refusal(_groups.Admin.JoinAsync("c", ["c"]))).Message);
@@ -169,7 +168,7 @@ public sealed class ShardMoveTests
     [InlineData(0, "the time in the log of group b is 5.0 s ahead")]
     public async Task Nothing_moves_between_groups_whose_times_differ(long wallAheadMs, string cause)
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         (_groups["b"].ClockAheadMs, _groups["b"].WallAheadMs) = (5_000, wallAheadMs);
 
@@ -185,7 +184,7 @@ public sealed class ShardMoveTests
     [InlineData("a", 0, "corrects itself$")]
     public async Task A_cluster_with_another_time_does_not_join(string wrong, long wallAheadMs, string cure)
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         (_groups[wrong].ClockAheadMs, _groups[wrong].WallAheadMs) = (3_600_000, wallAheadMs);
 
         Assert.Matches(cure, (await Refusal(_groups.Admin.JoinAsync("b", ["b"]))).Cure);
@@ -220,7 +219,7 @@ public sealed class ShardMoveTests
         async Task<bool> MaySwitchOffAsync() =>
             (await ShardOverview.AskAsync(new ShardCalls(_groups, default), _groups.Layout)).Groups
                 .Any(group => group.MaySwitchOff);
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.PauseAsync(true);
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.Admin.LeaveAsync("b");
@@ -237,7 +236,7 @@ public sealed class ShardMoveTests
     public async Task A_replica_counts_the_keys_of_its_slots_without_steps_of_the_leader()
     {
         await FillAsync(20);
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
 
         ShardReport report = await new ShardCalls(_groups, default).ReportAsync(null, withSlots: true);
 
@@ -247,7 +246,7 @@ public sealed class ShardMoveTests
     [Fact]
     public async Task A_group_refuses_a_map_that_takes_slots_without_a_move()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         var planner = new ShardPlanner(await _groups.Admin.JoinAsync("b", ["b"]));
         planner[7].Owner = 2;
 

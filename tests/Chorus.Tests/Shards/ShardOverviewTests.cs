@@ -51,7 +51,7 @@ public sealed class ShardOverviewTests
 
     private async Task ShardAsync()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.SettleAsync();
     }

@@ -54,7 +54,7 @@ public sealed class ShardedChangesTests
     [Fact]
     public async Task The_end_of_a_store_has_passed_the_release_of_slots_that_a_later_reading_serves()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         (ShardState, ulong) early = Reading("a");
         Assert.Null(StoreEnd.Of(_groups.Layout, [early, Reading("b")]).Others);
@@ -70,7 +70,7 @@ public sealed class ShardedChangesTests
     [Fact]
     public async Task A_cursor_of_another_group_and_the_log_of_a_cluster_that_joins_are_refused()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.SettleAsync();
         var other = new FeedCursor(IdOf("c"), new LogIndex(5), 0);
@@ -84,7 +84,7 @@ public sealed class ShardedChangesTests
     [Fact]
     public async Task A_late_step_with_a_map_from_before_a_join_does_not_end_a_resumed_reader()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         var late = new ShardStep { Kind = Kind.CopyMap, Home = _groups["a"].ClusterId, Map = _groups.Layout.Bytes };
         await _groups.Admin.JoinAsync("b", ["b"]);
         await _groups.SettleAsync();
@@ -104,7 +104,7 @@ public sealed class ShardedChangesTests
     {
         var options = new ShardMoverOptions { SlotsMax = 256 };
         await WriteAsync(20);
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         _groups.BeforeStep = kind => _ = kind is Kind.Release or Kind.Arrive ? WriteAsync(20) : null;
         Func<Task>[] changes =
         [

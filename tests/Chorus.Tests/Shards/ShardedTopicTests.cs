@@ -23,7 +23,7 @@ public sealed class ShardedTopicTests
     [Fact]
     public async Task Other_slots_move_instead_of_one_with_a_topic_until_that_is_deleted()
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await SendAsync(TopicStep.Types.Kind.Create, High);
 
         await JoinAsync("b");
@@ -45,7 +45,7 @@ public sealed class ShardedTopicTests
     [InlineData("b")]
     public async Task A_topic_that_appears_between_plan_and_move_changes_the_plan(string source)
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await JoinAsync("b");
         await _groups.Admin.JoinAsync("c", ["c"]);
         int slot = source == "a" ? 511 : 1023;
@@ -73,7 +73,7 @@ public sealed class ShardedTopicTests
     [InlineData(false)]
     public async Task A_leave_or_pin_waits_for_a_later_topic_and_names_it(bool leaves)
     {
-        await _groups.Admin.InitAsync("a", force: false);
+        await _groups.Admin.InitAsync("a");
         await JoinAsync("b");
         await (leaves ? _groups.Admin.LeaveAsync("b") : _groups.Admin.MoveAsync(1023, "a"));
         await SendAsync(TopicStep.Types.Kind.Create, High);

@@ -24,8 +24,8 @@ internal sealed class ShardMachine(
 
     private readonly ShardSteps _steps = new(store, slots, pins);
     private readonly ShardCallers _callers = new();
+    private readonly SpanningWrites _spanning = new();
     private int _purgeFrom;
-    private ulong _spanningTransactions;
 
     /// <summary>Which slots are served; null: the store is not sharded. Any thread.</summary>
     public ShardTable? Table => slots.Table;
@@ -85,9 +85,7 @@ internal sealed class ShardMachine(
     {
         if (Table is not { } table)
         {
-            // An operator is warned of the transactions that sharding would refuse.
-            if (command.Part == StorePart.Keys && command.SpansSlots(isValid: true) && !command.IsExpiry)
-                _spanningTransactions++;
+            _spanning.Note(command, store.TimeMicros);
             return true;
         }
         // A leader's expiries span slots, and pass over the keys that are not served. New rules hold for all slots.
@@ -136,6 +134,8 @@ internal sealed class ShardMachine(
             report.TopicSlots.AddRange(topics.Select(pin => (uint)pin.Slot).Distinct().Order());
         if (query.WithTopics)
             report.Topics.AddRange(topics.Select(pin => pin.Name));
+        if (query.WithTopics && Table is null)
+            report.Spanning = _spanning.Describe(store.TimeMicros);
         if (query.Caller is { } caller && (Table is not { State.Unbound: false } bound
             || bound.Layout.Find(caller.ClusterId) is null))
             _callers.Note(caller, store.TimeMicros);
@@ -155,7 +155,7 @@ internal sealed class ShardMachine(
             Keys = (ulong)store.Entries.Count,
             VersionsFrom = store.VersionsFrom,
             TimeMicros = store.TimeMicros,
-            SpanningTransactions = _spanningTransactions,
+            SpanningTransactions = _spanning.KeyTransactions,
         };
         // A leader that has started from a snapshot has its index, and writes no steps for a replica that lacks one.
         if (withSlots)
@@ -201,6 +201,7 @@ internal sealed class ShardMachine(
     public void Clear()
     {
         slots.Clear();
+        _spanning.NoteSnapshot();
         _purgeFrom = 0;
     }
 

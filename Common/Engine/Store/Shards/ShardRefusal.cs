@@ -51,7 +51,8 @@ internal sealed record ShardRefusal(Code Code, string Message, string Cure, byte
     public static ShardRefusal SpansSlots { get; } = new(
         Code.BadRequest,
         "the keys and topics of a transaction must belong to one slot in a sharded store; nothing was done",
-        "Give the keys the same tag in braces, as in {order7}/state and {order7}/total: only the tag decides the slot");
+        "Give them the same tag in braces, anywhere in their names, as in shop.{order7}/state and shop.{order7}/total. "
+            + "A consumer of the topic shop.orders can write shop.bills{shop.orders}");
 
     /// <summary>Why a state that is unbound serves nothing.</summary>
     public static ShardRefusal OfUnbound(ShardState state) => state.Fenced ? Replaced : Unbound;

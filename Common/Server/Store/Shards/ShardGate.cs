@@ -26,6 +26,9 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
     private LogIndex _lastFence;
     private Term _term;
 
+    /// <summary>The writes that it has refused because they span slots.</summary>
+    public ulong SpanningRefusals { get; private set; }
+
     /// <summary>Whether this node leads, and has applied all entries of earlier terms.</summary>
     public bool IsOpen => _node.Role == Role.Leader && replica.Applier.AppliedTerm == _node.Term;
 
@@ -124,6 +127,8 @@ internal sealed class ShardGate(ReplicaContext replica, ShardMachine shards) : I
 
     private bool Refuse(in ReplyTarget target, ShardRefusal refusal)
     {
+        if (ReferenceEquals(refusal, ShardRefusal.SpansSlots))
+            SpanningRefusals++;
         replica.Responder.Refuse(target, refusal.Code, refusal.Payload, refusal.Message, refusal.Cure);
         return false;
     }

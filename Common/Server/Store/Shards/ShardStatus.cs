@@ -5,7 +5,7 @@ using Google.Protobuf;
 namespace Chorus.Common.Store;
 
 /// <summary>The part of a replica's status that concerns sharding. Used by the loop's thread.</summary>
-internal sealed class ShardStatus(ShardMachine? shards)
+internal sealed class ShardStatus(ShardMachine? shards, ShardGate? gate)
 {
     private ShardTable? _described;
     private ByteString _summary = ByteString.Empty;
@@ -19,6 +19,7 @@ internal sealed class ShardStatus(ShardMachine? shards)
             (_described, _summary) = (table, Describe(table).ToByteString());
         status.Shards = _summary;
         status.Counters.Add("chorus_shard_misrouted_writes_total", (ulong)shards.MisroutedWrites);
+        status.Counters.Add("chorus_shard_spanning_refusals_total", gate!.SpanningRefusals);
     }
 
     private static ShardSummary Describe(ShardTable table)

@@ -63,6 +63,7 @@ internal static class TransactionViews
         },
         Producer = id.Info.Producer,
         TimeoutMs = id.Info.TimeoutMs,
+        UsedMicros = id.Info.UsedMicros,
         BeginMicros = id.Info.BeginMicros,
         Bytes = (ulong)(id.Open?.Bytes ?? 0),
         HasOffsets = id.Open?.Offsets.Count > 0,
