@@ -26,9 +26,9 @@ internal sealed class SubscribeCommand(CommandContext context)
             + "newest N that fit, which may come from a Logger",
         text => Flag.ParseNumber("-last", text, 1, int.MaxValue), null, null).WithoutVariable();
 
-    private readonly FlagOption<bool?> _history = Flag.Value<bool?>(
+    private readonly FlagOption<string?> _history = Flag.Value<string?>(
         "history", "optional", "with -last: go on with a warning if no Logger serves trimmed messages for 5 seconds",
-        text => text == "optional" ? true : throw ChorusException.Usage("-history can only be optional"),
+        text => text == "optional" ? text : throw ChorusException.Usage("-history can only be optional"),
         null, null).WithoutVariable();
 
     private readonly FlagOption<long> _count = Flag.Value(
@@ -116,7 +116,7 @@ internal sealed class SubscribeCommand(CommandContext context)
                 Filter = filter,
                 Consumer = parsed.GetValue(_consumer),
                 StopsAtEnd = parsed.GetValue(_stopAtEnd),
-                IsHistoryOptional = parsed.GetValue(_history) ?? false,
+                IsHistoryOptional = parsed.GetValue(_history) is not null,
                 SkipsGaps = parsed.GetValue(_skipGaps),
             }.RunAsync();
             await running.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);

@@ -484,6 +484,12 @@ public sealed class HistoryTests : IDisposable
         await PublishAsync(0, "c");
         Assert.Equal((true, "c"), (await messages.MoveNextAsync(), messages.Current.Value));
         Assert.True(gaps is [{ From: 0, Until: 1, IsLoggerUnavailable: true }]);
+
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        Assert.Equal(0, program.Run(
+            "subscribe", Name, "-match", "*", "-last", "5", "-history", "optional", "-stop-at-end", "-timeout", "60",
+            "-servers", _server.ClientAddress));
+        Assert.Contains("no Logger serves them now", program.Error);
     }
 
     private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);
