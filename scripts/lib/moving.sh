@@ -53,7 +53,7 @@ fill_old_cluster() {
     Client topic create pay.table -compact -compact-within 1s &&
     seq -f "$secret:%.0f" 9 | Client publish pay.table -key-separator : &&
     seq -f "$secret %.0f" 30000 >large && Client publish pay.large -file large &&
-    seq -s , -f "catalogue %.0f" 40000 >catalogue && Client publish shop.large -file catalogue &&
+    printf 'catalogue %s,' {1..40000} >catalogue && Client publish shop.large -file catalogue &&
     seq 5 | Client publish shop.orders
 }
 

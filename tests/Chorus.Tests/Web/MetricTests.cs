@@ -186,7 +186,8 @@ public sealed partial class MetricTests
         // Those that a replica adds from elsewhere.
         foreach (string name in (string[])["chorus_peer_messages_refused_total", "chorus_peer_messages_dropped_total",
             "chorus_client_frames_dropped_total", "chorus_requests_refused_not_leader_total",
-            "chorus_requests_relayed_total", "chorus_shard_misrouted_writes_total", "chorus_log_written_bytes_total"])
+            "chorus_requests_relayed_total", "chorus_shard_misrouted_writes_total", "chorus_log_written_bytes_total",
+            "chorus_shard_spanning_refusals_total"])
             status.Counters.Add(name, 0);
         foreach (string name in (string[])["chorus_flush_duration_seconds", "chorus_commit_duration_seconds",
             "chorus_request_duration_seconds"])
