@@ -13,14 +13,23 @@ internal static class Waiting
         new() { Servers = [server], Timeout = Patience };
 
     /// <summary>Tests a cheap condition every millisecond, so that it may also drive what it waits for.</summary>
-    internal static void Until(Func<bool> condition, string what) =>
-        Assert.True(SpinWait.SpinUntil(condition, Patience), $"waited in vain for: {what}");
+    internal static void Until(Func<bool> condition, string what)
+    {
+        if (!SpinWait.SpinUntil(condition, Patience))
+            Fail(what);
+    }
+
+    /// <summary>Ends a wait, and shows what the test's servers have logged last.</summary>
+    internal static void Fail(string what) => Assert.Fail($"waited in vain for: {what}{ServerLogs.Tails()}");
 
     /// <summary>For a condition that asks a server.</summary>
     internal static void Poll(Func<bool> condition, string what)
     {
         for (var waited = Stopwatch.StartNew(); !condition(); Thread.Sleep(PauseMs(waited)))
-            Assert.True(waited.Elapsed < Patience, $"waited in vain for: {what}");
+        {
+            if (waited.Elapsed >= Patience)
+                Fail(what);
+        }
     }
 
     internal static Task UntilAsync(Func<Task<bool>> condition, string what) => UntilAsync(condition, () => what);
@@ -45,7 +54,7 @@ internal static class Waiting
             if (await condition())
                 return;
             if (isLast)
-                Assert.Fail($"waited in vain for: {what()}");
+                Fail(what());
         }
     }
 

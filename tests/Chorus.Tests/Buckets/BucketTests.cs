@@ -26,6 +26,9 @@ public sealed class SeaweedFixture : IAsyncLifetime
 
     public Task InitializeAsync()
     {
+        // xunit also starts the fixture of a class whose tests are all skipped.
+        if (TestNeeds.OfMachine.ReasonToSkip(("Needs", "seaweedfs")) is not null)
+            return Task.CompletedTask;
         Environment.SetEnvironmentVariable("AWS_EC2_METADATA_DISABLED", "true");
         Server.Start();
         return Waiting.UntilAsync(Server.TryPrepareAsync, "SeaweedFS runs");

@@ -22,6 +22,7 @@ internal class ProgramProcess(string program) : IDisposable
         _process = Process.Start(start)!;
         _process.ErrorDataReceived += (_, line) => Hear(line.Data);
         _process.BeginErrorReadLine();
+        ServerLogs.Add(this, $"{program}, process {_process.Id}", ReadWarnings);
     }
 
     /// <summary>Whether a warning of it, since it was made, holds a text. They come after what they tell of.</summary>
@@ -42,7 +43,8 @@ internal class ProgramProcess(string program) : IDisposable
     /// <summary>Waits until it ends, and returns its exit code.</summary>
     public int AwaitExit()
     {
-        Assert.True(_process!.WaitForExit(Waiting.Patience), "the process does not end");
+        if (!_process!.WaitForExit(Waiting.Patience))
+            Waiting.Fail("the process ends");
         return _process.ExitCode;
     }
 
@@ -57,8 +59,15 @@ internal class ProgramProcess(string program) : IDisposable
 
     public void Dispose()
     {
+        ServerLogs.Remove(this);
         if (_process is not null)
             Kill();
+    }
+
+    private string[] ReadWarnings()
+    {
+        lock (_gate)
+            return [.. _warnings];
     }
 
     private void Hear(string? line)

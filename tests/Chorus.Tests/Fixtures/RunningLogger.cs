@@ -21,11 +21,13 @@ internal sealed class RunningLogger : ServerThread
 
     public RunningLogger(LoggerHostOptions options, ILoggerFactory? loggers = null, LoggerView? view = null)
     {
-        (_options, _loggers, View) = (options, loggers ?? NullLoggerFactory.Instance, view ?? new());
+        (_options, _loggers, View) = (options, loggers ?? Recent, view ?? new());
         Start();
     }
 
     public LoggerView View { get; }
+
+    protected override string Name => string.Join(", ", _options.Clusters.Select(cluster => cluster.Id));
 
     /// <summary>Its finding of a kind; null if it has none.</summary>
     public Finding? FindingOf(FindingKind kind) =>

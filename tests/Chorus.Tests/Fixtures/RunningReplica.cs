@@ -6,7 +6,6 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Fixtures;
 
@@ -59,7 +58,7 @@ internal sealed class RunningReplica : ServerThread
             options,
             setting => make is not null ? new HostedState(setting.Restored ?? make())
                 : slots is { } geometry ? OpenSlots(setting, geometry) : OpenStore(setting, preload),
-            NullLoggerFactory.Instance)
+            Recent)
         {
             MakeState = make ?? (slots is null ? () => new KvStateMachine() : null),
         };
@@ -84,6 +83,8 @@ internal sealed class RunningReplica : ServerThread
 
     /// <summary>Where its log can be followed, if its name is "a".</summary>
     public FollowSource Source => new("a", $"{Feed}", $"{Transfer}", IsLogger: false);
+
+    protected override string Name => $"the replica with transfers at {Transfer}";
 
     /// <summary>A client of it that has no session, and so adds nothing to the log but its writes.</summary>
     public ChorusClient Caller => _caller.Value;

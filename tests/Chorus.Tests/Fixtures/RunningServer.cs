@@ -44,6 +44,8 @@ internal sealed class RunningServer : ServerThread
 
     public string JoinAddress { get; }
 
+    protected override string Name => $"the Kvstore at {ClientAddress}";
+
     /// <summary>Starts it again after its end, with another client port.</summary>
     public void StartAt(string clientAddress)
     {
@@ -82,6 +84,9 @@ internal sealed class RunningServer : ServerThread
         Http.Dispose();
         _folder.Dispose();
     }
+
+    protected override IEnumerable<string> ReadLog() =>
+        Directory.GetFiles(Path.Combine(Folder, "log")).OrderBy(File.GetLastWriteTimeUtc).SelectMany(File.ReadLines);
 
     protected override void Run(CancellationToken stop) => Assert.Equal(
         ExitCodes.Ok, KvstoreCommand.Create((options, _) => KvstoreProcess.Run(options, stop)).Parse(_args).Invoke());

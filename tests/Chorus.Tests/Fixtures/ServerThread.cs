@@ -9,12 +9,18 @@ internal abstract class ServerThread : IDisposable
     /// <summary>The exception that has ended it.</summary>
     public Exception? Failure { get; private set; }
 
+    /// <summary>The heading of its log in the message of a failed wait.</summary>
+    protected abstract string Name { get; }
+
+    protected RecentLog Recent { get; } = new();
+
     /// <summary>Starts it; after its end again, with the same data and ports.</summary>
     public void Start()
     {
         CancellationToken stop = (_stop = new CancellationTokenSource()).Token;
         _thread = new Thread(() => Failure ??= Record.Exception(() => Run(stop))) { IsBackground = true };
         _thread.Start();
+        ServerLogs.Add(this, Name, () => Failure is null ? ReadLog() : ReadLog().Append($"it has failed: {Failure}"));
     }
 
     /// <summary>Asks it to stop, and does not wait.</summary>
@@ -30,12 +36,19 @@ internal abstract class ServerThread : IDisposable
     /// <summary>Waits until it ends by itself, and says why it did.</summary>
     public Exception? AwaitEnd()
     {
-        Assert.True(_thread!.Join(Waiting.Patience), "it does not end");
+        if (!_thread!.Join(Waiting.Patience))
+            Waiting.Fail("the server ends");
         (Exception? why, Failure) = (Failure, null);
         return why;
     }
 
-    public virtual void Dispose() => Stop();
+    public virtual void Dispose()
+    {
+        ServerLogs.Remove(this);
+        Stop();
+    }
+
+    protected virtual IEnumerable<string> ReadLog() => Recent.Lines;
 
     protected abstract void Run(CancellationToken stop);
 }
