@@ -6,7 +6,7 @@ namespace Chorus.Bucket;
 /// <summary>Finds out whether a bucket can be used, before anything is entrusted to it.</summary>
 internal static class BucketProbe
 {
-    private const string Folder = "probes/";
+    public const string Folder = "probes/";
 
     // More than the library sends in one chunk.
     private const int Bytes = 100_000;

@@ -29,6 +29,8 @@ internal sealed class ProbedBucket(IBucket bucket, bool needsDelete, ChorusExcep
             return;
         try
         {
+            // A key that may write but not read would also leave an object behind at each attempt.
+            _ = bucket.Get($"{BucketProbe.Folder}absent");
             BucketProbe.Run(bucket, needsDelete, _probeId);
             _failure = null;
         }

@@ -220,8 +220,19 @@ internal sealed class MessageResponse(
         long startedAt = Stopwatch.GetTimestamp();
         long pageBytesMax = budget.IsHalfUsed ? PageBytes : JsonBytesMax;
         _history = last.IsHistoryOptional ? new OptionalHistory(dispatchers.Options.Time) : null;
-        // A page that ended after the wait for the Loggers would report one partition, and the next would wait again.
-        bool IsPageDue() => _history is not { HasGivenUp: true } && Stopwatch.GetElapsedTime(startedAt) >= SearchTime;
+        bool hasNewTime = false;
+        bool IsPageDue()
+        {
+            // A page that ended right after the wait for the Loggers would report only one partition, and the next
+            // page would wait again.
+            if (_history is { HasGivenUp: true } && !hasNewTime)
+            {
+                hasNewTime = true;
+                startedAt = Stopwatch.GetTimestamp();
+            }
+            return Stopwatch.GetElapsedTime(startedAt) >= SearchTime;
+        }
+
         Task<LastMatches> search = new BackwardSearch(partitions, last.Count, ReadForSearchAsync)
         {
             Filter = Filter is null ? null : Filter.Matches,

@@ -136,6 +136,30 @@ public sealed class KeyReadTests
     }
 
     [Fact]
+    public async Task A_stream_does_not_begin_at_a_match_of_a_logger_that_has_failed_during_the_search()
+    {
+        var topic = new ModelPages { ServesHistory = true, ScanMessages = 5_000 };
+        topic.Publish("other", 5_000);
+        topic.Publish("k", 2);
+        topic.Firsts[0] = 5_001;
+        topic.BeforeFetch = _ => Task.FromResult(topic.IsLoggerDown = topic.LoggerFetches > 0);
+
+        Assert.Equal(["gap", "0:5001"], await new ModelReader(topic, "k") { IsHistoryOptional = true }.StreamAsync(3));
+    }
+
+    [Fact]
+    public async Task A_remembered_outage_alone_skips_no_history()
+    {
+        ReadResult silence = ReadResult.Silence(new TopicFetch()) with { AwaitsLogger = true, SilentMs = 60_000 };
+        var answers = new Queue<ReadResult>([silence, new ReadResult(ReadOutcome.Messages, 0, 0)]);
+
+        ReadResult read =
+            await new OptionalHistory(TimeProvider.System).ReadAsync(() => new(answers.Dequeue()), default);
+
+        Assert.Equal(ReadOutcome.Messages, read.Outcome);
+    }
+
+    [Fact]
     public async Task Optional_history_is_read_while_a_logger_serves_it()
     {
         var topic = new ModelPages { ServesHistory = true };

@@ -42,7 +42,7 @@ internal sealed class ModelPages(int partitions = 1) : ITopicPages, ITopicServer
     /// <summary>Whether a Logger has the trimmed messages.</summary>
     public bool ServesHistory { get; init; }
 
-    public bool IsLoggerDown { get; init; }
+    public bool IsLoggerDown { get; set; }
 
     /// <summary>Offsets that every partition lacks, although it has older ones.</summary>
     public OffsetRange Hole { get; init; } = new();

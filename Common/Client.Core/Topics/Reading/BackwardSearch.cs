@@ -274,8 +274,23 @@ internal sealed class BackwardSearch(
             starts[index] = Math.Min(starts[index], (ulong)match.Offset);
         }
         bool isAnyLeft = partitions.Where((partition, index) => earlier[index] > partition.Floor).Any();
-        return new LastMatches(
-            [.. certain], starts, ends, isAnyLeft ? earlier : null, gaps, RelevantGaps(areSkipped: true));
+        OffsetRange?[] skipped = RelevantGaps(areSkipped: true);
+        if (ResultBytesMax is null && partitions.Any(partition => partition.IsGapSkipped))
+            SkipTrimmedStarts(starts, skipped);
+        return new LastMatches([.. certain], starts, ends, isAnyLeft ? earlier : null, gaps, skipped);
+    }
+
+    // A Logger may have served some matches before it failed. A caller that has only their places would wait there.
+    private void SkipTrimmedStarts(ulong[] starts, OffsetRange?[] skipped)
+    {
+        foreach ((int index, SearchedPartition partition) in partitions.Index())
+        {
+            ulong first = Math.Min(partition.FirstAtReplicas, partition.End);
+            if (starts[index] >= first)
+                continue;
+            starts[index] = first;
+            skipped[index] = new OffsetRange { From = partition.Floor, Until = first };
+        }
     }
 
     private OffsetRange?[] RelevantGaps(bool areSkipped) =>

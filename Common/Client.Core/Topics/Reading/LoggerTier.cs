@@ -156,8 +156,8 @@ internal sealed class LoggerTier(ITopicServers servers)
         ReadResult answer = await servers.ReadAtAsync(logger, fetch, cancellation).ConfigureAwait(false);
         if (answer.Cause == WaitCause.Silent)
             SilentUntilMs[logger] = servers.NowMs + SilenceMs;
-        else
-            SilentUntilMs.TryRemove(logger, out _);
+        else if (SilentUntilMs.TryRemove(logger, out _))
+            _outage = null;
         return answer;
     }
 

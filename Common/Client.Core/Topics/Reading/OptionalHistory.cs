@@ -8,7 +8,7 @@ internal sealed class OptionalHistory(TimeProvider time)
 {
     private const long PatienceMs = 5_000;
 
-    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(100);
+    private static readonly TimeSpan Pause = TimeSpan.FromMilliseconds(250);
 
     private volatile bool _hasGivenUp;
 
@@ -18,12 +18,14 @@ internal sealed class OptionalHistory(TimeProvider time)
     public async ValueTask<ReadResult> ReadAsync(Func<ValueTask<ReadResult>> attempt, CancellationToken cancellation)
     {
         long startMs = time.NowMs();
-        while (true)
+        for (bool isFirst = true; ; isFirst = false)
         {
             ReadResult read = await attempt().ConfigureAwait(false);
             if (read is not { Outcome: ReadOutcome.Wait, AwaitsLogger: true, Cause: not WaitCause.Renumbered })
                 return read;
-            if (_hasGivenUp || Math.Max(time.NowMs() - startMs, read.SilentMs) >= PatienceMs)
+            // The first silence may only be remembered. Its probe gets one pause to find that the Logger is back.
+            long silentMs = isFirst ? 0 : read.SilentMs;
+            if (_hasGivenUp || Math.Max(time.NowMs() - startMs, silentMs) >= PatienceMs)
             {
                 _hasGivenUp = true;
                 return read with { Outcome = ReadOutcome.Gap, IsSkipped = true };

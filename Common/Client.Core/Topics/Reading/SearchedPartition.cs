@@ -26,6 +26,9 @@ internal sealed class SearchedPartition(int number, ulong floor, ulong firstKept
     /// <summary>The offsets before this one are read only when no other partition has kept ones to search.</summary>
     public ulong FirstKept { get; set; } = firstKept;
 
+    /// <summary>Where the replicas began at the start of the search.</summary>
+    public ulong FirstAtReplicas { get; } = firstKept;
+
     public ulong End { get; set; } = Math.Max(floor, end);
 
     /// <summary>All messages from here to <see cref="End"/> have been examined.</summary>
