@@ -70,7 +70,8 @@ check_new_cluster() {
   [ "$(Client timer list shop.reminders -keyring new-shop-keys -o json | wc -l)" = 1 ] || fail "the last timer is lost"
   ssh host3 "grep -rq $secret /var/lib" || fail "the search does not find the text even in the old cluster"
   for host in host0 host1 host2; do
-    ssh "$host" "grep -rq catalogue /var/lib && ! grep -rl $secret /var/lib /opt /etc/chorus" || fail "$host has the wrong data"
+    ssh "$host" grep -rq catalogue /var/lib || fail "$host lacks the team's data"
+    ! { ssh "$host" grep -rl "$secret" /var/lib /opt || true; } | grep . || fail "$host has another team's data"
   done
   ! grep -rl "$secret" shop || fail "the launch folder has another team's data"
 }

@@ -47,13 +47,13 @@ public sealed class ChorusTestFramework(IMessageSink diagnostics) : XunitTestFra
         protected override ITestFrameworkDiscoverer CreateDiscoverer() =>
             new Discoverer(AssemblyInfo, SourceInformationProvider, DiagnosticMessageSink);
 
-        protected override async void RunTestCases(
+        protected override void RunTestCases(
             IEnumerable<IXunitTestCase> testCases, IMessageSink executionMessageSink,
             ITestFrameworkExecutionOptions executionOptions)
         {
             using var runner =
                 new Runner(TestAssembly, testCases, DiagnosticMessageSink, executionMessageSink, executionOptions);
-            await runner.RunAsync();
+            Task.Run(runner.RunAsync).GetAwaiter().GetResult();
         }
     }
 
