@@ -1,6 +1,5 @@
 using System.CommandLine;
 using System.Text.Json.Nodes;
-using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
