@@ -10,11 +10,20 @@ permissions:
 jobs:
   release:
     # The native programs need a glibc as new as the one they are built with, and docs/packages.md promises 2.34.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
+    container: ubuntu:22.04
     timeout-minutes: 90
     permissions:
       contents: write
     steps:
+      - name: Install the build tools
+        run: |
+          apt-get update
+          DEBIAN_FRONTEND=noninteractive apt-get install -y ca-certificates curl gcc gh git libc6-dev libicu70 python3-pip unzip zip
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
@@ -36,5 +45,5 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Chorus ${GITHUB_REF_NAME#v}" \
+          gh release create "$GITHUB_REF_NAME" --draft --title "Chorus ${GITHUB_REF_NAME#v}" \
             --notes "See CHANGELOG.md." artifacts/release/* artifacts/packages/*.{nupkg,tgz,whl}
