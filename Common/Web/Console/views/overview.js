@@ -233,6 +233,9 @@ function backupCard({ backups, silent_groups: silent, groups_without_logger: unr
   const ageOf = (seconds) => (seconds === null || seconds >= 1 ? duration(seconds) : "current");
   const loggerOf = (one) => (one.answers ? ageOf(one.lag_seconds) : badge("no answer", "bad"));
   const hasBucket = backups.some((one) => one.bucket_lag_seconds !== null);
+  if (!hasBucket && backups.every((one) => one.answers)) {
+    remarks.push("Nothing is in a bucket. These copies are only on the Loggers' own disks.");
+  }
   const columns = [
     { title: "Logger", kind: "grow", cell: (one) => [one.id, " ", soft(one.group && `of ${one.group}`)] },
     { title: "Age of its copy", kind: "number", cell: loggerOf },
