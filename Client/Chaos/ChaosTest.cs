@@ -44,17 +44,17 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
     {
         if (options.Running is { } running)
             return await TestAsync(running, null).ConfigureAwait(false);
-        var plan = new ClusterPlan
+        ClusterPlan plan = new ClusterPlan
         {
-            Groups = [new GroupPlan(options.ServerCount, 1, [])],
+            Groups = [new GroupPlan(Founders: 1, [])],
             Port = options.Config.Port,
             HasCompactPorts = true,
             Flags = ["-chaos", .. options.Config.Flags],
             Keyring = Common.Messaging.Keyring.ChosenFolder is { } keys ? Path.GetFullPath(keys) : "",
-        };
+        }.WithFirst(options.ServerCount, ServerProcess.Node(0));
         await using var launcher = new Launcher(context, plan);
         await launcher.Target.ResolveAsync(plan).ConfigureAwait(false);
-        await launcher.Target.PrepareAsync(plan, null).ConfigureAwait(false);
+        await launcher.Target.CheckAsync(new(RolloutKind.Boot, null, plan, [.. plan.Nodes])).ConfigureAwait(false);
         try
         {
             await StartAsync(launcher).ConfigureAwait(false);
@@ -76,18 +76,18 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
         ClusterPlan plan = launcher.Plan;
         foreach (ServerProcess node in plan.Nodes)
         {
-            await launcher.Target.StartAsync(plan, [node]).ConfigureAwait(false);
+            await launcher.Target.StartAsync(new(RolloutKind.Launch, plan, plan, [node])).ConfigureAwait(false);
             if (node.Number == 0)
                 await launcher.WaitAsync([node], one => one.IsReady, needsLeader: false).ConfigureAwait(false);
         }
-        await launcher.WaitAsync(plan.Nodes, one => one.IsReady && VotersOf(one.Status) == plan.Groups[0].Count, false)
+        await launcher.WaitAsync(plan.Nodes, one => one.IsReady && VotersOf(one.Status) == plan.Servers.Count, false)
             .ConfigureAwait(false);
     }
 
     private async Task<int> TestAsync(IReadOnlyList<string> servers, Launcher? launcher)
     {
         await using ClusterAccess control = commands.Connect(servers, ControlTimeout, false, false, default, default);
-        int count = launcher?.Plan.Groups[0].Count ?? await InspectAsync(control, servers).ConfigureAwait(false);
+        int count = launcher?.Plan.Servers.Count ?? await InspectAsync(control, servers).ConfigureAwait(false);
         string title = $"{(options.IsDynamic ? "dynamic" : "static")} test: {Plural.Of(count, "server")}, "
             + $"{Plural.Of(options.Load.Callers, "client")}";
         context.Report($"{title}, seed {options.Load.Seed}");

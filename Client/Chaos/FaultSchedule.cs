@@ -50,11 +50,11 @@ internal sealed class FaultSchedule(
 
     private async Task<string?> CrashAsync(Launcher own, Task load)
     {
-        var victim = ServerProcess.Node(_random.Next(own.Plan.Groups[0].Count));
+        var victim = ServerProcess.Node(_random.Next(own.Plan.Servers.Count));
         if (!await own.Target.KillAsync(own.Plan, victim).ConfigureAwait(false))
             return null;
         await PauseAsync(2, load).ConfigureAwait(false);
-        await own.Target.StartAsync(own.Plan, [victim]).ConfigureAwait(false);
+        await own.Target.StartAsync(new(RolloutKind.Launch, own.Plan, own.Plan, [victim])).ConfigureAwait(false);
         return $"{victim.Name} killed";
     }
 

@@ -15,7 +15,10 @@ internal sealed class GroupClient(IClusterTarget target, ClusterPlan plan, int g
     private const string ChangeSeconds = "60";
 
     /// <summary>The client addresses of the group, as a list for -servers.</summary>
-    public string Servers => string.Join(',', plan.NodesOf(group).Select(node => target.AddressOf(plan, node)));
+    public string Servers => string.Join(
+        ',',
+        plan.Where(server => server.Standing != ServerStanding.Outside).NodesOf(group)
+            .DefaultIfEmpty(plan.NodesOf(group).First()).Select(node => target.AddressOf(plan, node)));
 
     public async Task<GroupStatus> StatusAsync()
     {
@@ -23,17 +26,18 @@ internal sealed class GroupClient(IClusterTarget target, ClusterPlan plan, int g
         return new GroupStatus(Parse(result.Output), result.IsOk ? null : FailureOf(result));
     }
 
-    /// <summary>Removes a member, unless the leader says that it is none.</summary>
-    public async Task RemoveMemberAsync(string name)
+    /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>
+    public async Task RemoveMembersAsync(Func<string, bool> isMeant)
     {
         for (int attempt = 1; ; attempt++)
         {
             JsonObject? list = await RunAsync("members", "list").ConfigureAwait(false);
-            if (list?["members"]?.AsArray().Any(member => (string?)member?["id"] == name) == false)
-                return;
+            JsonArray members = list?["members"]?.AsArray()
+                ?? throw ChorusException.Failed("client_failed", "Client members list has printed no members");
             try
             {
-                await RunAsync("members", "remove", name).ConfigureAwait(false);
+                foreach (string name in members.Select(member => $"{member?["id"]}").Where(isMeant))
+                    await RunAsync("members", "remove", name).ConfigureAwait(false);
                 return;
             }
             catch (ChorusException) when (attempt < AttemptsMax)

@@ -49,6 +49,15 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
         return MessagesOf(FindingCatalogue.BucketImpaired, logger).FirstOrDefault($"the bucket refuses {logger}");
     }
 
+    /// <summary>Whether a Logger reports an earlier release than the leader.</summary>
+    public bool IsLoggerOlder(string logger)
+    {
+        static Version? ReleaseOf(JsonNode? server) =>
+            Version.TryParse($"{server?["version"]}".Split('-', '+')[0], out Version? release) ? release : null;
+        return ReleaseOf(Items(json, "loggers").FirstOrDefault(one => (string?)one["id"] == logger)) is { } own
+            && own < ReleaseOf(NodeOf(Leader));
+    }
+
     public string? VersionOf(string node) => (string?)NodeOf(node)?["version"];
 
     /// <summary>Whether a node does not respond, or has a finding by which the group cannot rely on it.</summary>

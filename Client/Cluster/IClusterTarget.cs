@@ -1,48 +1,4 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Client.Cluster;
-
-/// <summary>What is known about a process.</summary>
-internal enum ProcessState
-{
-    Running,
-
-    /// <summary>Its machine or Kubernetes reported that it does not run.</summary>
-    Stopped,
-
-    /// <summary>Kubernetes or systemd is about to start it.</summary>
-    Pending,
-
-    /// <summary>Kubernetes or systemd keeps trying to start it, without success.</summary>
-    Failing,
-
-    /// <summary>Its machine did not respond, so it may or may not run.</summary>
-    Unreachable,
-}
-
-/// <summary>What was seen of a process at one moment.</summary>
-internal sealed record Observation(ServerProcess Process, ProcessState State)
-{
-    public int? ProcessId { get; init; }
-
-    /// <summary>Whether it is stopped and has a data directory.</summary>
-    public bool HasData { get; init; }
-
-    /// <summary>The node's response; null if there was none, or the target cannot ask.</summary>
-    public Status? Status { get; init; }
-
-    /// <summary>Whether it responds to requests.</summary>
-    public bool Responds { get; init; }
-
-    /// <summary>Whether it responds, and takes part in a cluster with a leader.</summary>
-    public bool IsReady { get; init; }
-
-    /// <summary>Whether it shows that its group has a leader.</summary>
-    public bool ShowsLeader { get; init; }
-
-    /// <summary>Why it is unreachable, pending or failing.</summary>
-    public string Reason { get; init; } = "";
-}
 
 /// <summary>
 /// Controls the processes of a plan where they run. Every call takes the plan and a target keeps no other state of the
@@ -52,6 +8,9 @@ internal interface IClusterTarget : IAsyncDisposable
 {
     /// <summary>How long to pause between two observations.</summary>
     TimeSpan PollInterval { get; }
+
+    /// <summary>Whether something other than this tool restarts a server that has ended.</summary>
+    bool IsSupervised { get; }
 
     /// <summary>The name of a process in the cluster.</summary>
     string NameOf(ServerProcess process);
@@ -65,23 +24,38 @@ internal interface IClusterTarget : IAsyncDisposable
     /// <summary>Completes a plan with what only the target knows, and with what has changed there.</summary>
     Task<ClusterPlan> ResolveAsync(ClusterPlan plan);
 
-    /// <summary>Checks that processes can start, and brings programs and CURVE keys to them. Starts nothing.</summary>
+    /// <summary>Refuses a plan that breaks <see cref="PlanRules"/> or the target's own. Asks no machine.</summary>
+    void Validate(ClusterPlan plan);
+
+    /// <summary>Where servers are in production, requires <c>-yes</c>.</summary>
+    /// <param name="effect">What the command does, as in "stops all servers".</param>
+    void Confirm(string effect);
+
+    /// <summary>Refuses servers that are not this folder's to stop.</summary>
+    Task RequireOwnAsync(ClusterPlan plan);
+
+    /// <summary>The plan with a new or moved server, after a look at its place. Changes nothing.</summary>
     /// <param name="plan">The cluster.</param>
-    /// <param name="only">The processes that are about to be added or restarted; null for all of them.</param>
-    Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only);
+    /// <param name="server">The server.</param>
+    /// <param name="host">The machine that the operator has named, if any.</param>
+    Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host);
+
+    /// <summary>Tries the machines, ports, programs and flags. Changes nothing that a server uses.</summary>
+    Task CheckAsync(Rollout rollout);
+
+    /// <summary>After the check, puts programs and keys in place for the next starts. Stops no node.</summary>
+    Task InstallAsync(Rollout rollout);
+
+    /// <summary>Updates the files that follow from the plan, here and on the machines.</summary>
+    Task PublishAsync(ClusterPlan plan);
 
     /// <summary>Runs <c>Client restore</c> where the first node has its data. The output includes its errors.</summary>
-    /// <param name="plan">The cluster, which is prepared and does not run.</param>
+    /// <param name="plan">The cluster, which is installed and does not run.</param>
     /// <param name="restore">What to restore.</param>
     Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore);
 
-    /// <summary>Starts the processes that do not run, and does not wait for them.</summary>
-    /// <param name="plan">The cluster.</param>
-    /// <param name="only">The processes to start; null for all of them.</param>
-    Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only);
-
-    /// <summary>Has every later start use the programs and flags of a changed plan. Stops no node.</summary>
-    Task BeginUpgradeAsync(ClusterPlan plan);
+    /// <summary>Starts those of the servers that do not run, and does not wait for them.</summary>
+    Task StartAsync(Rollout rollout);
 
     /// <summary>Stops a process in an orderly way, sees it end, and starts it again.</summary>
     Task RestartAsync(ClusterPlan plan, ServerProcess process);
@@ -89,8 +63,8 @@ internal interface IClusterTarget : IAsyncDisposable
     /// <summary>Removes the programs that no process uses after an upgrade.</summary>
     Task EndUpgradeAsync(ClusterPlan plan);
 
-    /// <summary>Stops a server for good, and sees it end. On Kubernetes, only the last node of a group.</summary>
-    Task RetireAsync(ClusterPlan plan, ServerProcess node);
+    /// <summary>Stops a server that leaves its place, and sees it end.</summary>
+    Task RetireAsync(ClusterPlan plan, ServerProcess server);
 
     /// <summary>Runs <c>Client</c> where it reaches the nodes of a group, with their keyring.</summary>
     Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments);
@@ -110,8 +84,11 @@ internal interface IClusterTarget : IAsyncDisposable
     /// <summary>Moves away what a failed first boot has stored, where that is possible. Deletes nothing.</summary>
     Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes);
 
-    /// <summary>The last lines that a process wrote, as one line.</summary>
+    /// <summary>The error with which a process has ended, or else its last output, as one line.</summary>
     Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process);
+
+    /// <summary>The address of a console that this machine reaches; null if there is none.</summary>
+    string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen);
 
     /// <summary>The table of <c>list</c>.</summary>
     Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen);

@@ -22,13 +22,16 @@ internal sealed record LaunchContext(
     /// <summary>Whether -yes was given.</summary>
     public bool IsConfirmed { get; init; }
 
+    /// <summary>The connections of this command, which closes them at its end.</summary>
+    public SshConnections Connections { get; } = new();
+
     public string? SearchPath => Variable("PATH");
 
-    public IClusterTarget TargetOf(ClusterPlan plan) => plan.Target == TargetKind.Kubernetes
-        ? new KubernetesTarget(this)
-        : new MachineTarget(this, plan.Target);
-
-    /// <summary>The shell of a machine of a plan, or with null of this machine.</summary>
-    public MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) =>
-        new(host, plan.Rsh, SearchPath, asRoot: plan.Target == TargetKind.Systemd);
+    public IClusterTarget TargetOf(ClusterPlan plan) => plan.Target switch
+    {
+        TargetKind.Local => new LocalTarget(this),
+        TargetKind.Ssh => new SshTarget(this),
+        TargetKind.Systemd => new SystemdTarget(this),
+        _ => new KubernetesTarget(this),
+    };
 }

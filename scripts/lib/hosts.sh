@@ -72,6 +72,19 @@ page() {
   lines <<<"$commands" || fail "the block with '$1' failed"
 }
 
+# guide PATTERN: runs the block of the guide to production that has such a line.
+guide() {
+  local commands
+  commands=$(block docs/production.md "$1")
+  [ -n "$commands" ] || fail "the guide has no block with '$1'"
+  lines <<<"${commands//$'\\\n'/}" || fail "the block with '$1' failed"
+}
+
+# http_status FOLDER ADDRESS
+http_status() {
+  curl -s -m 60 -o /dev/null -w '%{http_code}' --cacert "$1/ca.crt" -H "Authorization: Bearer $(cat "$1/token")" "https://$2/status"
+}
+
 # refused CODE TEXT COMMAND...: it ends with that exit code, and says so.
 refused() {
   local said code=0

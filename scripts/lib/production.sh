@@ -15,9 +15,9 @@ start_sshd() {
 
 prepare_production() {
   local number
-  { start_machine 4 && mkdir ssh /run/sshd && ssh-keygen -q -t ed25519 -N '' -f ssh/host &&
+  { start_machine 4 && start_machine 5 && mkdir ssh /run/sshd && ssh-keygen -q -t ed25519 -N '' -f ssh/host &&
     ssh-keygen -q -t ed25519 -N '' -f ssh/operator; } || fail "cannot make the keys of ssh"
-  for number in 0 1 2 3 4; do start_sshd "$number" || fail "cannot start sshd"; done
+  for number in 0 1 2 3 4 5; do start_sshd "$number" || fail "cannot start sshd"; done
   echo "* $(cat ssh/host.pub)" >ssh/known
   printf '%s\n' "IdentityFile $folder/ssh/operator" "UserKnownHostsFile $folder/ssh/known" 'IdentityAgent none' \
     'BatchMode yes' 'KexAlgorithms curve25519-sha256' >ssh/config
@@ -31,23 +31,11 @@ prepare_production() {
   start_minio
 }
 
-# guide PATTERN: runs the block of the guide that has such a line.
-guide() {
-  local commands
-  commands=$(block docs/production.md "$1")
-  [ -n "$commands" ] || fail "the guide has no block with '$1'"
-  lines <<<"${commands//$'\\\n'/}" || fail "the block with '$1' failed"
-}
-
 cluster() { Client cluster "$1" -dir prod "${@:2}"; }
 servers() { cluster client-url; }
 pid_of() { ssh "$1" systemctl show "chorus@$2" | sed -n 's/^MainPID=//p'; }
 has_restarted() { [[ $(pid_of "$1" "$2") != @(0|"$3") ]]; }
 runs_next() { cmp -s "$next" "/proc/$(pid_of "$1" "$2")/exe"; }
-# http_status FOLDER ADDRESS
-http_status() {
-  curl -s -m 60 -o /dev/null -w '%{http_code}' --cacert "$1/ca.crt" -H "Authorization: Bearer $(cat "$1/token")" "https://$2/status"
-}
 # serves_certificate HOST PORT: the one in the launch folder, and a strict client accepts it.
 serves_certificate() {
   [ "$(openssl s_client -connect "$1:$2" -CAfile load-keys/ca.crt -x509_strict -verify_hostname "$1" -verify_return_error \
@@ -72,6 +60,9 @@ test_failed_boots() {
   ssh host4 rm /etc/systemd/system/chorus@.service
   # shellcheck disable=SC2016 # the server must get this text as it is
   refused 1 '%i ${HOME} "4G' "${boot[@]}" -- -snapshot '%i ${HOME} "4G'
+  { [ "$(ls trial)" = plan.lock ] && ssh host4 'test ! -e /etc/chorus-launch -a ! -e /opt/chorus-launch/current'; } ||
+    fail "the refused boot has left something behind"
+  refused 1 'node0 does not start (its process has exited); its last output: error:' "${boot[@]}" -- -logfolder /opt/closed
   new_volume host4 /var/lib/chorus/node0 && ssh host4 touch /var/lib/chorus/node0/kept
   refused 2 -yes "${boot[@]}"
   { "${boot[@]}" -yes && ssh host4 'ls /var/lib/chorus/node0.failed-*/kept'; } || fail "the corrected boot failed"
@@ -85,7 +76,8 @@ test_first_write() {
   guide 'boot 3 -on systemd'
   guide 'admit shop'
   guide 'kcat -F'
-  guide 'admit billing'
+  { cluster admit billing -role writer -prefix billing. -consume shop.orders &&
+    Client subscribe shop.orders -consumer billing -count 1 -keyring billing-keys; } || fail "billing cannot consume"
   refused 1 "but not publish" Client publish shop.orders forged -keyring billing-keys
   export CHORUS_KEYRING=prod/keys
   Client status || fail "the operator's keyring does not lead to the cluster"
@@ -102,6 +94,9 @@ test_first_write() {
   refused 2 -yes cluster remove 2
   CHORUS_YES=true refused 2 -yes cluster shutdown
   refused 2 'drops the flags' cluster upgrade -- -history
+  cp prod/plan plan.before
+  refused 1 'log0 on root@host0 would not start' cluster upgrade -set logger-nice=high
+  cmp prod/plan plan.before || fail "a refused upgrade has changed the plan"
   refused 2 'fail together' cluster launch 3 -host root@host1
   refused 1 'members replace node1' cluster launch 1 -host root@host3
 }
@@ -211,6 +206,7 @@ test_lost_folder() {
   rm -r prod
   refused 1 'was not started from' cluster boot 3 -on systemd:hosts.txt
   rm -r prod
+  ssh host1 "echo 'printf Welcome' >/etc/ssh/sshrc"
   guide 'mkdir -m 700 prod'
   [ "$(http_status load-keys host1:18001) $(http_status moved-keys host1:18001)" = '200 401' ] || fail "the grants have changed"
   { cluster admit load && cluster push -renew && wait_for 60 serves_certificate host1 18001; } ||
@@ -226,6 +222,21 @@ test_restore() {
   for host in host1 host2 host3; do ssh $host 'find /var/lib/chorus -mindepth 2 -delete'; done
   guide 'mv prod/plan'
   [ "$(Client get "$counter" -keyring load-keys)" = "$before" ] || fail "the restored cluster lacks writes"
+}
+
+test_handover() {
+  step "the cluster gets another operator"
+  cp -a prod former
+  guide 'access rotate'
+  cluster admit load || fail "cannot update the application's folder"
+  guide 'rm prod/keys/trusted/'
+  # The cluster's public key is no secret.
+  cp prod/keys/server.key former/keys
+  local key
+  for key in client node0 log0; do
+    ! Client get "$counter" -keyring former/keys -as $key -timeout 5 || fail "the former operator reads as $key"
+  done
+  Client incr "$counter" -keyring load-keys || fail "the application is shut out"
 }
 
 test_laptop() {
@@ -257,4 +268,5 @@ test_production() {
   test_lost_folder
   end_counting
   test_restore
+  test_handover
 }

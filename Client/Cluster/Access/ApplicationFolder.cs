@@ -25,13 +25,18 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
 
     private string TokenPath => Path.Combine(path, "token");
 
+    /// <summary>Whether a key of this name may be one that the tool makes for itself or for a server.</summary>
+    public static bool IsReserved(string name) => ReservedName().IsMatch(name);
+
     /// <summary>Writes or updates the folder, and trusts its key and token. Returns their rights.</summary>
     /// <param name="plan">The cluster.</param>
     /// <param name="wanted">The rights; null to keep the present ones.</param>
     public Grant Admit(ClusterPlan plan, Grant? wanted)
     {
         KeyringFolder.CheckName(name, "an application");
-        FlagChecks.Require(!ReservedName().IsMatch(name), $"the cluster itself uses the name {name}", "Choose another");
+        FlagChecks.Require(
+            !IsReserved(name) && plan.Attachments.All(one => one.Name != name),
+            $"the cluster itself uses the name {name}", "Choose another");
         Grant? grant = wanted ?? KeyringFolder.ReadIfValid(_keys.TrustedOf(name))?.Grant;
         if (grant is null || !TokenFile.Allows(grant.Role))
             throw ChorusException.Usage("an application needs -role client, writer, consumer, reader or monitor");
@@ -50,7 +55,7 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
         else
             KeyFile.Write(Path.Combine(path, "ca.crt"), authority);
         // A group that has not joined is a cluster of its own, and would accept writes.
-        var files = new ConnectionFiles(plan, path, plan.Nodes.Where(node => node.Group <= plan.JoinedGroups));
+        var files = new ConnectionFiles(plan, path, plan.InService().Nodes);
         files.WriteAddresses();
         files.WriteKafka(name, token, authority);
 

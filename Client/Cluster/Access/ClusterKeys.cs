@@ -55,12 +55,20 @@ internal sealed class ClusterKeys(string folder)
     public void RequireTrustedClient()
     {
         string secret = SecretOf(Keyring.ClientName);
-        if (KeyringFolder.FingerprintOf(TrustedOf(Keyring.ClientName)) != KeyFile.Read(secret).Fingerprint)
+        if (File.Exists(secret)
+            && KeyringFolder.FingerprintOf(TrustedOf(Keyring.ClientName)) != KeyFile.Read(secret).Fingerprint)
         {
             throw ChorusException.Failed(
                 "not_trusted", $"{TrustedFolder} does not trust the key '{Keyring.ClientName}', which this tool uses",
                 $"Remove {secret}, and run push to get a new one");
         }
+    }
+
+    /// <summary>Refuses a damaged key, with which its server would not start.</summary>
+    public void RequireReadable(ClusterPlan plan)
+    {
+        foreach (string file in Of(plan, process => process.Name).Select(key => SecretOf(key.Name)).Where(File.Exists))
+            _ = KeyFile.Read(file);
     }
 
     public void EnsureAll(ClusterPlan plan)

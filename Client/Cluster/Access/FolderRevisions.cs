@@ -1,3 +1,5 @@
+using System.Security.Cryptography;
+using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -17,9 +19,21 @@ internal sealed class FolderRevisions(ClusterFolder folder)
 
     private string[] Lines => File.Exists(folder.PathOf(FileName)) ? File.ReadAllLines(folder.PathOf(FileName)) : [];
 
+    public bool Has(string revision) => Lines.Contains(revision);
+
     /// <summary>Adds a revision if the content has changed. A copy of an unchanged folder thus stays usable.</summary>
-    public void Record(string digest)
+    /// <param name="text">What the machines get beside the files.</param>
+    /// <param name="files">The files of the folder that they get.</param>
+    public void Record(string text, IEnumerable<string> files)
     {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(Encoding.UTF8.GetBytes(text));
+        foreach (string file in files.Distinct().Order(StringComparer.Ordinal))
+        {
+            hash.AppendData(Encoding.UTF8.GetBytes(Path.GetRelativePath(folder.Path, file)));
+            hash.AppendData(File.ReadAllBytes(file));
+        }
+        string digest = Convert.ToHexStringLower(hash.GetHashAndReset())[..16];
         string[] lines = Lines;
         if (lines is [.., var last] && last.EndsWith(digest, StringComparison.Ordinal))
             return;
@@ -34,20 +48,25 @@ internal sealed class FolderRevisions(ClusterFolder folder)
     public void Check(ClusterHost host, string first, string last)
     {
         const string Collect = "If that is lost, collect it from the machines (docs/production.md)";
-        string[] lines = Lines;
-        if (!lines.Contains(first))
+        if (!Has(first))
         {
             throw ChorusException.Failed(
                 "other_cluster", $"{host.Host} belongs to a cluster that was not started from {folder.Path}",
                 $"Name the folder of that cluster with -dir. {Collect}. That page also says how to free a machine");
         }
-        if (!lines.Contains(last))
+        RequireCurrent(host, last, Collect);
+    }
+
+    /// <summary>Refuses a machine of this cluster whose last revision the folder lacks.</summary>
+    public void RequireCurrent(ClusterHost host, string last, string cureIfLost)
+    {
+        if (!Has(last))
         {
             throw ChorusException.Failed(
                 "stale_folder",
                 $"{folder.Path} is out of date: {host.Host} was changed from another copy of it, to revision "
                     + ProgramResult.LastLines(last),
-                $"Use the newer copy, because this one could bring revoked keys back. {Collect}");
+                $"Use the newer copy, because this one could bring revoked keys back. {cureIfLost}");
         }
     }
 }

@@ -1,9 +1,8 @@
 using Chorus.Client.Commands;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
-using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
+using Chorus.Common.Replica;
 using Google.Protobuf;
 
 namespace Chorus.Client.Cluster;
@@ -14,88 +13,171 @@ namespace Chorus.Client.Cluster;
 /// </summary>
 internal sealed class GrantPush(LaunchContext context, Launcher launcher)
 {
-    private const long LoggerTimeoutMicros = 3_000_000;
+    // A member that reads this very keyring needs a moment to notice the change.
+    private static readonly TimeSpan OutsiderPatience = TimeSpan.FromSeconds(2);
 
-    private readonly CredentialCopier _copier = new(context, launcher.Plan);
+    private readonly MachineTarget _target = launcher.Target as MachineTarget ?? throw ChorusException.Usage(
+        "on Kubernetes, the grants are in the Secret chorus-trusted",
+        "Change them with Client access, and replace that Secret");
+    private CredentialCopier? _copier;
+
+    /// <summary>The members that have reported the grants.</summary>
+    public SortedSet<string> Confirmed { get; } = new(StringComparer.Ordinal);
+
+    /// <summary>The members that the tool does not manage, and that may have other grants.</summary>
+    public SortedSet<string> Unconfirmed { get; } = new(StringComparer.Ordinal);
 
     private ClusterPlan Plan => launcher.Plan;
 
     /// <summary>Checks and completes the folder. The caller may change grants after this.</summary>
     /// <param name="renews">Whether to replace all certificates of machines.</param>
-    public Task PrepareAsync(bool renews = false)
+    public async Task PrepareAsync(bool renews = false)
     {
-        FlagChecks.Require(
-            Plan.Target != TargetKind.Kubernetes, "on Kubernetes, the grants are in the Secret chorus-trusted",
-            "Change them with Client access, and replace that Secret");
         FlagChecks.Require(
             Plan.MakesKeys, $"the tool has made no keys for the cluster in {context.Folder.Path}",
             "Use Client access on its keyring if it has one, or start a cluster with up -secure in another -dir");
         FlagChecks.Require(
             !renews || Plan.MakesCertificates, "-renew: the tool does not make the certificates of this cluster",
             "Replace the files of -tls-cert and -tls-key on the machines");
-        return _copier.PrepareAsync(renews);
+        await launcher.TryLookAsync().ConfigureAwait(false);
+        _copier = new CredentialCopier(context, _target, Plan);
+        await _copier.PrepareAsync(renews).ConfigureAwait(false);
     }
 
-    /// <summary>Returns the names of the servers that have confirmed the grants.</summary>
+    /// <summary>Copies and waits, after <see cref="PrepareAsync"/>.</summary>
     /// <exception cref="ChorusException">A server may have others. All that were reached have the new ones.</exception>
-    public async Task<IReadOnlyList<string>> RunAsync()
+    public async Task RunAsync()
+    {
+        IReadOnlyList<MachineFailure> failures = await _copier!.CopyAsync().ConfigureAwait(false);
+        ClusterHost[] needed = [.. Plan.InService().Machines, .. Plan.Attachments.Select(one => one.Host)];
+        MachineFailure.WarnOfOldKeys(failures.Where(failure => !needed.Contains(failure.Host)), context);
+        bool WasReached(ClusterHost? host) => failures.All(failure => failure.Host.Host != host?.Host);
+        ClusterPlan reached = Plan.InService().Where(server => WasReached(server.Host));
+        Recipient[] managed =
+        [
+            .. reached.Servers.Select(RecipientOf),
+            .. Plan.Attachments.Where(one => WasReached(one.Host)).Select(RecipientOf),
+        ];
+        List<string> problems = [.. (await ConfirmAsync(managed, context).ConfigureAwait(false)).Values];
+        problems.AddRange(failures.Where(one => needed.Contains(one.Host)).Select(one => one.Error.Message));
+        await WarnOfOutsidersAsync(reached).ConfigureAwait(false);
+        if (problems.Count > 0)
+        {
+            throw ChorusException.Failed(
+                "not_pushed", $"not all servers have the current grants: {string.Join("; ", problems)}",
+                "The other servers have them. These may still admit a revoked caller, so fix that and repeat the "
+                    + "command");
+        }
+    }
+
+    private static Recipient RecipientOf(GuestRecording attachment) =>
+        new(attachment.Name, attachment.EndpointOf(attachment.Ports.Transfer), IsLogger: true, Group: 0)
+        {
+            Server = new PlannedServer(attachment.Logger, attachment.Host, PortOffset: 0),
+        };
+
+    private static Recipient RecipientOf(Member member, int group) => member.Kind == Member.Types.Kind.Observer
+        ? new(member.Id, MemberAddresses.TransferOf(member), IsLogger: true, group)
+        : new(member.Id, member.ClientAddress, IsLogger: false, group);
+
+    private Recipient RecipientOf(PlannedServer server)
+    {
+        ServerProcess process = server.Process;
+        return new(process.Name, _target.AddressOf(Plan, process), process.IsLogger, process.Group) { Server = server };
+    }
+
+    private async Task WarnOfOutsidersAsync(ClusterPlan reached)
+    {
+        bool IsManaged(string id) =>
+            Plan.Processes.Any(one => one.IsMember(one.Name, id)) || Plan.Attachments.Any(one => one.Name == id);
+        IReadOnlyList<Observation> seen = await _target.ObserveAsync(reached).ConfigureAwait(false);
+        IEnumerable<Recipient> outsiders =
+            from node in seen
+            let status = Observation.LeaderOf(seen, node.Process.Group) ?? node.Status
+            from member in status?.Members ?? []
+            where !IsManaged(member.Member.Id)
+            select RecipientOf(member.Member, node.Process.Group);
+        Dictionary<Recipient, string> problems =
+            await ConfirmAsync(outsiders.Distinct(), context with { Wait = OutsiderPatience }).ConfigureAwait(false);
+        foreach ((Recipient outsider, string problem) in problems)
+        {
+            Unconfirmed.Add(outsider.Name);
+            context.Warn($"warning: {problem}. The tool does not manage that member, so it may admit a revoked caller "
+                + $"until you copy {new ClusterKeys(context.Folder.Keys).TrustedFolder} into its keyring");
+        }
+    }
+
+    // Returns the problems that remain when the time is up.
+    private async Task<Dictionary<Recipient, string>> ConfirmAsync(IEnumerable<Recipient> open, LaunchContext waiting)
     {
         ServerDetails expected = GrantAdvice.DigestsOf(context.Folder.Keys);
-        IReadOnlyList<MachineFailure> failures = await _copier.CopyAsync().ConfigureAwait(false);
-        List<ServerProcess> open =
-            [.. Plan.Processes.Except(failures.SelectMany(failure => Plan.ProcessesOn(failure.Host)))];
-        List<string> confirmed = [];
-        List<string> problems;
-        var waiter = new Waiter(context, launcher.Target.PollInterval);
-        do
+        var waiter = new Waiter(waiting, _target.PollInterval);
+        while (true)
         {
-            problems = [];
-            IReadOnlyList<Observation> seen = await launcher.ObserveAsync().ConfigureAwait(false);
-            foreach (Observation server in seen.Where(one => open.Contains(one.Process)))
+            Dictionary<Recipient, string> problems = [];
+            foreach (Recipient recipient in open)
             {
-                if (Examine(server, expected, confirmed) is { } problem)
-                    problems.Add(problem);
-                else
-                    open.Remove(server.Process);
+                if (await ExamineAsync(recipient, expected).ConfigureAwait(false) is { } problem)
+                    problems[recipient] = problem;
             }
+            open = problems.Keys;
+            string state = string.Join("; ", problems.Values);
+            if (problems.Count == 0 || !await waiter.PauseAsync(state).ConfigureAwait(false))
+                return problems;
         }
-        while (open.Count > 0 && await waiter.PauseAsync(string.Join("; ", problems)).ConfigureAwait(false));
-        problems.AddRange(failures.Select(failure => failure.Error.Message));
-        return problems.Count == 0 ? confirmed : throw ChorusException.Failed(
-            "not_pushed", $"not all servers have the current grants: {string.Join("; ", problems)}",
-            "The other servers have them. These may still admit a revoked caller, so fix that and repeat the command");
     }
 
     // Returns why the server must be asked again; null if it need not.
-    private string? Examine(Observation server, ServerDetails expected, List<string> confirmed)
+    private async Task<string?> ExamineAsync(Recipient recipient, ServerDetails expected)
     {
-        string name = server.Process.Name;
-        if (server.State is not (ProcessState.Running or ProcessState.Unreachable))
+        string name = recipient.Name;
+        if (recipient.Server is { } server && await IsDownAsync(server).ConfigureAwait(false))
         {
             context.Warn($"{name} does not run, and will read the grants when it starts");
             return null;
         }
-        ByteString? details = server.Process.IsLogger ? AskLogger(server.Process) : server.Status?.Details;
-        if (details is null)
-            return $"{name} does not respond at {launcher.Target.AddressOf(Plan, server.Process)}";
+        if (await AskAsync(recipient).ConfigureAwait(false) is not { } details)
+            return $"{name} does not respond at {recipient.Address}";
         ServerDetails actual = FindingCodec.DecodeDetails(details);
         if (!actual.HasKeysDigest)
         {
+            if (recipient.Server is null)
+                return $"{name} does not report its grants";
             context.Warn($"{name} has the files, but does not report its grants, as servers do since 0.9.0");
             return null;
         }
         bool tokensDiffer = actual.HasTokensDigest && actual.TokensDigest != expected.TokensDigest;
         if (actual.KeysDigest != expected.KeysDigest || tokensDiffer)
             return $"{name} has other grants in force, which Client doctor names";
-        confirmed.Add(name);
+        Confirmed.Add(name);
         return null;
     }
 
-    private ByteString? AskLogger(ServerProcess logger)
+    private async Task<bool> IsDownAsync(PlannedServer server) =>
+        await _target.FindAsync(Plan with { Servers = [server] }).ConfigureAwait(false)
+            is [{ State: not (ProcessState.Running or ProcessState.Unreachable) }];
+
+    private async Task<ByteString?> AskAsync(Recipient recipient)
     {
-        using var sockets = new ZmqContext(Keyring.Open(context.Folder.Keys, Keyring.ClientName));
-        using var pump = new Pump(sockets, new SystemClock(), context.Stop);
-        string address = launcher.Target.AddressOf(Plan, logger);
-        return pump.Survey([address], LoggerTimeoutMicros)[0].Description?.Following?.Details;
+        try
+        {
+            if (recipient.IsLogger)
+                return _target.Queries.AskLogger(recipient.Address)?.Following?.Details;
+            Status? status =
+                await _target.Queries.AskReplicaAsync(Plan, recipient.Group, recipient.Address).ConfigureAwait(false);
+            return status?.Id == recipient.Name ? status.Details : null;
+        }
+        catch (ChorusException)
+        {
+            // It may not trust a new key of the tool yet.
+            return null;
+        }
+    }
+
+    /// <summary>A member that should have the grants.</summary>
+    private sealed record Recipient(string Name, string Address, bool IsLogger, int Group)
+    {
+        /// <summary>Its process; null if the tool does not manage it.</summary>
+        public PlannedServer? Server { get; init; }
     }
 }

@@ -29,8 +29,10 @@ internal static class PrometheusFolder
 
     private static string ConfigurationOf(ClusterPlan plan, bool hasAuthority)
     {
-        string Targets(IEnumerable<ServerProcess> processes) => string.Join(
-            ", ", processes.Select(process => $"\"{plan.EndpointOf(process, plan.PortsOf(process).Http ?? 0)}\""));
+        static string Targets(IEnumerable<string> endpoints) => string.Join(", ", endpoints.Select(at => $"\"{at}\""));
+        string HttpOf(ServerProcess process) => plan.EndpointOf(process, plan.PortsOf(process).Http ?? 0);
+        IEnumerable<string> loggers =
+            plan.Loggers.Select(HttpOf).Concat(plan.Attachments.Select(one => one.EndpointOf(one.Ports.Http)));
         return $$"""
             # Client cluster rewrites this folder. Make your own changes in a copy.
             global:
@@ -42,8 +44,8 @@ internal static class PrometheusFolder
                 tls_config: {{(hasAuthority ? "{ca_file: ca.crt}" : "{}")}}
                 authorization: {credentials_file: token}
                 static_configs:
-                  - targets: [{{Targets(plan.Nodes)}}]
-                  - targets: [{{Targets(plan.Processes.Except(plan.Nodes))}}]
+                  - targets: [{{Targets(plan.Nodes.Select(HttpOf))}}]
+                  - targets: [{{Targets(loggers)}}]
                     labels: {role: logger}
 
             """;

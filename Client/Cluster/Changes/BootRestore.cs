@@ -36,14 +36,14 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         if (IsDirectory)
             return plan;
         BucketAddress source = BucketAddress.Parse(From);
-        if (plan.Loggers == 0)
+        if (!plan.Loggers.Any())
             return plan;
         List<string> flags = [.. plan.Flags];
-        if (ServerFlags.ValueOf(flags, "bucket") is not { } own)
+        if (FlagList.ValueOf(flags, "bucket") is not { } own)
             flags.Add($"-bucket={From}");
         else if (BucketAddress.Parse(own) != source)
             throw ChorusException.Usage("-bucket differs from -from, where the history is", "Leave -bucket out");
-        if (plan.Program == ClusterPlan.Kvstore && !ServerFlags.Has(flags, "history"))
+        if (plan.Program == ClusterPlan.Kvstore && !FlagList.Has(flags, "history"))
             flags.Add("-history");
         return plan with { Flags = flags };
     }
@@ -58,12 +58,12 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             arguments.Add($"-to={To}");
         if (IsDirectory)
             return arguments;
-        if (plan.Loggers > 0)
+        if (plan.Loggers.Any())
             arguments.Add("-inherit");
-        if (ServerFlags.IsOn(plan.Flags, "bucket-insecure"))
+        if (FlagList.IsOn(plan.Flags, "bucket-insecure"))
             arguments.Add("-bucket-insecure");
-        foreach (string name in SharedValues.Where(name => ServerFlags.Has(plan.Flags, name)))
-            arguments.Add($"-{name}={ServerFlags.ValueOf(plan.Flags, name)}");
+        foreach (string name in SharedValues.Where(name => FlagList.Has(plan.Flags, name)))
+            arguments.Add($"-{name}={FlagList.ValueOf(plan.Flags, name)}");
         return arguments;
     }
 

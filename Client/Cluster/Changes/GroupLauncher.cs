@@ -9,9 +9,17 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     // A new leader refuses the commands of sharding until it has heard the versions of all members.
     private const int AttemptsMax = 5;
 
+    /// <summary>Whether to shard the cluster although its programs would break.</summary>
+    public bool Forces { get; init; }
+
+    /// <summary>Whether <see cref="AddAsync"/> ends after its checks.</summary>
+    public bool IsDryRun { get; init; }
+
+    private IClusterTarget Target => launcher.Target;
+
     private ClusterPlan Plan => launcher.Plan;
 
-    private GroupClient Home => new(launcher.Target, Plan, 0);
+    private GroupClient Home => new(Target, Plan, 0);
 
     /// <summary>Adds a group, or continues with the one that has not joined yet. Returns its number.</summary>
     /// <param name="count">Its number of nodes; null for as many as the first group has.</param>
@@ -21,101 +29,189 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         if (hosts.Count > 0 && !Plan.UsesSsh)
             throw ChorusException.Usage("-hosts applies only to a cluster with -on ssh:FILE or systemd:FILE");
         bool continues = Plan.HasUnjoinedGroup;
-        GroupPlan last = Plan.Groups[^1];
-        bool replaces = continues
-            && ((count ?? last.Count) != last.Count || (hosts.Count > 0 && !hosts.SequenceEqual(last.Hosts)));
-        ClusterPlan plan = replaces
-            ? WithoutLast().WithGroup(count ?? last.Count, hosts.Count > 0 ? hosts : last.Hosts)
-            : continues ? Plan : Plan.WithGroup(count ?? Plan.Groups[0].Count, hosts);
-        BootRequest.CheckSize(plan);
-        if (!Launcher.HasLeader(await launcher.ObserveAsync().ConfigureAwait(false), 0))
+        int group = continues ? Plan.Groups.Count - 1 : Plan.Groups.Count;
+        int usualCount = continues ? Plan.NodesOf(group).Count() : Plan.InService().NodesOf(0).Count();
+        IReadOnlyList<ClusterHost> usualHosts = continues ? Plan.Groups[group].Hosts : [];
+        int nodes = count ?? usualCount;
+        hosts = hosts.Count > 0 ? hosts : usualHosts;
+        bool replaces = continues && (nodes != usualCount || !hosts.SequenceEqual(usualHosts));
+        ClusterPlan Wanted() => continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts);
+
+        Target.Validate(Wanted().WithLoggersApart());
+        if (!Observation.HasLeader(await launcher.LookAsync().ConfigureAwait(false), 0))
         {
             throw new ChorusException(
                 ExitCodes.Unreachable, "no_leader", "the first group has no leader that could add another one",
                 "Start the stopped nodes first");
         }
-        int group = plan.Groups.Count - 1;
-        string name = GroupPlan.NameOf(group);
-        bool isTaken = (await MapAsync().ConfigureAwait(false))?.Any(one => (string?)one?["name"] == name) == true;
-        if (isTaken && (replaces || !continues))
+        JsonArray? map = await MapAsync().ConfigureAwait(false);
+        if (Lists(map, group) && (replaces || !continues))
         {
             throw ChorusException.Failed(
-                "other_cluster", $"the store already has a group {name}",
+                "other_cluster", $"the store already has a group {GroupPlan.NameOf(group)}",
                 continues ? "Repeat add-group without options" : "Add groups with Client shards join instead");
         }
+        if (map is null)
+            await RetryAsync(CheckInitAsync).ConfigureAwait(false);
+        ClusterPlan plan = Wanted();
+        ServerProcess[] pending = [.. plan.Nodes.Where(node => node.Group > plan.JoinedGroups)];
+        if (Plan.JoinedGroups == 0)
+            await Target.CheckAsync(RestartOfLoggers(plan)).ConfigureAwait(false);
+        if (IsDryRun || replaces)
+            await Target.CheckAsync(new Rollout(RolloutKind.Launch, Plan, plan, pending)).ConfigureAwait(false);
+        if (IsDryRun)
+            return group;
+
         if (replaces)
-            await DiscardLastAsync().ConfigureAwait(false);
-        ServerProcess[] nodes = [.. plan.NodesOf(group)];
-        await launcher.StartAsync(plan with { HasFormed = true }, nodes).ConfigureAwait(false);
-        await launcher.WaitAsync(nodes, one => one.IsReady).ConfigureAwait(false);
+            await DiscardAsync(group).ConfigureAwait(false);
+        await StartAsync(plan, pending).ConfigureAwait(false);
         await JoinAllAsync(isNew: false).ConfigureAwait(false);
+        await launcher.LookAsync().ConfigureAwait(false);
         return group;
+    }
+
+    /// <summary>Gives up the last group, which must not have joined.</summary>
+    public async Task RemoveAsync(int group)
+    {
+        await RecordJoinedAsync().ConfigureAwait(false);
+        string name = GroupPlan.NameOf(group);
+        FlagChecks.Require(
+            group > Plan.JoinedGroups, $"{name} is part of the store",
+            "remove takes single servers, or a group that has not joined");
+        FlagChecks.Require(group == Plan.Groups.Count - 1, $"{name} is not the last group", "Remove that one first");
+        await DiscardAsync(group).ConfigureAwait(false);
+        await Target.PublishAsync(Plan).ConfigureAwait(false);
+    }
+
+    /// <summary>Stores a plan, starts some of its nodes, and waits until they are ready.</summary>
+    public async Task StartAsync(ClusterPlan plan, ServerProcess[] nodes)
+    {
+        var rollout = new Rollout(RolloutKind.Launch, Plan, plan, nodes);
+        await Target.CheckAsync(rollout).ConfigureAwait(false);
+        launcher.Store(plan);
+        await Target.InstallAsync(rollout).ConfigureAwait(false);
+        await Target.StartAsync(rollout).ConfigureAwait(false);
+        await launcher.WaitAsync(nodes, one => one.IsReady).ConfigureAwait(false);
+    }
+
+    /// <summary>Records the joins that an interrupted command has made. Returns whether there were any.</summary>
+    public async Task<bool> RecordJoinedAsync()
+    {
+        int before = Plan.JoinedGroups;
+        JsonArray? map = Plan.HasUnjoinedGroup ? await MapAsync().ConfigureAwait(false) : null;
+        while (Plan.HasUnjoinedGroup && Lists(map, Plan.JoinedGroups + 1))
+            launcher.Store(Plan with { JoinedGroups = Plan.JoinedGroups + 1 });
+        return Plan.JoinedGroups > before;
     }
 
     /// <summary>Joins the groups that have not joined yet. They must be running. A group that left stays out.</summary>
     /// <param name="isNew">Whether the cluster was started with its groups, so that its loggers expect them.</param>
     public async Task JoinAllAsync(bool isNew)
     {
-        if (!isNew && Plan is { JoinedGroups: 0, Loggers: > 0 })
-            await RestartLoggersAsync().ConfigureAwait(false);
         while (Plan.HasUnjoinedGroup)
         {
             int group = Plan.JoinedGroups + 1;
-            for (int attempt = 1; ; attempt++)
+            try
             {
-                try
-                {
-                    await JoinAsync(group).ConfigureAwait(false);
-                    break;
-                }
-                catch (ChorusException) when (attempt < AttemptsMax)
-                {
-                    await Task.Delay(launcher.Target.PollInterval * attempt, context.Stop).ConfigureAwait(false);
-                }
-                catch (ChorusException error)
-                {
-                    throw new ChorusException(
-                        error.ExitCode, error.Code,
-                        $"{GroupPlan.NameOf(group)} is running, but has not joined the store: {error.Message}",
-                        $"{error.Cure.TrimEnd('.')}. Then continue with add-group".TrimStart('.', ' '));
-                }
+                await RetryAsync(InitAsync).ConfigureAwait(false);
+                if (!isNew && group == 1)
+                    await RestartLoggersAsync().ConfigureAwait(false);
+                await RetryAsync(() => JoinAsync(group)).ConfigureAwait(false);
+            }
+            catch (ChorusException error)
+            {
+                throw new ChorusException(
+                    error.ExitCode, error.Code,
+                    $"{GroupPlan.NameOf(group)} is running, but has not joined the store: {error.Message}",
+                    $"{error.Cure.TrimEnd('.')}. Then continue with add-group".TrimStart('.', ' '));
             }
             launcher.Store(Plan with { JoinedGroups = group });
             context.Report($"{GroupPlan.NameOf(group)} has joined the store");
         }
-        await launcher.CopyPlanAsync(Plan).ConfigureAwait(false);
+        await Target.PublishAsync(Plan).ConfigureAwait(false);
     }
 
-    // They were started for a single group, and would miss the keys that move to others.
+    private static bool Lists(JsonArray? map, int group) =>
+        map?.Any(one => (string?)one?["name"] == GroupPlan.NameOf(group)) == true;
+
+    private async Task RetryAsync(Func<Task> step)
+    {
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                await step().ConfigureAwait(false);
+                return;
+            }
+            catch (ChorusException) when (attempt < AttemptsMax)
+            {
+                await Task.Delay(Target.PollInterval * attempt, context.Stop).ConfigureAwait(false);
+            }
+        }
+    }
+
+    private Task<JsonObject?> RunInitAsync(params string[] flags) =>
+        Home.RunAsync(["shards", "init", GroupPlan.NameOf(0), .. flags, .. Forces ? ["-force"] : (string[])[]]);
+
+    private async Task CheckInitAsync()
+    {
+        try
+        {
+            JsonObject? result = await RunInitAsync("-dry-run").ConfigureAwait(false);
+            foreach (JsonNode? warning in result?["warnings"]?.AsArray() ?? [])
+                context.Warn($"warning: {warning}");
+            if (IsDryRun)
+                ReportNotes(result);
+        }
+        catch (ChorusException error) when (error.ExitCode == ExitCodes.Usage && !IsDryRun)
+        {
+            // The Client in a pod may be older than this one.
+            context.Warn($"cannot check beforehand whether sharding breaks a program: {error.Message}");
+        }
+    }
+
+    private async Task InitAsync()
+    {
+        if (await MapAsync().ConfigureAwait(false) is not null)
+            return;
+        JsonObject? result = await RunInitAsync().ConfigureAwait(false);
+        context.Report($"the cluster is now group {GroupPlan.NameOf(0)} of a sharded store:");
+        ReportNotes(result);
+    }
+
+    private void ReportNotes(JsonObject? result)
+    {
+        foreach (JsonNode? note in result?["notes"]?.AsArray() ?? [])
+            context.Report($"- {note}");
+    }
+
+    private Rollout RestartOfLoggers(ClusterPlan sharded) =>
+        new(RolloutKind.Reconfigure, Plan, sharded.WithLoggersApart(), [.. Plan.InService().Loggers]);
+
+    // They were started for a single group, and would miss the keys that move to others. The highest goes first,
+    // because log0 is about to take the ports that the others have now.
     private async Task RestartLoggersAsync()
     {
-        ServerProcess[] loggers = [.. Plan.Processes.Where(process => process.IsLogger)];
-        await launcher.Target.BeginUpgradeAsync(Plan).ConfigureAwait(false);
-        foreach (ServerProcess logger in loggers)
+        Rollout rollout = RestartOfLoggers(Plan);
+        launcher.Store(rollout.Plan);
+        await Target.InstallAsync(rollout).ConfigureAwait(false);
+        foreach (ServerProcess logger in rollout.Servers.Reverse())
         {
-            context.Report($"restarting {launcher.Target.NameOf(logger)}, so that it records all groups");
-            await launcher.Target.RestartAsync(Plan, logger).ConfigureAwait(false);
+            context.Report($"restarting {Target.NameOf(logger)}, so that it records all groups");
+            await Target.RestartAsync(Plan, logger).ConfigureAwait(false);
+            if (Target.AddressOf(Plan, logger) != Target.AddressOf(rollout.Before!, logger))
+                context.Warn($"{logger.Name} has moved to the ports {string.Join(", ", Plan.PortsOf(logger).All)}");
         }
-        await launcher.WaitAsync(loggers, one => one.IsReady).ConfigureAwait(false);
+        await launcher.WaitAsync(rollout.Servers, one => one.IsReady).ConfigureAwait(false);
     }
 
-    // May be repeated after a failure at any step.
     private async Task JoinAsync(int group)
     {
-        var client = new GroupClient(launcher.Target, Plan, group);
-        if (await MapAsync().ConfigureAwait(false) is not { } map)
-        {
-            JsonObject? done = await Home.RunAsync("shards", "init", GroupPlan.NameOf(0)).ConfigureAwait(false);
-            context.Report($"the cluster is now group {GroupPlan.NameOf(0)} of a sharded store:");
-            foreach (JsonNode? note in done?["notes"]?.AsArray() ?? [])
-                context.Report($"- {note}");
-        }
-        else if ((await client.StatusAsync().ConfigureAwait(false)).ClusterId is { } id
-            && map.Any(one => (string?)one?["cluster_id"] == id))
-        {
-            return;
-        }
-        await Home.RunAsync("shards", "join", GroupPlan.NameOf(group), client.Servers).ConfigureAwait(false);
+        var client = new GroupClient(Target, Plan, group);
+        JsonArray map = await MapAsync().ConfigureAwait(false) ?? [];
+        string? id = (await client.StatusAsync().ConfigureAwait(false)).ClusterId;
+        if (id is null || map.All(one => (string?)one?["cluster_id"] != id))
+            await Home.RunAsync("shards", "join", GroupPlan.NameOf(group), client.Servers).ConfigureAwait(false);
     }
 
     // The groups in the shard map; null if the cluster is not sharded.
@@ -136,16 +232,26 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     }
 
     // The group has never been part of the store, so it has none of its keys.
-    private async Task DiscardLastAsync()
+    private async Task DiscardAsync(int group)
     {
-        await new ServiceGuard(context, Plan).ConfirmAsync("sets aside the data of the group that has not joined")
-            .ConfigureAwait(false);
-        ServerProcess[] nodes = [.. Plan.NodesOf(Plan.Groups.Count - 1)];
-        foreach (ServerProcess node in Enumerable.Reverse(nodes))
-            await launcher.Target.RetireAsync(Plan, node).ConfigureAwait(false);
-        await launcher.Target.SetDataAsideAsync(Plan, nodes).ConfigureAwait(false);
-        launcher.Store(WithoutLast());
+        Target.Confirm("sets aside the data of the group that has not joined");
+        await Target.RequireOwnAsync(Plan).ConfigureAwait(false);
+        foreach (ServerProcess node in Plan.NodesOf(group).Reverse())
+        {
+            try
+            {
+                await Target.RetireAsync(Plan, node).ConfigureAwait(false);
+                await Target.SetDataAsideAsync(Plan, [node]).ConfigureAwait(false);
+            }
+            catch (ChorusException error) when (error.Code == "machine_unreachable")
+            {
+                context.Warn($"{node.Name} may still run: {error.Message}");
+            }
+        }
+        launcher.Store(Before(group));
     }
 
-    private ClusterPlan WithoutLast() => Plan with { Groups = [.. Plan.Groups.SkipLast(1)] };
+    // The plan with the groups below a number.
+    private ClusterPlan Before(int group) =>
+        Plan.Where(server => server.Process.Group < group) with { Groups = [.. Plan.Groups.Take(group)] };
 }

@@ -16,7 +16,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
 
     private IClusterTarget Target => launcher.Target;
 
-    private ClusterPlan Plan => launcher.Plan;
+    private ClusterPlan Plan => launcher.Plan.InService();
 
     /// <summary>Restarts the pods of manifests that were applied without this tool.</summary>
     public static async Task<IReadOnlyList<RestartedProcess>> OfAppliedAsync(LaunchContext context, ClusterPlan place)
@@ -28,8 +28,51 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         return await upgrade.RunAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Refuses an upgrade that cannot succeed, before anything is changed.</summary>
-    public async Task CheckAsync()
+    /// <summary>Checks and stores a changed plan, and restarts all servers with it. Needs exclusive access.</summary>
+    public async Task<IReadOnlyList<RestartedProcess>> ApplyAsync(UpgradeRequest request)
+    {
+        ClusterPlan wanted = request.Apply(launcher.Plan);
+        Target.Validate(wanted);
+        ConfirmLosses(request, wanted);
+        await Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+        if (Observation.HasLeader(await launcher.TryLookAsync().ConfigureAwait(false), 0))
+            await new GroupLauncher(context, launcher).RecordJoinedAsync().ConfigureAwait(false);
+        await CheckAsync().ConfigureAwait(false);
+        var rollout = new Rollout(RolloutKind.Upgrade, launcher.Plan, request.Apply(launcher.Plan), [.. Plan.Processes])
+        {
+            LoggerEnvironment = request.LoggerEnvironment,
+        };
+        await Target.CheckAsync(rollout).ConfigureAwait(false);
+
+        launcher.WarnOfIdleServers();
+        await Target.InstallAsync(rollout).ConfigureAwait(false);
+        launcher.Store(rollout.Plan with { IsAbandoned = false });
+        IReadOnlyList<RestartedProcess> restarted = await RunAsync().ConfigureAwait(false);
+        launcher.Store(launcher.Plan with { HasFormed = true });
+        // A server that was left out may still run the old programs.
+        ClusterHost?[] busy = [.. launcher.Plan.Servers.Except(Plan.Servers).Select(server => server.Host)];
+        await Target.EndUpgradeAsync(Plan.Where(server => !busy.Contains(server.Host))).ConfigureAwait(false);
+        return restarted;
+    }
+
+    private void ConfirmLosses(UpgradeRequest request, ClusterPlan wanted)
+    {
+        string dropped = string.Join(' ', FlagList.Dropped(Plan.Flags, wanted.Flags));
+        if (dropped.Length > 0)
+            Target.Confirm($"drops the flags {dropped}");
+        if (Plan.Kafka > 0 && wanted.Kafka != Plan.Kafka)
+            Target.Confirm("closes the present Kafka ports");
+        if (dropped.Length > 0 && request.Flags is not null)
+            context.Warn($"the flags after -- replace the present ones, so these end: {dropped}. -set keeps them");
+        if (FlagList.ValueOf(Plan.Flags, "bucket") is { } bucket && !FlagList.Has(wanted.Flags, "bucket"))
+            context.Warn($"this ends the backup. To keep it, upgrade again with -set bucket={bucket}");
+        // No error, because an interrupted upgrade is repeated with the same options.
+        foreach (string name in request.Unset.Where(name => !FlagList.Has(Plan.Flags, name)))
+            context.Warn($"-unset: -{name} is not among the present flags, which are: {string.Join(' ', Plan.Flags)}");
+    }
+
+    // Refuses an upgrade that cannot succeed, before anything is changed.
+    private async Task CheckAsync()
     {
         IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
         if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
@@ -49,8 +92,8 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         }
     }
 
-    /// <summary>Returns the processes in the order of their restarts.</summary>
-    public async Task<IReadOnlyList<RestartedProcess>> RunAsync()
+    // Returns the processes in the order of their restarts.
+    private async Task<IReadOnlyList<RestartedProcess>> RunAsync()
     {
         // What is down already goes first and at once: a majority may depend on it, as after a failed upgrade.
         IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
@@ -62,7 +105,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         foreach (ServerProcess process in done)
             await RestartAsync(process, ", which does not run").ConfigureAwait(false);
         Dictionary<int, GroupStatus> last = [];
-        foreach (int group in Plan.GroupNumbers)
+        foreach (int group in Plan.Nodes.Select(node => node.Group).Distinct())
         {
             while (true)
             {
@@ -79,6 +122,11 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
             foreach (string other in last[group].Voters.Except(Plan.Nodes.Select(Target.NameOf)))
                 context.Warn($"{other} was not restarted: it is a voter, but was started in another way");
         }
+        foreach (GuestRecording attachment in Plan.Attachments.Where(one => last[0].IsLoggerOlder(one.Name)))
+        {
+            context.Warn($"{attachment.Name} runs an older version. Its owner upgrades it: Client cluster upgrade -dir "
+                + $"{attachment.OtherFolder} -programs FOLDER");
+        }
         return [.. done.Select(
             one => new RestartedProcess(Target.NameOf(one), last[one.Group].VersionOf(Target.NameOf(one))))];
     }
@@ -86,7 +134,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     private Task RestartAsync(ServerProcess process, string remark)
     {
         context.Report($"restarting {Target.NameOf(process)}{remark}");
-        return Target.RestartAsync(Plan, process);
+        return Target.RestartAsync(launcher.Plan, process);
     }
 
     // Waits until the group can do without its next process, or is healthy if none is left.

@@ -48,7 +48,7 @@ internal sealed class BootFlags
 
     public Argument<string[]> NodeFlags { get; } = new("FLAG")
     {
-        Description = "flags for every node, after --; -bucket… and -logger-keep are for the Loggers",
+        Description = "flags for the servers, after --; a prefix as in -logger-keep gives one to the Loggers",
         Arity = ArgumentArity.ZeroOrMore,
     };
 

@@ -1,4 +1,3 @@
-using System.Net;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -65,33 +64,15 @@ internal sealed record BootRequest(int Count)
 
     public IReadOnlyList<string>? Components { get; init; }
 
-    /// <summary>Refuses a plan whose ports do not exist or would collide, or whose groups cannot be a store.</summary>
-    public static void CheckSize(ClusterPlan plan)
-    {
-        if (plan.Groups[0].Count > ClusterPlan.NodesMax)
-            throw ChorusException.Usage($"a cluster has at most {ClusterPlan.NodesMax} nodes");
-        if (plan.Groups.Count > ClusterPlan.GroupsMax)
-            throw ChorusException.Usage($"the tool starts at most {ClusterPlan.GroupsMax} groups");
-        if (plan.IsSharded && Math.Max(plan.Loggers, plan.Groups.Max(group => group.Count)) > ClusterPlan.GroupPorts)
-        {
-            throw ChorusException.Usage(
-                $"a sharded store has at most {ClusterPlan.GroupPorts} nodes in a group, and as many Loggers");
-        }
-        if (plan.IsSharded && plan.Program != ClusterPlan.Kvstore)
-            throw ChorusException.Usage($"{plan.Program} cannot be sharded: only Kvstore can have several groups");
-        CheckKafka(plan);
-        ServerFlags.RefuseUnused(plan);
-        ServerFlags.RefuseInsecure(plan);
-        ServerPlacement.Check(plan);
-        int highest = plan.Processes.SelectMany(process => plan.PortsOf(process).All).Max();
-        if (highest > IPEndPoint.MaxPort)
-            throw ChorusException.Usage($"-port: {plan.Port} needs ports up to {highest}", "Choose a lower one");
-    }
+    /// <summary>Refuses variables that no server of a plan would get.</summary>
+    public static void CheckLoggerEnvironment(string? variables, ClusterPlan plan) => FlagChecks.Require(
+        variables is null || (plan.Target == TargetKind.Systemd && plan.Loggers.Any()),
+        "-logger-env applies only to a cluster that is booted with -on systemd:FILE and -loggers");
 
     /// <summary>The plan of a new cluster.</summary>
     public ClusterPlan NewPlan()
     {
-        var plan = new ClusterPlan { On = On ?? ClusterPlan.Local, Groups = [], IsUnattended = true };
+        var plan = new ClusterPlan { On = On ?? ClusterPlan.Local, IsUnattended = true };
         bool isSystemd = plan.Target == TargetKind.Systemd;
         string[] upFlags = ["-history", "-init-newest", .. Origins.Select(origin => $"-http-origin={origin}")];
         plan = plan with
@@ -99,7 +80,6 @@ internal sealed record BootRequest(int Count)
             IsSecure = IsSecure || isSystemd,
             Program = Program ?? plan.Program,
             Programs = Programs ?? "",
-            Loggers = Loggers ?? (IsUp ? 1 : 0),
             Port = Port ?? plan.Port,
             Kafka = Kafka ?? (IsUp ? ClusterPlan.KafkaPortDefault : 0),
             Rsh = Rsh ?? (isSystemd ? ServiceRsh : plan.Rsh),
@@ -111,15 +91,15 @@ internal sealed record BootRequest(int Count)
             Manifests = Manifests ?? "",
             Components = Components ?? [],
         };
-        plan = plan.WithGroup(Count, Hosts);
+        plan = plan.WithNewGroup(Count, Hosts).WithFirst(Loggers ?? (IsUp ? 1 : 0), ServerProcess.Logger(0));
         while (plan.Groups.Count < Groups)
-            plan = plan.WithGroup(Count, []);
+            plan = plan.WithNewGroup(Count, []).WithLoggersApart();
         plan = Restore?.Complete(plan) ?? plan;
         CheckTarget(plan);
-        CheckSize(plan);
-        ServerFlags.RefuseReserved(plan.Flags);
-        LoggerVariables.RefuseUnused(LoggerEnvironment, plan);
-        string? keyring = ServerFlags.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
+        PlanRules.Check(plan);
+        PlanRules.CheckNewFlags(plan, plan.Flags);
+        CheckLoggerEnvironment(LoggerEnvironment, plan);
+        string? keyring = FlagList.ValueOf(plan.Flags, "keyring") ?? Keyring ?? ExportedKeyring;
         return plan.Target == TargetKind.Local && !plan.IsSecure && keyring is not null
             ? plan with { Keyring = Path.GetFullPath(keyring) }
             : plan;
@@ -128,25 +108,29 @@ internal sealed record BootRequest(int Count)
     /// <summary>Why this request does not continue a plan; null if it does.</summary>
     public ChorusException? Conflict(ClusterPlan plan, ClusterFolder folder)
     {
-        GroupPlan first = plan.Groups[0];
-        string command = IsUp ? "up" : $"boot {first.Count}";
+        // A script's numbers may or may not include the servers that are left out.
+        ClusterPlan serving = plan.InService();
+        bool Differs(int? given, Func<ClusterPlan, IEnumerable<ServerProcess>> counted) =>
+            given is not null && given != counted(plan).Count() && given != counted(serving).Count();
+        int nodes = serving.NodesOf(0).Count();
+        string command = IsUp ? "up" : $"boot {nodes}";
         string cure = $"{command} without options continues it, and upgrade changes its programs, flags "
             + "and -kafka; for another cluster name another -dir, or remove this one after shutdown";
         if (Restore is not null)
             return ChorusException.Failed("other_cluster", $"-from: {folder.Path} holds a cluster already", cure);
-        if (Count != first.Count && !IsUp)
-            return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {first.Count}", cure);
-        bool hostsDiffer = Hosts.Count > 0 && !Hosts.SequenceEqual(first.Hosts);
+        if (Differs(Count, one => one.NodesOf(0)) && !IsUp)
+            return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {nodes}", cure);
+        bool hostsDiffer = Hosts.Count > 0 && !Hosts.SequenceEqual(plan.Groups[0].Hosts);
         (string Name, bool Differs)[] options =
         [
             ("-on", On is not null && ((plan with { On = On }).Target != plan.Target || hostsDiffer)),
             ("-secure", IsSecure && !plan.IsSecure),
-            ("-origin", Origins.Except(ServerFlags.OriginsOf(plan.Flags)).Any()),
-            ("-logger-env", LoggerEnvironment is not null && LoggerEnvironment != LoggerVariables.StoredIn(folder)),
+            ("-origin", Origins.Except(FlagList.ValuesOf(plan.Flags, "http-origin")).Any()),
+            ("-logger-env", LoggerEnvironment is { } text && text != (LoggerVariables.StoredIn(folder) ?? "")),
             ("-program", (Program ?? plan.Program) != plan.Program),
             ("-programs", (Programs ?? plan.Programs) != plan.Programs),
-            ("-groups", (Groups ?? plan.Groups.Count) != plan.Groups.Count),
-            ("-loggers", (Loggers ?? plan.Loggers) != plan.Loggers),
+            ("-groups", Differs(Groups, one => one.Nodes.DistinctBy(node => node.Group))),
+            ("-loggers", Differs(Loggers, one => one.Loggers)),
             ("-port", (Port ?? plan.Port) != plan.Port),
             ("-kafka", (Kafka ?? plan.Kafka) != plan.Kafka),
             ("-rsh", (Rsh ?? plan.Rsh) != plan.Rsh),
@@ -167,33 +151,10 @@ internal sealed record BootRequest(int Count)
     /// <summary>A plan without <see cref="Conflict"/>, with what may change: the place of the manifests.</summary>
     public ClusterPlan Continue(ClusterPlan plan) => plan with { Manifests = Manifests ?? plan.Manifests };
 
-    private static void CheckKafka(ClusterPlan plan)
-    {
-        if (plan.Kafka == 0)
-            return;
-        bool isKubernetes = plan.Target == TargetKind.Kubernetes;
-        int[] ports = [.. plan.Processes.SelectMany(process => plan.PortsOf(process).All)];
-        FlagChecks.Require(plan.Program == ClusterPlan.Kvstore, $"-kafka: {plan.Program} has no topics");
-        FlagChecks.Require(
-            !isKubernetes || plan.Kafka == ClusterPlan.KafkaPortDefault,
-            $"-kafka must be {ClusterPlan.KafkaPortDefault} on Kubernetes, where every pod has its own address");
-        FlagChecks.Require(
-            ports.Distinct().Count() == ports.Length,
-            $"-kafka: the ports from {plan.Kafka} on include one that the cluster uses", "Choose another one");
-        // Your own manifests may list the component.
-        FlagChecks.Require(
-            !plan.MakesKeys || plan.HasTls || plan.Components.Contains("tls") || plan.Manifests.Length > 0,
-            "-kafka needs TLS here, because its clients send a token from other machines",
-            (!isKubernetes ? "Add -tls-cert and -tls-key after --"
-                : plan.HasFormed ? "Give upgrade -manifests that list the component tls"
-                : "Boot with -components tls")
-                + ", or boot with -- -insecure if the network is trusted");
-    }
-
     private void CheckTarget(ClusterPlan plan)
     {
         bool isKubernetes = plan.Target == TargetKind.Kubernetes;
-        bool namesKeyring = Keyring is not null || ServerFlags.Has(plan.Flags, "keyring");
+        bool namesKeyring = Keyring is not null || FlagList.Has(plan.Flags, "keyring");
         (bool IsWrong, string Message)[] rules =
         [
             (Rsh is not null && !plan.UsesSsh, "-rsh needs -on ssh:FILE or systemd:FILE"),

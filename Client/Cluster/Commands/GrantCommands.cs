@@ -66,12 +66,16 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
                 var push = new GrantPush(context, launcher);
                 await push.PrepareAsync(parsed.GetValue(renew)).ConfigureAwait(false);
-                string[] servers = [.. (await push.RunAsync().ConfigureAwait(false)).Order(StringComparer.Ordinal)];
+                await push.RunAsync().ConfigureAwait(false);
                 answer.Tell(
-                    servers.Length > 0
-                        ? $"the grants are in force at {string.Join(", ", servers)}"
+                    push.Confirmed.Count > 0
+                        ? $"the grants are in force at {string.Join(", ", push.Confirmed)}"
                         : "all machines have the grants",
-                    () => new JsonObject { ["confirmed"] = new JsonArray([.. servers.Select(one => (JsonNode)one)]) });
+                    () => new JsonObject
+                    {
+                        ["confirmed"] = new JsonArray([.. push.Confirmed.Select(one => (JsonNode)one)]),
+                        ["unconfirmed"] = new JsonArray([.. push.Unconfirmed.Select(one => (JsonNode)one)]),
+                    });
                 return ExitCodes.Ok;
             },
             renew, _wait).WithExamples(

@@ -10,8 +10,8 @@ namespace Chorus.Client.Cluster;
 internal sealed class LaunchCommands(CommandContext commands)
 {
     private readonly LaunchVerbs _verbs = new(commands);
-    private readonly FlagOption<string?> _group = Flag.Text(
-        "group", "NAME", "the group of a sharded store, such as g1 (default g0)");
+
+    private ServerCommands Servers => new(commands.Terminal, _verbs);
 
     private GrantCommands Grants => new(commands.Terminal, _verbs);
 
@@ -19,8 +19,8 @@ internal sealed class LaunchCommands(CommandContext commands)
         "cluster", "Starts a cluster and controls its nodes: on this machine, by ssh, as systemd services, or on "
             + "Kubernetes. It stops only processes that it started.")
     {
-        Up(), Boot(), List(), Kill(), Launch(), Remove(), AddGroup(), Upgrade(), Grants.Admit(), Grants.Push(),
-        ClientUrl(), Shutdown(),
+        Up(), Boot(), List(), Servers.Kill(), Servers.Launch(), Servers.Remove(), Servers.Attach(), AddGroup(),
+        Upgrade(), Grants.Admit(), Grants.Push(), Servers.ClientUrl(), Shutdown(),
     }.WithExamples(
         new("Client cluster up", "three nodes and a Logger on this machine"),
         new("Client cluster boot 5", "five nodes"),
@@ -51,7 +51,8 @@ internal sealed class LaunchCommands(CommandContext commands)
             async (parsed, context, answer) =>
             {
                 BootRequest request = up.Read(parsed, commands.Terminal.Folder);
-                await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
+                await new ClusterBoot(context, request).RunAsync().ConfigureAwait(false);
+                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 ClusterPlan plan = launcher.Plan;
                 int exitCode = await ShowAsync(launcher, context, answer).ConfigureAwait(false);
                 if (UpCommand.NoteOn(plan, request) is { } note)
@@ -59,10 +60,11 @@ internal sealed class LaunchCommands(CommandContext commands)
                 // In a checkout or an archive, the programs are not on the PATH.
                 bool hasBin = File.Exists(Path.Combine(commands.Terminal.Folder, "bin", "Client"));
                 string variable = $"CHORUS_SERVERS={new GroupClient(launcher.Target, plan, 0).Servers}";
-                if (plan is { IsSecure: true, Target: TargetKind.Local })
+                if (plan is { IsSecure: true, UsesSsh: false })
                 {
                     string application = await UpCommand.AdmitAsync(context).ConfigureAwait(false);
                     context.Report($"your application connects with {application}; a browser must trust its ca.crt");
+                    context.Report($"sign in to the console with the token in {Path.Combine(application, "token")}");
                     variable = $"CHORUS_KEYRING={ShellWords.Quote(application)}";
                 }
                 context.Report(
@@ -88,7 +90,8 @@ internal sealed class LaunchCommands(CommandContext commands)
             async (parsed, context, answer) =>
             {
                 BootRequest request = flags.Read(parsed, commands.Terminal.Folder, context);
-                await using Launcher launcher = await Launcher.BootAsync(context, request).ConfigureAwait(false);
+                await new ClusterBoot(context, request).RunAsync().ConfigureAwait(false);
+                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
             },
             [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
@@ -109,109 +112,16 @@ internal sealed class LaunchCommands(CommandContext commands)
             return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
         }).WithExamples(new CommandExample("Client cluster list", "which nodes are running, and which is the leader"));
 
-    private Command Kill()
-    {
-        var numbers = new Argument<string[]>("N")
-        {
-            Description = "node numbers, or names of Loggers such as log0",
-            Arity = ArgumentArity.OneOrMore,
-        };
-        return _verbs.Define(
-            new Command("kill", "Kills nodes, as in a crash. The exit code is 1 if one was not running.") { numbers },
-            async (parsed, context, answer) =>
-            {
-                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-                int exitCode = ExitCodes.Ok;
-                ServerProcess[] named = Array.ConvertAll(
-                    parsed.GetRequiredValue(numbers),
-                    word => LoggerOf(word, launcher.Plan) ?? NodesOf(parsed, [word], launcher.Plan)[0]);
-                await new ServiceGuard(context, launcher.Plan)
-                    .ConfirmAsync($"kills {string.Join(", ", named.Select(node => node.Name))}").ConfigureAwait(false);
-                foreach (ServerProcess node in named)
-                {
-                    string name = launcher.Target.NameOf(node);
-                    try
-                    {
-                        bool ran = await launcher.Target.KillAsync(launcher.Plan, node).ConfigureAwait(false);
-                        answer.Tell(
-                            $"{name} {(ran ? "killed" : "does not run")}",
-                            () => new JsonObject { ["node"] = name, ["killed"] = ran });
-                        exitCode = ran ? exitCode : ExitCodes.Failed;
-                    }
-                    catch (ChorusException error)
-                    {
-                        exitCode = answer.Fail(
-                            ChorusException.Failed(error.Code, $"{name} may still run: {error.Message}", error.Cure));
-                    }
-                }
-                return exitCode;
-            },
-            _group, _verbs.Yes).WithExamples(
-                new("Client cluster kill 1 2", "crash two nodes"),
-                new("Client cluster kill log0", "crash the first Logger"));
-    }
-
-    private Command Launch()
-    {
-        var number = new Argument<string>("N") { Description = "node number, or the name of a Logger such as log0" };
-        FlagOption<string?> host = Flag.Text(
-            "host", "MACHINE", "with systemd: where a new or replaced server runs, as a line of the host file");
-        FlagOption<string?> programs = Flag.Text(
-            "programs", "FOLDER", "with systemd: the programs for a new machine (default: where they were before)");
-        return _verbs.Define(
-            new Command("launch", "Starts a node again. The next free number adds a node to the cluster.") { number },
-            async (parsed, context, answer) =>
-            {
-                string word = parsed.GetRequiredValue(number);
-                ClusterPlan plan = Launcher.PlanOf(context.Folder);
-                var nextLogger = new ServerProcess(IsLogger: true, plan.Loggers);
-                ServerProcess node = word == nextLogger.Name && plan.Target == TargetKind.Systemd
-                    ? nextLogger
-                    : LoggerOf(word, plan) ?? ServerProcess.Node(NumberOf(word), GroupOf(parsed, plan));
-                await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-                ClusterHost? machine = parsed.Given(host) is { } line
-                    ? HostFile.Parse(line.ReplaceLineEndings(" "), host.Name, context.Warn)[0]
-                    : null;
-                string? source = ExplicitFlags.FullPath(parsed.Given(programs), commands.Terminal.Folder);
-                bool started = await launcher.LaunchAsync(node, machine, source).ConfigureAwait(false);
-                string name = launcher.Target.NameOf(node);
-                string address = launcher.Target.AddressOf(launcher.Plan, node);
-                answer.Tell(
-                    started ? $"{name} is running at {address}" : $"{name} is already running",
-                    () => new JsonObject { ["node"] = name, ["address"] = address, ["started"] = started });
-                return ExitCodes.Ok;
-            },
-            host, programs, _group, _verbs.Wait).WithExamples(
-                new("Client cluster launch 2", "restart node2"),
-                new("Client cluster launch 3 -dir prod -host delta", "add a fourth service, on that machine"));
-    }
-
-    private Command Remove()
-    {
-        var number = new Argument<string>("N") { Description = "the highest node number" };
-        return _verbs.Define(
-            new Command("remove", "Removes the last node from the cluster, then stops it. Its data stays.") { number },
-            async (parsed, context, answer) =>
-            {
-                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                ServerProcess node = NodesOf(parsed, [parsed.GetRequiredValue(number)], launcher.Plan)[0];
-                await launcher.RemoveAsync(node).ConfigureAwait(false);
-                string name = launcher.Target.NameOf(node);
-                answer.Tell(
-                    $"{name} was removed and has stopped; its data is in {launcher.Target.DataPlace(launcher.Plan)}",
-                    () => new JsonObject { ["node"] = name, ["removed"] = true });
-                return ExitCodes.Ok;
-            },
-            _group, _verbs.Wait, _verbs.Yes).WithExamples(
-                new CommandExample("Client cluster remove 4", "from five nodes to four"));
-    }
-
     private Command AddGroup()
     {
         Argument<string?> count = CommandParts.Optional(
             "N", "number of nodes (default: as many as the first group has)");
         FlagOption<string?> hosts = Flag.Text(
             "hosts", "FILE", "the machines of the new group, by ssh (default: those of the first group)");
+        FlagOption<bool> force = Flag.Switch(
+            "force", "shard the cluster although some of its programs would break").WithoutVariable();
+        FlagOption<bool> dryRun = Flag.Switch(
+            "dry-run", "only check, and list what stands against sharding").WithoutVariable();
         return _verbs.Define(
             new Command(
                 "add-group", "Starts another group, and joins it to the store. A cluster that is not sharded yet "
@@ -227,8 +137,20 @@ internal sealed class LaunchCommands(CommandContext commands)
                 List<ClusterHost> machines =
                     parsed.Given(hosts) is { } file ? HostFile.Read(file, commands.Terminal.Folder, context.Warn) : [];
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                int group = await new GroupLauncher(context, launcher).AddAsync(nodes, machines).ConfigureAwait(false);
+                var groups = new GroupLauncher(context, launcher)
+                {
+                    Forces = parsed.GetValue(force),
+                    IsDryRun = parsed.GetValue(dryRun),
+                };
+                int group = await groups.AddAsync(nodes, machines).ConfigureAwait(false);
                 string name = GroupPlan.NameOf(group);
+                if (groups.IsDryRun)
+                {
+                    answer.Tell(
+                        $"{name} can be added; nothing was changed",
+                        () => new JsonObject { ["group"] = name, ["dry_run"] = true });
+                    return ExitCodes.Ok;
+                }
                 string[] servers = new GroupClient(launcher.Target, launcher.Plan, group).Servers.Split(',');
                 answer.Tell(
                     $"slots are moving to {name}; Client shards wait shows the progress",
@@ -239,7 +161,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                     });
                 return ExitCodes.Ok;
             },
-            hosts, _verbs.Wait, _verbs.Yes).WithExamples(
+            hosts, force, dryRun, _verbs.Wait, _verbs.Yes).WithExamples(
                 new("Client cluster add-group", "one more group, as large as the first"),
                 new("Client cluster add-group 3 -hosts more.txt", "on three other machines"));
     }
@@ -265,7 +187,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 else
                 {
                     await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                    restarted = await launcher.UpgradeAsync(request).ConfigureAwait(false);
+                    restarted = await new RollingUpgrade(context, launcher).ApplyAsync(request).ConfigureAwait(false);
                 }
                 string[] versions = [.. restarted.Select(one => one.Version).OfType<string>().Distinct()];
                 answer.Tell(
@@ -279,30 +201,9 @@ internal sealed class LaunchCommands(CommandContext commands)
             },
             [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
                 new("Client cluster upgrade -programs /opt/chorus/next", "to the programs in that folder"),
-                new("Client cluster upgrade -- -snapshot 4G", "replace the flags of the nodes"),
+                new("Client cluster upgrade -set snapshot=4G -unset history", "change two flags, and keep the others"),
                 new("Client cluster upgrade -image chorus:next", "on Kubernetes"),
                 new("Client cluster upgrade -on k8s", "after kubectl apply of your own manifests"));
-    }
-
-    private Command ClientUrl()
-    {
-        var numbers = new Argument<string[]>("N") { Description = "node numbers", Arity = ArgumentArity.ZeroOrMore };
-        return _verbs.Define(
-            new Command("client-url", "Prints the client addresses of some nodes, or of all as one list.") { numbers },
-            async (parsed, context, answer) =>
-            {
-                ClusterPlan plan = Launcher.PlanOf(context.Folder);
-                await using IClusterTarget target = context.TargetOf(plan);
-                ServerProcess[] named = NodesOf(parsed, parsed.GetValue(numbers) ?? [], plan);
-                IEnumerable<ServerProcess> nodes = named.Length > 0 ? named : plan.NodesOf(GroupOf(parsed, plan));
-                string[] addresses = [.. nodes.Select(node => target.AddressOf(plan, node))];
-                answer.Tell(
-                    string.Join(named.Length > 0 ? '\n' : ',', addresses),
-                    () => new JsonObject { ["servers"] = new JsonArray([.. addresses.Select(one => (JsonNode)one)]) });
-                return ExitCodes.Ok;
-            },
-            _group).WithExamples(
-                new CommandExample("Client status -servers $(Client cluster client-url)", "ask all nodes"));
     }
 
     private Command Shutdown() => _verbs.Define(
@@ -311,7 +212,13 @@ internal sealed class LaunchCommands(CommandContext commands)
         async (_, context, answer) =>
         {
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-            await launcher.ShutdownAsync().ConfigureAwait(false);
+            IEnumerable<string> guests = launcher.Plan.Guests.Select(
+                guest => $", and ends the recording {guest.Name} of {guest.OtherFolder}");
+            launcher.Target.Confirm($"stops and disables all of them{string.Concat(guests)}");
+            await launcher.Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+            // The next boot has no leader to ask which servers are members, and whether their data is of value.
+            await launcher.TryLookAsync().ConfigureAwait(false);
+            await launcher.Target.StopAllAsync(launcher.Plan).ConfigureAwait(false);
             string place = launcher.Target.DataPlace(launcher.Plan);
             answer.Tell($"all nodes have stopped; their data is in {place}", () => new JsonObject { ["data"] = place });
             return ExitCodes.Ok;
@@ -321,7 +228,7 @@ internal sealed class LaunchCommands(CommandContext commands)
 
     private static async Task<int> ShowAsync(Launcher launcher, LaunchContext context, Answer answer)
     {
-        IReadOnlyList<Observation> seen = await launcher.ObserveAsync().ConfigureAwait(false);
+        IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
         string table = answer.IsJson ? "" : await launcher.Target.TableAsync(launcher.Plan, seen).ConfigureAwait(false);
         answer.Tell(table, () => new JsonObject
         {
@@ -332,52 +239,19 @@ internal sealed class LaunchCommands(CommandContext commands)
                 ["address"] = launcher.Target.AddressOf(launcher.Plan, one.Process),
                 ["state"] = one.State.ToString().ToLowerInvariant(),
                 ["ready"] = one.IsReady,
+                ["in_service"] = launcher.Plan.InService().Find(one.Process) is not null,
                 ["pid"] = one.ProcessId,
                 ["role"] = one.Process.IsLogger ? "logger" : one.Status?.Role.ToLowerInvariant(),
                 ["applied_index"] = one.Status?.AppliedIndex,
                 ["reason"] = one.Reason.Length > 0 ? one.Reason : null,
             })]),
-            ["page"] = launcher.Target is MachineTarget ? MachineTarget.PageOf(launcher.Plan, seen) : null,
+            ["page"] = launcher.Target.PageOf(launcher.Plan, seen),
         });
         foreach (string reason in seen.Where(one => one.State == ProcessState.Unreachable && !answer.IsJson)
             .Select(one => one.Reason).Distinct())
             context.Warn(reason);
+        if (!answer.IsJson)
+            launcher.WarnOfIdleServers();
         return ExitCodes.Ok;
-    }
-
-    private static int NumberOf(string text) => ExplicitFlags.Integer(text, "N", 0, ClusterPlan.NodesMax);
-
-    // Null if the word is not meant as the name of a Logger.
-    private static ServerProcess? LoggerOf(string word, ClusterPlan plan)
-    {
-        if (!word.StartsWith("log", StringComparison.Ordinal))
-            return null;
-        ServerProcess[] loggers = [.. plan.Processes.Where(process => process.IsLogger)];
-        if (Array.FindAll(loggers, logger => logger.Name == word) is [var found])
-            return found;
-        throw ChorusException.Usage(
-            $"there is no Logger '{word}'",
-            loggers.Length == 0
-                ? "This cluster was booted without -loggers"
-                : $"The Loggers are {string.Join(", ", loggers.Select(logger => logger.Name))}");
-    }
-
-    private int GroupOf(ParseResult parsed, ClusterPlan plan)
-    {
-        string name = parsed.Given(_group) ?? GroupPlan.NameOf(0);
-        return plan.GroupNumbers.Cast<int?>()
-            .FirstOrDefault(group => name == GroupPlan.NameOf(group!.Value) || name == $"{group}")
-            ?? throw ChorusException.Usage(
-                $"-group: there is no group '{name}'",
-                $"The groups are {string.Join(", ", plan.GroupNumbers.Select(GroupPlan.NameOf))}");
-    }
-
-    private ServerProcess[] NodesOf(ParseResult parsed, string[] numbers, ClusterPlan plan)
-    {
-        int group = GroupOf(parsed, plan);
-        ServerProcess[] nodes = [.. numbers.Select(number => ServerProcess.Node(NumberOf(number), group))];
-        foreach (ServerProcess unknown in nodes.Except(plan.Nodes))
-            throw ChorusException.Usage($"there is no {unknown.Name}", "The 'list' command shows the nodes");
-        return nodes;
     }
 }

@@ -22,7 +22,7 @@ internal sealed class LaunchVerbs(CommandContext commands)
     public Command Define(
         Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
         .WithFlags([.. flags, Folder, commands.Output])
-        .Does((parsed, stop) =>
+        .Does(async (parsed, stop) =>
         {
             ClusterFolder FolderOf(string name) => new(Path.Combine(commands.Terminal.Folder, name));
             Answer answer = commands.AnswerFor(parsed);
@@ -34,6 +34,13 @@ internal sealed class LaunchVerbs(CommandContext commands)
             };
             if (flags.OfType<FlagOption<double>>().FirstOrDefault(flag => flag.Name == Wait.Name) is { } wait)
                 context = context with { Wait = TimeSpan.FromSeconds(parsed.GetValue(wait)) };
-            return run(parsed, context, answer);
+            try
+            {
+                return await run(parsed, context, answer).ConfigureAwait(false);
+            }
+            finally
+            {
+                await context.Connections.CloseAsync().ConfigureAwait(false);
+            }
         });
 }

@@ -47,9 +47,9 @@ internal sealed class UpCommand
     {
         (bool IsMissing, string Name)[] parts =
         [
-            (plan.Loggers == 0, "no Logger"),
+            (!plan.Loggers.Any(), "no Logger"),
             (plan.Kafka == 0 && request.Kafka is null, "no Kafka port"),
-            (!ServerFlags.IsOn(plan.Flags, "history"), "no -history"),
+            (!FlagList.IsOn(plan.Flags, "history"), "no -history"),
         ];
         string[] missing = [.. parts.Where(part => part.IsMissing).Select(part => part.Name)];
         return missing.Length == 0

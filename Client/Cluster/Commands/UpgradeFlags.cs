@@ -9,6 +9,12 @@ internal sealed class UpgradeFlags
 {
     private readonly FlagOption<string?> _programs = Flag.Text(
         "programs", "FOLDER", "where the new programs are (default: where they were taken from before)");
+    private readonly FlagOption<IReadOnlyList<string>> _set = Flag.List(
+        "set", "NAME[=VALUE]", "add or change one flag of the servers, as in snapshot=4G or logger-keep=20G; may be "
+            + "repeated", text => $"-{NameFirst("-set", text)}").WithoutVariable();
+    private readonly FlagOption<IReadOnlyList<string>> _unset = Flag.List(
+        "unset", "NAME", "drop one flag of the servers; may be repeated",
+        text => NameFirst("-unset", text).Split('=')[0]).WithoutVariable();
     private readonly FlagOption<string?> _image = Flag.Text("image", "IMAGE", "the new container image on Kubernetes");
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your new copy of deploy/kubernetes");
@@ -24,12 +30,12 @@ internal sealed class UpgradeFlags
 
     public Argument<string[]> NodeFlags { get; } = new("FLAG")
     {
-        Description = "flags for every node, after --; they replace the present ones",
+        Description = "flags for the servers, after --; they replace all present ones",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
     public IEnumerable<Option> All =>
-        [_programs, _image, _manifests, _kafka, _loggerVariables, _on, _context, _namespace];
+        [_programs, _set, _unset, _image, _manifests, _kafka, _loggerVariables, _on, _context, _namespace];
 
     /// <summary>Reads what is to change.</summary>
     /// <param name="parsed">The command line.</param>
@@ -38,17 +44,21 @@ internal sealed class UpgradeFlags
     {
         string[] flags = parsed.GetValue(NodeFlags) ?? [];
         if (flags is [var first, ..] && !first.StartsWith('-'))
-            throw ChorusException.Usage($"unexpected argument '{first}'", "upgrade restarts all nodes");
+            throw ChorusException.Usage($"unexpected argument '{first}'", "Write a flag as -set NAME=VALUE");
         var request = new UpgradeRequest(
             ExplicitFlags.FullPath(parsed.Given(_programs), folder),
             parsed.Given(_image),
             ExplicitFlags.FullPath(parsed.Given(_manifests), folder),
             flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null)
         {
+            Set = parsed.GetValue(_set) ?? [],
+            Unset = parsed.GetValue(_unset) ?? [],
             Kafka = parsed.Given(_kafka, 0, 64_999),
             LoggerEnvironment = LoggerVariables.Read(parsed, _loggerVariables, folder),
         };
-        return parsed.Given(_on) is null || request == new UpgradeRequest(null, null, null, null)
+        bool onlyRestarts = request is (null, null, null, null)
+            and { Set: [], Unset: [], Kafka: null, LoggerEnvironment: null };
+        return parsed.Given(_on) is null || onlyRestarts
             ? request
             : throw ChorusException.Usage(
                 "with -on, upgrade changes neither image nor flags",
@@ -61,7 +71,6 @@ internal sealed class UpgradeFlags
         ClusterPlan.Kubernetes => new ClusterPlan
         {
             On = ClusterPlan.Kubernetes,
-            Groups = [],
             Context = parsed.Given(_context) ?? "",
             Kubeconfig = Kubectl.ConfigOf(context.Variable),
             Namespace = parsed.Given(_namespace) ?? "",
@@ -70,4 +79,8 @@ internal sealed class UpgradeFlags
         null => throw ChorusException.Usage("-context and -namespace need -on k8s"),
         _ => throw ChorusException.Usage("-on must be k8s", "For a cluster that boot started, name its -dir"),
     };
+
+    private static string NameFirst(string flag, string text) => char.IsLetter(text.TrimStart('-').FirstOrDefault())
+        ? text.TrimStart('-')
+        : throw ChorusException.Usage($"{flag}: '{text}' does not begin with the name of a flag");
 }

@@ -8,6 +8,12 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
 {
     public int? Kafka { get; init; }
 
+    /// <summary>The flags to add or to change, as the servers take them.</summary>
+    public IReadOnlyList<string> Set { get; init; } = [];
+
+    /// <summary>The names of the flags to drop.</summary>
+    public IReadOnlyList<string> Unset { get; init; } = [];
+
     /// <summary>The content of -logger-env.</summary>
     public string? LoggerEnvironment { get; init; }
 
@@ -20,35 +26,35 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
             throw ChorusException.Usage("-programs does not apply to Kubernetes: use -image");
         if ((Image ?? Manifests) is not null && !isKubernetes)
             throw ChorusException.Usage("-image and -manifests apply to Kubernetes only: use -programs");
+        IReadOnlyList<string> flags = Flags is null ? plan.Flags : FlagList.Replace(plan.Flags, Flags);
         ClusterPlan changed = plan with
         {
             Programs = Programs ?? plan.Programs,
             Image = Image ?? plan.Image,
             Manifests = Manifests ?? plan.Manifests,
             Kafka = Kafka ?? plan.Kafka,
-            Flags = Flags is null ? plan.Flags : ServerFlags.Replace(plan.Flags, Flags),
+            Flags = FlagList.With(FlagList.Without(flags, Unset), Set),
         };
-        ServerFlags.RefuseReserved(Flags ?? []);
-        ServerFlags.RefuseInsecure(changed);
-        LoggerVariables.RefuseUnused(LoggerEnvironment, plan);
+        PlanRules.CheckNewFlags(changed, [.. Flags ?? [], .. Set]);
+        PlanRules.Check(changed);
+        BootRequest.CheckLoggerEnvironment(LoggerEnvironment, plan);
         if (changed.MakesKeys != plan.MakesKeys
-            || ServerFlags.ValueOf(changed.Flags, "keyring") != ServerFlags.ValueOf(plan.Flags, "keyring"))
+            || FlagList.ValueOf(changed.Flags, "keyring") != FlagList.ValueOf(plan.Flags, "keyring"))
         {
             throw ChorusException.Usage(
                 "-insecure and -keyring cannot change in an upgrade: old and new nodes could not communicate",
                 $"The flags after -- replace all present ones, which are: {ShellWords.Join(plan.Flags)}");
         }
         // A plan of 0.2.0 does not name the keyring that its flags or the environment have given.
-        if (plan is { Target: TargetKind.Local, Keyring: "" } && !ServerFlags.Has(plan.Flags, "keyring")
-            && !Keyring.IsChosen && ServerFlags.IsOn(changed.Flags, "auth") && !ServerFlags.IsOn(plan.Flags, "auth"))
+        if (plan is { Target: TargetKind.Local, Keyring: "" } && !FlagList.Has(plan.Flags, "keyring")
+            && !Keyring.IsChosen && FlagList.IsOn(changed.Flags, "auth") && !FlagList.IsOn(plan.Flags, "auth"))
         {
             throw ChorusException.Usage(
                 "-auth needs a keyring, and an upgrade cannot add one: old and new nodes could not communicate",
                 "Boot a cluster with -keyring in another -dir");
         }
-        if (ServerFlags.IsOn(plan.Flags, "inmem") || ServerFlags.IsOn(changed.Flags, "inmem"))
+        if (FlagList.IsOn(plan.Flags, "inmem") || FlagList.IsOn(changed.Flags, "inmem"))
             throw ChorusException.Usage("nodes with -inmem cannot be upgraded: a restart loses their data");
-        BootRequest.CheckSize(changed);
         return changed;
     }
 }

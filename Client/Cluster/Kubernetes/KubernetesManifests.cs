@@ -100,7 +100,7 @@ internal sealed partial class KubernetesManifests
         IEnumerable<string> listed = ListItem().Matches(ComponentList().Match(_files[Kustomization]).Value)
             .Select(item => item.Groups[1].Value);
         List<string> added = [.. _plan.Components];
-        if (_plan.Loggers > 0)
+        if (_plan.Loggers.Any())
             added.Add("loggers");
         if (_plan.Program == ClusterPlan.DiskStorage)
             added.Add("diskstorage");
@@ -115,7 +115,7 @@ internal sealed partial class KubernetesManifests
 
     private JsonObject Overlay(int group)
     {
-        JsonArray nodes = Changes(_plan.Groups[group].Count, ServerFlags.ForNodes(_plan));
+        JsonArray nodes = Changes(_plan.NodesOf(group).Count(), FlagList.ForNodes(_plan.Flags));
         for (int peer = Founders - 1; peer >= _plan.Groups[group].Founders; peer--)
         {
             string path = $"{Container}/command/{FirstPeerIndex + peer}";
@@ -150,7 +150,7 @@ internal sealed partial class KubernetesManifests
 
     private JsonArray LoggerChanges()
     {
-        JsonArray changes = Changes(_plan.Loggers, [.. ServerFlags.ForLoggers(_plan)]);
+        JsonArray changes = Changes(_plan.Loggers.Count(), ServerFlags.ForLoggers(_plan));
         if (ServerFlags.IsUnattended(_plan))
         {
             var variable = new JsonObject { ["name"] = Flag.VariableOf("unattended"), ["value"] = "true" };

@@ -16,6 +16,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
 
     public TimeSpan PollInterval => TimeSpan.FromSeconds(1);
 
+    public bool IsSupervised => true;
+
     public string NameOf(ServerProcess process) => $"{SetOf(process)}-{process.Number}";
 
     public string AddressOf(ClusterPlan plan, ServerProcess process) =>
@@ -45,14 +47,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         if (!plan.HasFormed)
             return plan;
         // Voters and Loggers that were added with kubectl scale must survive the next apply.
-        Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
-        foreach (int group in plan.GroupNumbers)
-        {
-            if (ReplicasOf(sets, KubernetesManifests.SetOf(group)) is var count && count > plan.Groups[group].Count)
-                plan = plan.WithCount(group, count);
-        }
-        int loggers = ReplicasOf(sets, KubernetesManifests.LoggerSet);
-        return loggers > plan.Loggers ? plan with { Loggers = loggers } : plan;
+        return WithPodsOf(await SetsAsync(plan).ConfigureAwait(false), plan);
     }
 
     /// <summary>The plan of whatever has been applied in a namespace.</summary>
@@ -61,55 +56,88 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         ClusterPlan plan = await ResolveAsync(place).ConfigureAwait(false);
         Dictionary<string, JsonNode> sets = await SettledSetsAsync(plan).ConfigureAwait(false);
         while (ReplicasOf(sets, KubernetesManifests.SetOf(plan.Groups.Count)) is > 0 and var count)
-            plan = plan.WithGroup(count, []);
+            plan = plan.WithNewGroup(count, []);
         return plan.Groups.Count > 0
-            ? plan with { Loggers = ReplicasOf(sets, KubernetesManifests.LoggerSet), HasFormed = true }
+            ? WithPodsOf(sets, plan) with { HasFormed = true, JoinedGroups = plan.Groups.Count - 1 }
             : throw ChorusException.Failed(
                 "no_cluster", $"no cluster runs in namespace {plan.Namespace} of context {plan.Context}",
                 "Name its place with -context and -namespace");
     }
 
-    public async Task PrepareAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
+    public void Validate(ClusterPlan plan)
     {
-        var manifests = new KubernetesManifests(plan);
-        manifests.Check();
-        foreach (int group in plan.GroupNumbers)
-            manifests.Write(FolderOf(group), group);
-        if (!manifests.UsesKeys)
-            return;
-        var keys = new KubernetesKeys(context, Of(plan));
-        IReadOnlyList<string> added = await keys.CompleteAsync(ClusterKeys.Of(plan, NameOf)).ConfigureAwait(false);
-        if (added.Count == 0)
-            return;
-        IReadOnlyList<Observation> seen = await FindAsync(plan).ConfigureAwait(false);
-        await keys.WaitUntilTrustedAsync(
-            seen.Where(one => one.ShowsLeader).Select(one => NameOf(one.Process)), added, PollInterval)
-            .ConfigureAwait(false);
+        PlanRules.Check(plan);
+        FlagChecks.Require(
+            plan.Kafka is 0 or ClusterPlan.KafkaPortDefault,
+            $"-kafka must be {ClusterPlan.KafkaPortDefault} on Kubernetes, where every pod has its own address");
+        // Your own manifests may list the component.
+        if (!plan.Components.Contains("tls") && plan.Manifests.Length == 0)
+        {
+            string cure = plan.HasFormed ? "Give upgrade -manifests that list the component" : "Boot with -components";
+            PlanRules.RequireTlsForKafka(plan, $"{cure} tls");
+        }
+        foreach (IGrouping<string, ServerProcess> set in plan.Processes.GroupBy(SetOf))
+        {
+            FlagChecks.Require(
+                set.Last().Number == set.Count() - 1, $"that would leave a gap among the pods of {set.Key}",
+                $"Remove the highest number first, which is {set.Last().Number}");
+        }
     }
+
+    public void Confirm(string effect)
+    {
+    }
+
+    public Task RequireOwnAsync(ClusterPlan plan) => Task.CompletedTask;
+
+    public Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host) =>
+        Task.FromResult(plan.With(server));
+
+    public async Task CheckAsync(Rollout rollout)
+    {
+        ClusterPlan plan = rollout.Plan;
+        Validate(plan);
+        new KubernetesManifests(plan).Check();
+        // Flags are tried in a running pod, which says nothing about another image or other manifests.
+        if (rollout is not { Kind: RolloutKind.Upgrade, Before: { } before }
+            || (before.Image, before.Manifests, before.Kafka) != (plan.Image, plan.Manifests, plan.Kafka))
+            return;
+        Dictionary<string, JsonNode> pods = await PodsAsync(plan).ConfigureAwait(false);
+        foreach (ServerProcess server in rollout.Servers.Where(server => pods.ContainsKey(NameOf(server))))
+            await TryFlagsAsync(rollout, server, pods[NameOf(server)]).ConfigureAwait(false);
+    }
+
+    public async Task InstallAsync(Rollout rollout)
+    {
+        var manifests = new KubernetesManifests(rollout.Plan);
+        foreach (int group in rollout.Plan.GroupNumbers)
+            manifests.Write(FolderOf(group), group);
+        if (manifests.UsesKeys)
+            await CompleteKeysAsync(rollout.Plan).ConfigureAwait(false);
+        if (!rollout.Restarts)
+            return;
+        // The StatefulSets of nodes have the strategy OnDelete, so applying replaces none of their pods.
+        await StartAsync(rollout).ConfigureAwait(false);
+        await SettledSetsAsync(rollout.Plan).ConfigureAwait(false);
+    }
+
+    public Task PublishAsync(ClusterPlan plan) => Task.CompletedTask;
 
     public Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore) =>
         new KubernetesRestore(context, plan).RunAsync(FolderOf(0), restore.Arguments(plan), PollInterval);
 
-    public async Task StartAsync(ClusterPlan plan, IReadOnlyList<ServerProcess>? only)
+    public async Task StartAsync(Rollout rollout)
     {
-        Dictionary<string, JsonNode> sets = only is null ? [] : await SetsAsync(plan).ConfigureAwait(false);
-        foreach (int group in (only ?? plan.Nodes).Select(process => process.Group).Distinct())
+        ClusterPlan plan = rollout.Plan;
+        // A new pod runs what its peers run, even if the manifests have changed since.
+        Dictionary<string, JsonNode> scaled =
+            rollout.Kind == RolloutKind.Launch ? await SetsAsync(plan).ConfigureAwait(false) : [];
+        foreach (ServerProcess server in rollout.Servers.DistinctBy(server => server.Group))
         {
-            // A new pod runs what its peers run, even if the manifests have changed since.
-            string set = KubernetesManifests.SetOf(group);
-            context.Report(await (ReplicasOf(sets, set) > 0
-                ? ScaleAsync(plan, set, plan.Groups[group].Count)
-                : Of(plan).RunAsync("apply", "-k", FolderOf(group))).ConfigureAwait(false));
+            context.Report(await (ReplicasOf(scaled, SetOf(server)) > 0
+                ? ScaleAsync(plan, SetOf(server), plan.NextNumber(server))
+                : Of(plan).RunAsync("apply", "-k", FolderOf(server.Group))).ConfigureAwait(false));
         }
-        if (only is [{ IsLogger: true }])
-            context.Report(await ScaleAsync(plan, KubernetesManifests.LoggerSet, plan.Loggers).ConfigureAwait(false));
-    }
-
-    // The StatefulSets of nodes have the strategy OnDelete, so applying replaces none of their pods.
-    public async Task BeginUpgradeAsync(ClusterPlan plan)
-    {
-        await StartAsync(plan, null).ConfigureAwait(false);
-        await SettledSetsAsync(plan).ConfigureAwait(false);
     }
 
     // kubectl returns when the pod is gone. Its StatefulSet makes the next one.
@@ -118,12 +146,12 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
 
     public Task EndUpgradeAsync(ClusterPlan plan) => Task.CompletedTask;
 
-    public async Task RetireAsync(ClusterPlan plan, ServerProcess node)
+    public async Task RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
-        if (ReplicasOf(sets, SetOf(node)) > node.Number)
-            await ScaleAsync(plan, SetOf(node), node.Number).ConfigureAwait(false);
-        await WaitUntilGoneAsync(plan, (name, _) => name == NameOf(node)).ConfigureAwait(false);
+        if (ReplicasOf(sets, SetOf(server)) > server.Number)
+            await ScaleAsync(plan, SetOf(server), server.Number).ConfigureAwait(false);
+        await WaitUntilGoneAsync(plan, (name, _) => name == NameOf(server)).ConfigureAwait(false);
     }
 
     public async Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments)
@@ -184,6 +212,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         return result.IsOk ? ProgramResult.LastLines(result.Output) : "";
     }
 
+    public string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen) => null;
+
     public async Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
         await Of(plan).RunAsync("get", "pods", $"--selector={Everything}", "--output=wide").ConfigureAwait(false)
             is { Length: > 0 } table ? table : $"no pods in namespace {plan.Namespace} of {plan.Context}";
@@ -210,7 +240,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             : (string?)pod["status"]?["phase"] == "Running" && waiting.Length == 0 ? ProcessState.Running
             : ProcessState.Pending;
         string? message = (string?)container?["state"]?["waiting"]?["message"]
-            ?? conditions.Select(one => (string?)one?["message"]).LastOrDefault(text => text is not null);
+            ?? conditions.Select(one => (string?)one?["message"]).LastOrDefault(text => text is not null)
+            ?? (waiting.Length == 0 ? "it has not passed its readiness probe" : "");
         return new Observation(process, state)
         {
             Responds = isReady,
@@ -218,6 +249,53 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             ShowsLeader = isReady && !process.IsLogger,
             Reason = isReady ? "" : ProgramResult.LastLines($"{waiting} {message}"),
         };
+    }
+
+    // A pod joins at each start, so every pod that a StatefulSet keeps running counts as in service.
+    private static ClusterPlan WithPodsOf(Dictionary<string, JsonNode> sets, ClusterPlan plan)
+    {
+        ServerProcess[] firsts =
+            [ServerProcess.Logger(0), .. plan.GroupNumbers.Select(group => ServerProcess.Node(0, group))];
+        foreach (ServerProcess first in firsts)
+            plan = plan.WithFirst(ReplicasOf(sets, SetOf(first)), first);
+        foreach (ServerProcess pod in plan.Where(server => server.Standing == ServerStanding.Outside).Processes)
+        {
+            bool isKept = pod.Number < ReplicasOf(sets, SetOf(pod));
+            plan = isKept ? plan.WithStanding(pod, ServerStanding.Expected) : plan.Without(pod);
+        }
+        return plan;
+    }
+
+    private async Task CompleteKeysAsync(ClusterPlan plan)
+    {
+        var keys = new KubernetesKeys(context, Of(plan));
+        IReadOnlyList<string> added = await keys.CompleteAsync(ClusterKeys.Of(plan, NameOf)).ConfigureAwait(false);
+        if (added.Count == 0)
+            return;
+        IReadOnlyList<Observation> seen = await FindAsync(plan).ConfigureAwait(false);
+        await keys.WaitUntilTrustedAsync(
+            seen.Where(one => one.ShowsLeader).Select(one => NameOf(one.Process)), added, PollInterval)
+            .ConfigureAwait(false);
+    }
+
+    // The words that Kubernetes expands name other pods, and are left out. That, or an image before 0.10.0, may spoil
+    // the check, so it counts only if the present flags pass it.
+    private async Task TryFlagsAsync(Rollout rollout, ServerProcess server, JsonNode pod)
+    {
+        List<string> FlagsOf(ClusterPlan plan) =>
+            server.IsLogger ? ServerFlags.ForLoggers(plan) : FlagList.ForNodes(plan.Flags);
+        List<string> present = FlagsOf(rollout.Before!);
+        JsonArray words = pod["spec"]?["containers"]?[0]?["command"]?.AsArray() ?? [];
+        string[] command =
+            [.. words.SkipLast(present.Count).Select(word => $"{word}").Where(word => !word.Contains('$'))];
+        if (command.Length == 0 || present.SequenceEqual(FlagsOf(rollout.Plan))
+            || !words.TakeLast(present.Count).Select(word => $"{word}").SequenceEqual(present))
+            return;
+        Task<ProgramResult> RunAsync(List<string> flags) => Of(rollout.Plan).TryAsync(
+            ["exec", NameOf(server), "--", command[0], "-check-flags", .. command[1..], .. flags]);
+        ProgramResult result = await RunAsync(FlagsOf(rollout.Plan)).ConfigureAwait(false);
+        if (result.ExitCode == ExitCodes.Usage && (await RunAsync(present).ConfigureAwait(false)).IsOk)
+            throw Rollout.Refusal(NameOf(server), result.Error);
     }
 
     private Kubectl Of(ClusterPlan plan) => new(context, plan);

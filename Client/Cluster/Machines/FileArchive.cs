@@ -10,9 +10,11 @@ internal sealed class FileArchive
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
 
     private readonly List<(string Name, UnixFileMode Mode, Func<Stream> Open)> _files = [];
-    private byte[]? _bytes;
+    private readonly Lazy<byte[]> _bytes;
 
-    public byte[] Bytes => _bytes ??= Compress();
+    public FileArchive() => _bytes = new(Compress);
+
+    public byte[] Bytes => _bytes.Value;
 
     /// <summary>Adds a file with its permissions.</summary>
     public void AddFile(string name, string path) => _files.Add(

@@ -1,36 +1,29 @@
-using System.Formats.Tar;
 using System.Text;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>Runs shell commands on this machine, or on another one through ssh.</summary>
-internal sealed class MachineShell
+/// <summary>Calls the functions of a target's scripts, on this machine or on another one.</summary>
+/// <remarks>Scripts and arguments travel on standard input, so no secret shows in a command line.</remarks>
+/// <param name="context">The command.</param>
+/// <param name="host">The machine; null for this one.</param>
+/// <param name="rsh">The program that reaches it, or a command line that begins with that program.</param>
+/// <param name="scripts">The names of the embedded scripts.</param>
+internal sealed class MachineShell(LaunchContext context, ClusterHost? host, string rsh, params string[] scripts)
 {
+    // Begins each line of a result, because login scripts may print lines too.
+    private const string Mark = "chorus: ";
+
     // Runs the words that follow it as root.
     private const string AsRoot = """sh -c '[ "$(id -u)" = 0 ] || set -- sudo -n "$@"; exec "$@"' sh""";
 
     private static readonly TimeSpan ScriptTimeout = TimeSpan.FromMinutes(1);
     private static readonly TimeSpan CopyTimeout = TimeSpan.FromMinutes(30);
 
-    private readonly ExternalProgram _program;
-    private readonly string[] _shell;
-    private readonly string[] _prefix;
-    private readonly string _name;
+    /// <summary>Whether an account other than root must use sudo.</summary>
+    public bool NeedsRoot { get; init; }
 
-    /// <summary>Makes the shell of a machine.</summary>
-    /// <param name="host">The machine; null for this one.</param>
-    /// <param name="rsh">The program that reaches it, or a command line that begins with that program.</param>
-    /// <param name="searchPath">Where to look for that program.</param>
-    /// <param name="asRoot">Whether an account other than root must use sudo.</param>
-    public MachineShell(ClusterHost? host, string rsh, string? searchPath, bool asRoot)
-    {
-        _name = host?.Host ?? "this machine";
-        _prefix = asRoot ? [AsRoot] : [];
-        _shell = host is null ? ["-s"] : [.. _prefix, "sh", "-s"];
-        string[] command = host is null ? ["/bin/sh"] : [.. WordsOf(rsh), host.Host];
-        _program = new([ExternalProgram.Find(command[0], searchPath) ?? command[0], .. command[1..]]);
-    }
+    public string Name => host?.Host ?? "this machine";
 
     /// <summary>The words of the option -rsh.</summary>
     public static string[] WordsOf(string rsh)
@@ -47,55 +40,66 @@ internal sealed class MachineShell
         }
     }
 
-    /// <summary>Runs one of the <see cref="ProcessScripts"/>. Returns the lines of its result.</summary>
-    /// <param name="script">What to run.</param>
-    /// <param name="lineCount">How many lines the result must have; null for any number.</param>
-    /// <param name="stop">Cancels it.</param>
-    /// <param name="duration">How long the script itself may take.</param>
-    /// <exception cref="ChorusException">The machine was not reached, or the script failed.</exception>
-    public async Task<string[]> RunAsync(
-        string script, int? lineCount, CancellationToken stop, TimeSpan duration = default)
+    /// <summary>Calls a function, and returns the lines of its result.</summary>
+    /// <param name="call">Its name and its arguments.</param>
+    /// <param name="duration">How long the function itself may take.</param>
+    /// <exception cref="ChorusException">The machine was not reached, or the function failed.</exception>
+    public Task<string[]> CallAsync(IEnumerable<string> call, TimeSpan duration = default) => RunAsync(
+        program => program.RunAsync(["-s"], ScriptOf(call), ScriptTimeout + duration, context.Stop));
+
+    /// <summary>Calls a function on another machine, with an archive as its input.</summary>
+    public Task<string[]> SendAsync(IEnumerable<string> call, FileArchive files) =>
+        SendAsync(call, (pipe, stop) => pipe.WriteAsync(files.Bytes, stop).AsTask(), CopyTimeout);
+
+    /// <summary>The same with input of any size.</summary>
+    public Task<string[]> SendAsync(
+        IEnumerable<string> call, Func<Stream, CancellationToken, Task> input, TimeSpan timeout)
     {
-        // In braces, the shell reads all of the script before a command can read from the same input.
-        ProgramResult result = await _program.RunAsync(
-            _shell, Encoding.UTF8.GetBytes($"{{\n{script}\n}}\n"), ScriptTimeout + duration, stop)
-            .ConfigureAwait(false);
+        byte[] script = ScriptOf(call);
+        async Task WriteAsync(Stream pipe, CancellationToken stop)
+        {
+            await pipe.WriteAsync(script, stop).ConfigureAwait(false);
+            await input(pipe, stop).ConfigureAwait(false);
+        }
+        // A shell would read beyond the script's end. The login shell of the machine need not be a POSIX shell.
+        string command = $"""-c 'eval "$(dd bs=1 count={script.Length} 2>/dev/null)"'""";
+        return RunAsync(program => program.StreamAsync([command], WriteAsync, timeout, context.Stop));
+    }
+
+    // In braces, the shell reads all of the script before a command can read from the same input. The last line of
+    // the result shows that a shell has run it.
+    private byte[] ScriptOf(IEnumerable<string> call) => Encoding.UTF8.GetBytes(
+        $"{{\n{string.Concat(scripts.Select(EmbeddedFile.Read))}{ShellWords.Join(call)} && say end\n}}\n");
+
+    private async Task<string[]> RunAsync(Func<ExternalProgram, Task<ProgramResult>> run)
+    {
+        ProgramResult result = await ReachAsync(run).ConfigureAwait(false);
         string[] lines =
         [
             .. from line in result.Output.Split('\n')
-               let mark = line.IndexOf(ProcessScripts.Mark, StringComparison.Ordinal)
+               let mark = line.IndexOf(Mark, StringComparison.Ordinal)
                where mark >= 0
-               select line[(mark + ProcessScripts.Mark.Length)..],
+               select line[(mark + Mark.Length)..],
         ];
-        return result.IsOk && lines.Length == (lineCount ?? lines.Length) ? lines : throw Failure(result);
+        return result.IsOk && lines is [.., "end"] ? lines[..^1] : throw Failure(result);
     }
 
-    /// <summary>Runs a command on another machine, with an archive as its input.</summary>
-    public async Task SendAsync(FileArchive files, string command, CancellationToken stop)
+    private Task<ProgramResult> ReachAsync(Func<ExternalProgram, Task<ProgramResult>> run)
     {
-        // The login shell of the machine need not be a POSIX shell.
-        ProgramResult result = await _program.RunAsync(
-            [.. _prefix, $"sh -c {ShellWords.Quote(command)}"], files.Bytes, CopyTimeout, stop).ConfigureAwait(false);
-        if (!result.IsOk)
-            throw Failure(result);
-    }
-
-    /// <summary>The same with a directory of any size, as an archive that is not compressed.</summary>
-    public async Task SendAsync(string directory, string command, CancellationToken stop)
-    {
-        ProgramResult result = await _program.StreamAsync(
-            [.. _prefix, $"sh -c {ShellWords.Quote(command)}"],
-            (pipe, cancel) => TarFile.CreateFromDirectoryAsync(directory, pipe, includeBaseDirectory: false, cancel),
-            Timeout.InfiniteTimeSpan, stop).ConfigureAwait(false);
-        if (!result.IsOk)
-            throw Failure(result);
+        if (host is null)
+            return run(new ExternalProgram(["/bin/sh"]));
+        string[] words = WordsOf(rsh);
+        words[0] = ExternalProgram.Find(words[0], context.SearchPath) ?? words[0];
+        string[] shell = NeedsRoot ? [AsRoot, "sh"] : ["sh"];
+        return context.Connections.CallAsync(
+            words, host.Host, ssh => run(new ExternalProgram([.. ssh.Command, .. shell])), context.Stop);
     }
 
     // ssh reserves the exit code 255 for its own failures.
     private ChorusException Failure(ProgramResult result) => result.ExitCode is 255 or -1
-        ? ChorusException.Failed("machine_unreachable", $"cannot reach {_name}: {result.Reason}")
+        ? ChorusException.Failed("machine_unreachable", $"cannot reach {Name}: {result.Reason}")
         : ChorusException.Failed(
-            "machine_failed", $"a command failed on {_name}: {(result.IsOk ? "it printed no result" : result.Reason)}",
+            "machine_failed", $"a command failed on {Name}: {(result.IsOk ? "it printed no result" : result.Reason)}",
             result.Error.Contains("sudo:", StringComparison.Ordinal)
                 ? "Log in as root, or as a user who may run sudo without a password"
                 : "");

@@ -45,7 +45,7 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
                 foreach (string file in Directory.GetFiles(folder, "*", SearchOption.AllDirectories)
                     .Order(StringComparer.Ordinal))
                     Add($"lib/{name}/{Path.GetRelativePath(folder, file)}", file);
-                archive.AddScript(name, Launcher(name));
+                archive.AddScript(name, EmbeddedFile.Read("portable.sh").Replace("PROGRAM", name));
             }
             else if (IsNative(executable))
             {
@@ -106,20 +106,4 @@ internal sealed class ServerPrograms(string namedFolder, string? searchPath)
         ];
         return Path.GetDirectoryName(candidates.FirstOrDefault(File.Exists));
     }
-
-    // The package of a .NET tool has no native executable.
-    private static string Launcher(string name) => $$"""
-        #!/bin/sh
-        program=$(cd "$(dirname "$0")" && pwd -P)/lib/{{name}}/{{name}}
-        PATH=$PATH:${DOTNET_ROOT:-$HOME/.dotnet}:/usr/share/dotnet:/usr/lib/dotnet
-        if [ -z "${DOTNET_ROOT:-}" ] && command -v dotnet >/dev/null 2>&1; then
-          DOTNET_ROOT=$(dirname "$(readlink -f "$(command -v dotnet)")")
-          export DOTNET_ROOT
-        fi
-        [ ! -x "$program" ] || exec "$program" "$@"
-        command -v dotnet >/dev/null 2>&1 && exec dotnet "$program.dll" "$@"
-        echo "dotnet is not installed on this machine: install the ASP.NET Core runtime 10, or use native programs" >&2
-        exit 1
-
-        """;
 }

@@ -11,30 +11,17 @@ internal enum TargetKind
     Kubernetes,
 }
 
-/// <summary>A machine of a host file.</summary>
-/// <param name="Host">The destination for ssh.</param>
-/// <param name="Address">Where peers and clients reach the machine.</param>
-internal sealed record ClusterHost(string Host, string Address);
-
-/// <summary>A replica or a Logger of a plan. A Logger joins the first group, and finds the others.</summary>
-internal readonly record struct ServerProcess(bool IsLogger, int Number, int Group = 0)
-{
-    /// <summary>Unique across groups, because they share one keyring.</summary>
-    public string Name => $"{(Group > 0 ? $"{GroupPlan.NameOf(Group)}-" : "")}{(IsLogger ? "log" : "node")}{Number}";
-
-    public static ServerProcess Node(int number, int group = 0) => new(false, number, group);
-}
-
 /// <summary>One consensus group.</summary>
-/// <param name="Count">The number of nodes.</param>
-/// <param name="Founders">How many of the nodes, the first ones, begin the group together.</param>
-/// <param name="Hosts">The machines that its nodes take in turn; empty unless they are started by ssh.</param>
-internal sealed record GroupPlan(int Count, int Founders, IReadOnlyList<ClusterHost> Hosts)
+/// <param name="Founders">The nodes below this number begin the group together.</param>
+/// <param name="Hosts">The machines that new servers take in turn; empty unless they are started by ssh.</param>
+internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 {
     public static string NameOf(int group) => $"g{group}";
+
+    public ClusterHost? HostAt(int turn) => Hosts.Count == 0 ? null : Hosts[turn % Hosts.Count];
 }
 
-/// <summary>What <c>boot</c> decided. The other commands read it from the folder.</summary>
+/// <summary>Where the servers of a cluster run, and with which settings.</summary>
 internal sealed record ClusterPlan
 {
     public const string Local = "local";
@@ -66,12 +53,19 @@ internal sealed record ClusterPlan
     public string Programs { get; init; } = "";
 
     /// <summary>The groups of a sharded store, or a single one.</summary>
-    public required IReadOnlyList<GroupPlan> Groups { get; init; }
+    public IReadOnlyList<GroupPlan> Groups { get; init; } = [];
 
-    /// <summary>How many groups after the first have joined the store. The others are still to join.</summary>
+    /// <summary>How many groups after the first have joined the store. The others are pending.</summary>
     public int JoinedGroups { get; init; }
 
-    public int Loggers { get; init; }
+    /// <summary>The nodes by group and number, and then the Loggers. The numbers may have gaps.</summary>
+    public IReadOnlyList<PlannedServer> Servers { get; init; } = [];
+
+    /// <summary>What its Loggers record of other clusters.</summary>
+    public IReadOnlyList<GuestRecording> Guests { get; init; } = [];
+
+    /// <summary>What the Loggers of other clusters record of this one.</summary>
+    public IReadOnlyList<GuestRecording> Attachments { get; init; } = [];
 
     /// <summary>The client port of the first node.</summary>
     public int Port { get; init; } = PortDefault;
@@ -82,7 +76,7 @@ internal sealed record ClusterPlan
     /// <summary>Whether all ports lie within 100 of <see cref="Port"/>. Not stored: only chaos tests use it.</summary>
     public bool HasCompactPorts { get; init; }
 
-    /// <summary>Flags for every node.</summary>
+    /// <summary>The flags after <c>--</c>, which <see cref="FlagList"/> divides among the servers.</summary>
     public IReadOnlyList<string> Flags { get; init; } = [];
 
     /// <summary>Whether a leader was ever seen. Until then, a boot with other options may replace the plan.</summary>
@@ -105,8 +99,8 @@ internal sealed record ClusterPlan
 
     public string Rsh { get; init; } = "ssh";
 
-    /// <summary>For each Logger its index among the machines of the first group. Empty in plans of 0.2.0.</summary>
-    public IReadOnlyList<int> LoggerHosts { get; init; } = [];
+    /// <summary>Whether the machines of the Loggers are a guess, because 0.2.0 did not store them.</summary>
+    public bool GuessesLoggerHosts { get; init; }
 
     /// <summary>The context of kubectl. Empty in plans of 0.2.0.</summary>
     public string Context { get; init; } = "";
@@ -136,11 +130,11 @@ internal sealed record ClusterPlan
     public bool UsesSsh => Target is TargetKind.Ssh or TargetKind.Systemd;
 
     /// <summary>Whether the tool makes CURVE keys. Beyond this machine it does, except with -insecure.</summary>
-    public bool MakesKeys => IsSecure || (Target != TargetKind.Local && !ServerFlags.IsOn(Flags, "insecure"));
+    public bool MakesKeys => IsSecure || (Target != TargetKind.Local && !FlagList.IsOn(Flags, "insecure"));
 
-    public bool MakesCertificates => IsSecure && !ServerFlags.Has(Flags, "tls-cert");
+    public bool MakesCertificates => IsSecure && !FlagList.Has(Flags, "tls-cert");
 
-    public bool HasTls => IsSecure || ServerFlags.Has(Flags, "tls-cert");
+    public bool HasTls => IsSecure || FlagList.Has(Flags, "tls-cert");
 
     /// <summary>Whether it has several groups, joined or not.</summary>
     public bool IsSharded => Groups.Count > 1;
@@ -149,55 +143,113 @@ internal sealed record ClusterPlan
 
     public IEnumerable<int> GroupNumbers => Enumerable.Range(0, Groups.Count);
 
-    public IEnumerable<ServerProcess> Nodes => GroupNumbers.SelectMany(NodesOf);
+    public IEnumerable<ServerProcess> Processes => Servers.Select(server => server.Process);
 
-    public IEnumerable<ServerProcess> Processes =>
-        Nodes.Concat(Enumerable.Range(0, Loggers).Select(number => new ServerProcess(true, number)));
+    public IEnumerable<ServerProcess> Nodes => Processes.Where(process => !process.IsLogger);
+
+    public IEnumerable<ServerProcess> Loggers => Processes.Where(process => process.IsLogger);
 
     /// <summary>The other machines on which a server runs.</summary>
-    public IEnumerable<ClusterHost> Machines => Processes.Select(HostOf).OfType<ClusterHost>().Distinct();
+    public IEnumerable<ClusterHost> Machines => Servers.Select(server => server.Host).OfType<ClusterHost>().Distinct();
 
     public IEnumerable<ServerProcess> ProcessesOn(ClusterHost host) =>
-        Processes.Where(process => HostOf(process)?.Host == host.Host);
+        Servers.Where(server => server.Host?.Host == host.Host).Select(server => server.Process);
 
-    public IEnumerable<ServerProcess> NodesOf(int group) =>
-        Enumerable.Range(0, Groups[group].Count).Select(number => ServerProcess.Node(number, group));
+    public IEnumerable<ServerProcess> NodesOf(int group) => Nodes.Where(node => node.Group == group);
 
-    /// <summary>This plan with another number of nodes in one group.</summary>
-    public ClusterPlan WithCount(int group, int count) => this with
+    public IEnumerable<GuestRecording> GuestsOf(ServerProcess logger) => Guests.Where(guest => guest.Logger == logger);
+
+    public PlannedServer? Find(ServerProcess process) => Servers.FirstOrDefault(server => server.Process == process);
+
+    /// <summary>The number above those of all Loggers, or of all nodes in a server's group.</summary>
+    public int NextNumber(ServerProcess like) => Processes
+        .Where(other => other.IsLogger == like.IsLogger && other.Group == like.Group)
+        .Select(other => other.Number + 1).DefaultIfEmpty().Max();
+
+    /// <summary>This plan with only some of its servers.</summary>
+    public ClusterPlan Where(Func<PlannedServer, bool> keeps) => this with { Servers = [.. Servers.Where(keeps)] };
+
+    /// <summary>This plan with only the servers that the cluster relies on.</summary>
+    public ClusterPlan InService() =>
+        Where(server => server.Standing != ServerStanding.Outside && server.Process.Group <= JoinedGroups);
+
+    /// <summary>This plan with a further server, or with another entry for one that it has.</summary>
+    public ClusterPlan With(PlannedServer server) => this with
     {
-        Groups =
+        Servers =
         [
-            .. Groups.Select((one, number) =>
-                number == group ? one with { Count = count, Founders = Math.Min(one.Founders, count) } : one),
+            .. Servers.Where(other => other.Process != server.Process).Append(server)
+                .OrderBy(one => (one.Process.IsLogger, one.Process.Group, one.Process.Number)),
         ],
     };
+
+    /// <summary>This plan with a server, which gets its usual machine and ports if it is new.</summary>
+    public ClusterPlan With(ServerProcess process)
+    {
+        if (Find(process) is not null)
+            return this;
+        GroupPlan group = Groups[process.Group];
+        return With(process.IsLogger
+            ? new PlannedServer(
+                process, group.HostAt(group.Founders + process.Number), FreeLoggerOffset(UsualOffsetOf(process)))
+            : new PlannedServer(process, group.HostAt(process.Number), UsualOffsetOf(process)));
+    }
+
+    public ClusterPlan WithStanding(ServerProcess process, ServerStanding standing) =>
+        Find(process) is { } server && server.Standing != standing ? With(server with { Standing = standing }) : this;
+
+    public ClusterPlan Without(ServerProcess process)
+    {
+        ClusterPlan smaller = Where(server => server.Process != process);
+        GroupPlan group = Groups[process.Group];
+        if (process.IsLogger || process.Number >= group.Founders)
+            return smaller;
+        // A later node of that name must not take itself for a founder.
+        bool wasHighest = smaller.NextNumber(process) <= process.Number;
+        return smaller.WithGroup(process.Group, group with { Founders = wasHighest ? process.Number : 0 });
+    }
+
+    public ClusterPlan WithGroup(int number, GroupPlan group) =>
+        this with { Groups = [.. Groups.Select((other, index) => index == number ? group : other)] };
 
     /// <summary>This plan with one more group.</summary>
     /// <param name="count">Its number of nodes.</param>
     /// <param name="hosts">Its machines; if there are none, it continues the turn through those of the first.</param>
-    public ClusterPlan WithGroup(int count, IReadOnlyList<ClusterHost> hosts)
+    public ClusterPlan WithNewGroup(int count, IReadOnlyList<ClusterHost> hosts)
     {
         if (hosts.Count == 0 && Groups is [{ Hosts: { Count: > 0 } first }, ..])
         {
-            int next = Processes.Count(process => first.Contains(HostOf(process))) % first.Count;
+            int next = Servers.Count(server => first.Contains(server.Host)) % first.Count;
             hosts = [.. first.Skip(next), .. first.Take(next)];
         }
         int founders = Target == TargetKind.Kubernetes ? Math.Min(count, KubernetesManifests.Founders) : count;
-        return this with { Groups = [.. Groups, new GroupPlan(count, founders, hosts)] };
+        ClusterPlan plan = this with { Groups = [.. Groups, new GroupPlan(founders, hosts)] };
+        return plan.WithFirst(count, ServerProcess.Node(0, Groups.Count));
+    }
+
+    /// <summary>This plan with the first numbers of the Loggers, or of the nodes in a server's group.</summary>
+    public ClusterPlan WithFirst(int count, ServerProcess like) =>
+        Enumerable.Range(0, count).Aggregate(this, (plan, number) => plan.With(like with { Number = number }));
+
+    /// <summary>Moves the Loggers' ports apart: in a sharded store, each takes the next ones for every group.</summary>
+    public ClusterPlan WithLoggersApart() => this with
+    {
+        Servers = [.. Servers.Select(server => server with { PortOffset = UsualOffsetOf(server.Process) })],
+    };
+
+    /// <summary>The first offset, from a given one on, that no Logger and no guest has.</summary>
+    public int FreeLoggerOffset(int from)
+    {
+        HashSet<int> used =
+        [
+            .. Servers.Where(server => server.Process.IsLogger).Select(server => server.PortOffset),
+            .. Guests.Select(guest => guest.BasePort - Port),
+        ];
+        return Enumerable.Range(from, used.Count + 1).First(offset => !used.Contains(offset));
     }
 
     /// <summary>The machine of a process; null for this machine.</summary>
-    public ClusterHost? HostOf(ServerProcess process)
-    {
-        GroupPlan group = Groups[process.Group];
-        if (group.Hosts.Count == 0)
-            return null;
-        int index = !process.IsLogger ? process.Number
-            : process.Number < LoggerHosts.Count ? LoggerHosts[process.Number]
-            : group.Founders + process.Number;
-        return group.Hosts[index % group.Hosts.Count];
-    }
+    public ClusterHost? HostOf(ServerProcess process) => Find(process)?.Host;
 
     /// <summary>A port on the machine of a process, as flags take it.</summary>
     public string EndpointOf(ServerProcess process, int port) => new HostEndpoint(AddressOf(process), port).ToString();
@@ -206,21 +258,18 @@ internal sealed record ClusterPlan
 
     public ServerPorts PortsOf(ServerProcess process)
     {
-        // A Logger of a sharded store takes the next ports for each further group.
-        int step = process.IsLogger && IsSharded ? GroupsMax : 1;
-        int first = Port + (process.Group * GroupPorts) + (process.Number * step);
+        int offset = Find(process)!.PortOffset;
+        int first = Port + offset;
         if (HasCompactPorts)
             return new(first, first + 20, process.Number == 0 ? Port + 80 : null, first + 40, first + 60, null);
-        int? kafka = Kafka > 0 ? Kafka + first - Port : null;
-        return process.IsLogger
-            ? new(null, first + 1500, null, first + 3500, first + 5500, first + 7500, kafka + NodesMax)
-            : new(first, first + 1000, first + 2000, first + 3000, first + 5000, first + 7000, kafka);
+        int? kafka = Kafka > 0 ? Kafka + offset : null;
+        return process.IsLogger ? ServerPorts.OfLogger(first, kafka + NodesMax) : ServerPorts.OfNode(first, kafka);
     }
-}
 
-/// <summary>The ports of a process; null where it has none of that kind.</summary>
-internal readonly record struct ServerPorts(
-    int? Client, int Raft, int? Join, int Transfer, int Feed, int? Http, int? Kafka = null)
-{
-    public IEnumerable<int> All => new[] { Client, Raft, Join, Transfer, Feed, Http, Kafka }.OfType<int>();
+    /// <summary>The ports of a process, with those of its guests.</summary>
+    public IEnumerable<int> AllPortsOf(ServerProcess process) =>
+        PortsOf(process).All.Concat(GuestsOf(process).SelectMany(guest => guest.Ports.All));
+
+    private int UsualOffsetOf(ServerProcess process) =>
+        process.IsLogger && IsSharded ? process.Number * GroupsMax : (process.Group * GroupPorts) + process.Number;
 }

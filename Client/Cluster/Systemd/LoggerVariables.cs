@@ -17,6 +17,8 @@ internal static partial class LoggerVariables
 
     private const string Form = "Write one NAME=value on each line. Put a value with spaces, $ or \\ in single quotes";
 
+    private static readonly string[] KeyHalves = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+
     public static FlagOption<string?> NewFlag() => Flag.Text(
         "logger-env", "FILE", "with systemd: lines of NAME=value for the Loggers, such as the key of the bucket");
 
@@ -29,7 +31,13 @@ internal static partial class LoggerVariables
         // A failed export of the key must not replace the key that works.
         FlagChecks.Require(
             !string.IsNullOrWhiteSpace(text), $"{name} is empty", "To set no variables, write a # comment into it");
-        return Normalize(text, name);
+        string variables = Normalize(text, name);
+        string[] halves = [.. variables.Split('\n').Where(line => KeyHalves.Contains(line.Split('=')[0]))];
+        string[] empty = [.. KeyHalves.Where(half => halves.Contains($"{half}=''"))];
+        // With both empty, the key may come from a role.
+        if (empty is [var missing] && halves.Length > 1)
+            throw ChorusException.Usage($"{name}: {missing} is empty", "Give both parts of the key, or neither");
+        return variables;
     }
 
     /// <summary>Rewrites the assignments in a form that systemd and a shell read alike.</summary>
@@ -50,16 +58,11 @@ internal static partial class LoggerVariables
         return result.ToString();
     }
 
-    /// <summary>Refuses variables that no server of a plan would get.</summary>
-    public static void RefuseUnused(string? variables, ClusterPlan plan) => FlagChecks.Require(
-        variables is null || plan is { Target: TargetKind.Systemd, Loggers: > 0 },
-        "-logger-env applies only to a cluster that is booted with -on systemd:FILE and -loggers");
-
-    /// <summary>The variables of a cluster; empty if it has none.</summary>
-    public static string StoredIn(ClusterFolder folder)
+    /// <summary>The variables of a cluster; null if its folder has none.</summary>
+    public static string? StoredIn(ClusterFolder folder)
     {
         string path = folder.PathOf(FileName);
-        return File.Exists(path) ? Normalize(SettingsFile.Read(path), path) : "";
+        return File.Exists(path) ? Normalize(SettingsFile.Read(path), path) : null;
     }
 
     /// <summary>Replaces the variables of a cluster, unless the new ones are null.</summary>

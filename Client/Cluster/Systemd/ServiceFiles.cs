@@ -1,104 +1,140 @@
-using System.Security.Cryptography;
-using System.Text;
-using Chorus.Common.Messaging;
+using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 
 /// <summary>
-/// Gives a machine its part of the launch folder, under the same names. The services need nothing else, and the parts
-/// of all machines together replace a lost folder.
+/// Gives each machine its part of the launch folder, under the same names. The services need nothing else, and the
+/// parts of the cluster's own machines together replace a lost folder.
 /// </summary>
 internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
 {
-    /// <summary>The folder on each machine. The services can read it, but not change it.</summary>
+    /// <summary>The folder on each machine of the cluster.</summary>
     public const string Folder = "/etc/chorus-launch";
 
-    // The files are unpacked on the same file system, so that they can be renamed into place.
-    private const string Unpack = $"umask 077 && mkdir -p {Folder} && new=$(mktemp -d {Folder}.XXXXXX) || exit 1; "
-        + $"cd $new && tar -xzf - && flock {Folder} sh -e install; code=$?; rm -rf $new; exit $code";
+    /// <summary>Has a folder for each guest of a Logger. Collecting the owner's folder must not take those.</summary>
+    public const string GuestFolder = "/etc/chorus-guests";
 
-    // The revision is checked again under the lock, and goes first, so that even an interrupted copy shuts out older
-    // folders. Under two names, a machine would get two sets of secret keys, each of which deletes the other.
-    // No command deletes a list of revocations, so a keyring that lacks one is an old copy, whatever the revision says.
-    private const string Install = $$"""
-        fail() { echo "$1" >&2; exit 1; }
-        to={{Folder}} revisions={{FolderRevisions.FileName}} variables={{LoggerVariables.FileName}} PATH=$PATH:/usr/sbin
-        [ ! -s $to/$revisions ] || tail -n 1 $to/$revisions | grep -qxFf - files/$revisions ||
-          fail 'another copy of the folder has just changed this machine'
-        [ ! -s $to/machine ] || ! grep -qxFf $to/machine others ||
-          fail "the cluster already has this machine as $(cat $to/machine)"
-        for list in $to/keys/trusted/*{{Revocations.End}}; do
-          [ ! -e "$list" ] || [ -e "files/keys/trusted/${list##*/}" ] ||
-            fail "your keyring is out of date: it lacks $list. Use a newer one, or copy that file into it"
-        done
-        id chorus >/dev/null 2>&1 ||
-          useradd --system --user-group --home-dir {{SystemdControl.DataFolder}} --shell /usr/sbin/nologin chorus
-        [ ! -e keep-variables ] || [ ! -e $to/$variables ] || cp $to/$variables files
-        # A copy that was killed has left its secrets behind.
-        find $to.?????? -maxdepth 0 -type d -mmin +60 -exec test -e {}/others ';' -exec rm -rf {} + || true
-        cd files
-        chown -R root:chorus .
-        find . -type f ! -name $variables -exec chmod 640 {} +
-        find . -type f -exec sync {} +
-        install -d -m 750 -g chorus $to $to/tls $to/keys $to/keys/trusted
-        mv -f $revisions $to/$revisions
-        for folder in keys/trusted keys tls .; do
-          for old in $to/$folder/* $to/$folder/.*; do
-            [ ! -f "$old" ] || [ -e "$folder/${old##*/}" ] || [ "$old" = $to/$revisions ] || rm "$old"
-          done
-          [ ! -d $folder ] || find $folder -maxdepth 1 -type f -exec mv -f -t $to/$folder {} +
-          sync $to/$folder
-        done
-        """;
+    private readonly ClusterKeys _keys = new(context.Folder.Keys);
+    private readonly FolderRevisions _revisions = new(context.Folder);
 
-    // A folder that is collected from the machines must never take their data for that of a failed boot.
-    private string PlanText => ClusterFolder.TextOf(plan with { HasFormed = true, IsAbandoned = false });
+    private IEnumerable<FolderPart> Parts =>
+    [
+        .. plan.Machines.Select(
+            host => new FolderPart(host, Folder, [.. plan.ProcessesOn(host).Select(one => one.Name)])),
+        .. plan.Attachments.Select(one => new FolderPart(one.Host, $"{GuestFolder}/{one.Name}", [one.Name])),
+    ];
 
-    /// <summary>Gives the present content of the launch folder a revision. Must precede the copying.</summary>
-    public void RecordRevision()
+    // A folder that is collected from the machines must never take their data for that of a failed boot. And a server
+    // that has merely joined since the last copy is no reason for a new revision.
+    private string MachinePlan => PlanText.Of(plan with
     {
-        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        hash.AppendData(Encoding.UTF8.GetBytes(PlanText + LoggerVariables.StoredIn(context.Folder)));
-        foreach (string file in plan.Machines.SelectMany(FilesOf).Distinct().Order(StringComparer.Ordinal))
+        HasFormed = true,
+        IsAbandoned = false,
+        Servers =
+        [
+            .. plan.Servers.Select(
+                one => one.Standing == ServerStanding.Expected ? one with { Standing = ServerStanding.Member } : one),
+        ],
+    });
+
+    /// <inheritdoc cref="MachineTarget.InspectKeysAsync"/>
+    public Task<IReadOnlyList<MachineFailure>> InspectAsync() => ForEachAsync(Parts, async part =>
+    {
+        string[] lines = await ShellOf(part.Host).CallAsync(["look_at_folder", part.Path]).ConfigureAwait(false);
+        if (lines is ["by hand"])
         {
-            hash.AppendData(Encoding.UTF8.GetBytes(NameOf(file)));
-            hash.AppendData(File.ReadAllBytes(file));
+            throw ChorusException.Failed(
+                "place_in_use", $"{part.Host.Host} has Chorus services that were installed by hand",
+                "Choose another machine, or disable them and remove their units from /etc/systemd/system");
         }
-        new FolderRevisions(context.Folder).Record(Convert.ToHexStringLower(hash.GetHashAndReset())[..16]);
+        if (lines is not [var first, var last])
+            return;
+        if (part.Path != Folder && !_revisions.Has(first))
+        {
+            throw ChorusException.Failed(
+                "other_cluster", $"{part.Path} on {part.Host.Host} belongs to another cluster",
+                "Give attach another -name");
+        }
+        _revisions.Check(part.Host, first, last);
+    });
+
+    /// <summary>Makes the machines' folders equal to their parts, and so deletes the grants that are gone.</summary>
+    public Task<IReadOnlyList<MachineFailure>> CopyAsync(IEnumerable<ClusterHost> except)
+    {
+        _revisions.Record(MachinePlan + LoggerVariables.StoredIn(context.Folder), Parts.SelectMany(FilesOf));
+        return ForEachAsync(
+            Parts.Where(part => !except.Contains(part.Host)),
+            part => ShellOf(part.Host).SendAsync(["install_folder", part.Path], ArchiveOf(part)));
     }
 
-    /// <summary>Makes the folder of a machine equal to its part, and so deletes the grants that are gone.</summary>
-    public Task CopyAsync(ClusterHost host)
+    /// <summary>Deletes a guest's keys on its Logger's machine.</summary>
+    public Task RemoveAsync(GuestRecording guest) => ShellOf(guest.Host).CallAsync(["remove_guest", guest.Name]);
+
+    /// <summary>
+    /// Whether a guest has a recording of its present cluster. That of another, as before a restore, is moved aside.
+    /// The Logger must be stopped.
+    /// </summary>
+    public async Task<bool> ClaimRecordingAsync(GuestRecording guest, Guid clusterId)
     {
-        var archive = new FileArchive();
-        archive.AddText("install", Install);
-        archive.AddText("others", string.Concat(plan.Machines.Except([host]).Select(other => $"{other.Host}\n")));
-        archive.AddText("files/machine", $"{host.Host}\n");
-        archive.AddText("files/plan", PlanText);
-        foreach (string file in FilesOf(host).Append(context.Folder.PathOf(FolderRevisions.FileName)))
-            archive.AddFile($"files/{NameOf(file)}", file);
-        if (plan.ProcessesOn(host).Any(process => process.IsLogger))
-        {
-            // If the folder has lost this file, the machine may have the only copy of the bucket's key.
-            if (File.Exists(context.Folder.PathOf(LoggerVariables.FileName)))
-                archive.AddText($"files/{LoggerVariables.FileName}", LoggerVariables.StoredIn(context.Folder));
-            else
-                archive.AddText("keep-variables", "yes\n");
-        }
-        return context.ShellOf(plan, host).SendAsync(archive, Unpack, context.Stop);
+        string directory = SystemdTarget.DirectoryOf(guest);
+        string suffix = MachineTarget.SuffixOf("replaced");
+        string[] result = await ShellOf(guest.Host).CallAsync(["claim_recording", directory, $"{clusterId}", suffix])
+            .ConfigureAwait(false);
+        if (result is ["moved"])
+            context.Warn($"what {guest.Name} has recorded of an earlier cluster is now in {directory}{suffix}");
+        return result is ["kept"];
     }
+
+    private static Task<IReadOnlyList<MachineFailure>> ForEachAsync(
+        IEnumerable<FolderPart> parts, Func<FolderPart, Task> step)
+    {
+        ILookup<ClusterHost, FolderPart> machines = parts.ToLookup(part => part.Host);
+        return MachineFailure.CollectAsync(
+            machines.Select(machine => machine.Key), host => Task.WhenAll(machines[host].Select(step)));
+    }
+
+    private static string Lines(IEnumerable<string> lines) => string.Concat(lines.Select(line => $"{line}\n"));
+
+    private MachineShell ShellOf(ClusterHost host) =>
+        new(context, host, plan.Rsh, "machine.sh", "credentials.sh") { NeedsRoot = true };
 
     private string NameOf(string file) => Path.GetRelativePath(context.Folder.Path, file);
 
-    private List<string> FilesOf(ClusterHost host)
+    private FileArchive ArchiveOf(FolderPart part)
     {
-        var keys = new ClusterKeys(context.Folder.Keys);
+        var archive = new FileArchive();
+        foreach (string file in FilesOf(part).Append(context.Folder.PathOf(FolderRevisions.FileName)))
+            archive.AddFile($"files/{NameOf(file)}", file);
+        archive.AddText("others", Lines(plan.Machines.Except([part.Host]).Select(other => other.Host)));
+        // If the launch folder has lost one of these files, the machine may have the only copy.
+        List<string> kept = [.. part.Members.Select(name => NameOf(_keys.SecretOf(name)))];
+        if (part.Path == Folder)
+        {
+            archive.AddText("files/machine", $"{part.Host.Host}\n");
+            archive.AddText("files/plan", MachinePlan);
+        }
+        if (plan.ProcessesOn(part.Host).Any(process => process.IsLogger))
+        {
+            kept.Add(LoggerVariables.FileName);
+            if (LoggerVariables.StoredIn(context.Folder) is { } variables)
+                archive.AddText($"files/{LoggerVariables.FileName}", variables);
+        }
+        archive.AddText("keep", Lines(kept));
+        return archive;
+    }
+
+    private IEnumerable<string> FilesOf(FolderPart part)
+    {
         string[] optional =
         [
             context.Folder.PathOf(ClusterCertificates.TrustedFile),
-            context.Folder.PathOf(ClusterCertificates.FileOf(host.Address)),
-            .. plan.ProcessesOn(host).Select(process => keys.PublicOf(process.Name)),
+            context.Folder.PathOf(ClusterCertificates.FileOf(part.Host.Address)),
+            .. part.Members.Select(_keys.PublicOf),
+            .. part.Members.Select(_keys.SecretOf),
         ];
-        return [.. keys.FilesFor(plan.ProcessesOn(host)), .. optional.Where(File.Exists)];
+        return _keys.FilesFor([]).Concat(optional.Where(File.Exists));
     }
+
+    /// <summary>A folder on a machine, with the secret keys of some members.</summary>
+    private sealed record FolderPart(ClusterHost Host, string Path, string[] Members);
 }

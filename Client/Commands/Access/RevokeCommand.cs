@@ -44,7 +44,7 @@ internal static class RevokeCommand
                 context.AnswerFor(parsed).Tell(
                     string.Join('\n', names.Select(file => $"revoked {file}")),
                     () => new JsonObject { ["revoked"] = new JsonArray([.. names.Select(file => (JsonNode)file)]) });
-                if (File.Exists(Path.Combine(keyring.Root, ConnectionFiles.Addresses)))
+                if (ClusterFolder.IsPushed(keyring.Root))
                     context.Terminal.Error.WriteLine("Servers on other machines learn of it by Client cluster push.");
                 return Task.FromResult(ExitCodes.Ok);
             });

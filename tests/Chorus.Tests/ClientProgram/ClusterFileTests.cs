@@ -98,8 +98,8 @@ public sealed class ClusterFileTests : IDisposable
             Hosts = [new("a", "a"), new("b", "b"), new("c", "c")],
             Loggers = 1,
             Flags = ["-snapshot", "4G", "--insecure=yes"],
-        }.NewPlan().WithCount(0, 3);
-        List<string> line = ServerFlags.Of(plan, new ServerProcess(true, 0), "log0", "", ServerProcess.Node(0));
+        }.NewPlan().With(ServerProcess.Node(2));
+        List<string> line = ServerFlags.Of(plan, ServerProcess.Logger(0), new("log0", ""), ServerProcess.Node(0));
         Assert.Equal(
             "-id log0 -logfolder log0 -join a:13000 -raft c:12500 -http c:18500 -insecure", string.Join(' ', line));
     }
@@ -109,13 +109,14 @@ public sealed class ClusterFileTests : IDisposable
     {
         var folder = new ClusterFolder(_program.Folder);
         var request = new BootRequest(2) { On = "ssh:hosts", Hosts = [new("a", "a"), new("b", "b"), new("c", "c")] };
-        folder.Write((request with { Groups = 2 }).NewPlan().WithGroup(1, [new("d", "d")]).WithCount(0, 3));
+        folder.Write((request with { Groups = 2 }).NewPlan().WithNewGroup(1, [new("d", "d")])
+            .With(ServerProcess.Node(2)));
         ClusterPlan plan = folder.Read()!;
         Assert.Equal("a b c c a d", string.Join(' ', plan.Nodes.Select(plan.AddressOf)));
         Assert.Equal(
             "-id g1-node1 -data x -port a:11021 -join c:13020 -peer g1-node0=c:12020 -peer g1-node1=a:12021 "
-                + "-raft a:12021 -hjoin a:13021 -http a:18021",
-            string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(1, 1), "x", "", ServerProcess.Node(0, 1))));
+                + "-raft a:12021 -hjoin a:13021 -http a:18021 -keyring ./keys",
+            string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(1, 1), new("x", "."), ServerProcess.Node(0, 1))));
         Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", ".", "-group", "g1"));
         Assert.Equal("c:11020,a:11021\n", _program.Out);
 
@@ -130,7 +131,7 @@ public sealed class ClusterFileTests : IDisposable
         var folder = new ClusterFolder(_program.Folder);
         folder.Write(new BootRequest(2) { Groups = 2, Loggers = 1, Kafka = 9092 }.NewPlan());
         string PortsOf(ClusterPlan plan) => string.Join(' ', plan.Processes.Select(
-            process => ServerFlags.ValueOf(ServerFlags.Of(plan, process, "x", "", process), "kafka")?[^5..]));
+            process => FlagList.ValueOf(ServerFlags.Of(plan, process, new("x", ""), default), "kafka")?[^5..]));
         Assert.Equal(":9092 :9093 :9112 :9113 :9592", PortsOf(folder.Read()!));
         Assert.Empty(PortsOf(new UpgradeRequest(null, null, null, null) { Kafka = 0 }.Apply(folder.Read()!)).Trim());
     }
@@ -141,16 +142,15 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("-history -bucket s3://c", "-history -bucket s3://c", "-bucket-keep")]
     public void An_upgrade_replaces_the_flags_and_names_those_that_end(string wanted, string flags, string dropped)
     {
-        ClusterPlan plan = new BootRequest(3).NewPlan() with
+        ClusterPlan plan = new BootRequest(3) { Loggers = 1 }.NewPlan() with
         {
-            Loggers = 1,
             Flags = ["-history", "-bucket", "s3://a/b", "-bucket-keep=1d"],
         };
 
         ClusterPlan changed = new UpgradeRequest(null, null, null, wanted.Split(' ')).Apply(plan);
 
         Assert.Equal(flags, string.Join(' ', changed.Flags));
-        Assert.Equal(dropped, string.Join(' ', ServerFlags.Dropped(plan.Flags, changed.Flags)));
+        Assert.Equal(dropped, string.Join(' ', FlagList.Dropped(plan.Flags, changed.Flags)));
     }
 
     [Fact]
@@ -168,6 +168,8 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("boot 3 -kafka 9092 -program DiskStorage", "has no topics")]
     [InlineData("boot 3 -kafka 9092 -on k8s", "-components tls")]
     [InlineData("boot 3 -- -kafka :9092", "before it")]
+    [InlineData("boot 1 -from nowhere", "there is no directory")]
+    [InlineData("boot 1 -from . -on k8s", "only a bucket")]
     [InlineData("boot 0", "N must be an integer")]
     [InlineData("boot 3 4", "unexpected argument")]
     [InlineData("boot 3 -rsh ssh", "-rsh needs -on ssh")]
@@ -195,7 +197,15 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("upgrade -on k8s -image next", "changes neither image nor flags")]
     [InlineData("upgrade -namespace test", "need -on k8s")]
     [InlineData("upgrade 2", "unexpected argument")]
-    [InlineData("remove 1", "Remove the highest number first")]
+    [InlineData("upgrade -set nice=5", "has no Logger")]
+    [InlineData("upgrade -set logger-raft=:1", "is set for each node")]
+    [InlineData("upgrade -set version", "would exit")]
+    [InlineData("upgrade -set =4G", "name of a flag")]
+    [InlineData("upgrade -unset insecure", "cannot change")]
+    [InlineData("launch 4", "would leave a gap")]
+    [InlineData("remove g0", "is part of the store")]
+    [InlineData("remove log0", "there is no log0")]
+    [InlineData("attach log0 -of .", "not a cluster of systemd services")]
     [InlineData("kill 0 -group g1", "there is no group 'g1'")]
     [InlineData("add-group", "cannot be sharded")]
     [InlineData("remove 3", "there is no node3")]

@@ -14,10 +14,10 @@ public sealed class ClusterUpTests
         ClusterPlan plan = Up.NewPlan();
         ClusterPlan booted = new BootRequest(3).NewPlan();
 
-        Assert.Equal((3, 1, 9092), (plan.Groups[0].Count, plan.Loggers, plan.Kafka));
+        Assert.Equal((3, 1, 9092), (plan.Nodes.Count(), plan.Loggers.Count(), plan.Kafka));
         Assert.Equal(["-history", "-init-newest"], plan.Flags);
         Assert.Null(UpCommand.NoteOn(plan, Up));
-        Assert.Equal((0, 0, 0), (booted.Loggers, booted.Kafka, booted.Flags.Count));
+        Assert.Equal((0, 0, 0), (booted.Loggers.Count(), booted.Kafka, booted.Flags.Count));
     }
 
     [Fact]
@@ -42,7 +42,7 @@ public sealed class ClusterUpTests
             new(ServerProcess.Node(2), ProcessState.Running) { Responds = true },
         ];
 
-        Assert.Equal("http://127.0.0.1:18002/", MachineTarget.PageOf(plan, seen));
-        Assert.Null(MachineTarget.PageOf(plan, seen[..1]));
+        Assert.Equal("http://127.0.0.1:18002/", ServerTable.PageOf(plan, seen));
+        Assert.Null(ServerTable.PageOf(plan, seen[..1]));
     }
 }

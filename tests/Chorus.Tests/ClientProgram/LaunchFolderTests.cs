@@ -62,11 +62,11 @@ public sealed class LaunchFolderTests : IDisposable
         Keys.EnsureAll(Plan);
         var revisions = new FolderRevisions(_folder);
         var host = new ClusterHost("a", "a");
-        revisions.Record("one");
-        revisions.Record("one");
+        revisions.Record("one", []);
+        revisions.Record("one", []);
         string first = Assert.Single(File.ReadAllLines(_folder.PathOf("keys/revisions")));
-        revisions.Record("two");
-        revisions.Record("three");
+        revisions.Record("two", []);
+        revisions.Record("three", []);
 
         revisions.Check(host, first, first);
         Assert.Equal("stale_folder", CodeOf(() => revisions.Check(host, first, "2 other")));

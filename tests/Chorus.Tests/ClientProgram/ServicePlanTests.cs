@@ -49,7 +49,8 @@ public sealed class ServicePlanTests
     [Fact]
     public void Shared_machines_and_flags_against_encryption_are_refused()
     {
-        static string Refusal(BootRequest request) => Assert.Throws<ChorusException>(request.NewPlan).Message;
+        static string Refusal(BootRequest request) =>
+            Assert.Throws<ChorusException>(() => ServerPlacement.Check(request.NewPlan())).Message;
 
         Assert.Contains("node0 and node3 would both run on a", Refusal(Request with { Count = 4 }));
         Assert.Contains("are one machine", Refusal(Request with { Hosts = [.. Request.Hosts, new("a", "a")] }));
@@ -58,8 +59,26 @@ public sealed class ServicePlanTests
     }
 
     [Fact]
+    public void A_guest_gets_its_own_keys_certificate_and_ports_in_the_lists_of_its_logger()
+    {
+        ClusterPlan plan = (Request with { Flags = ["-upstream", "log1"] }).NewPlan();
+        var guest = new GuestRecording("disk-log0", Logger, plan.HostOf(Logger)!, 11_001) { Join = "d:13000" };
+        string text = PlanText.Of(plan with { Guests = [guest] });
+        plan = PlanText.Parse(text).With(ServerProcess.Logger(1));
+
+        Assert.DoesNotContain("count=", text);
+        Assert.Equal(
+            "-id log0,disk-log0 -logfolder data -join b:13001,d:13000 -raft *:12500,*:12501 -http *:18500,*:18501 "
+                + "-kafka *:9592, -advertise a -keyring own/keys,g/disk-log0/keys "
+                + "-tls-cert own/tls/a.pem,g/disk-log0/tls/a.pem -tls-key own/tls/a.pem,g/disk-log0/tls/a.pem "
+                + "-upstream log1,",
+            string.Join(' ', ServerFlags.Of(plan, Logger, new("data", "own", "g"), ServerProcess.Node(1))));
+        Assert.Equal(12_502, plan.PortsOf(ServerProcess.Logger(1)).Raft);
+    }
+
+    [Fact]
     public void Systemd_expands_nothing_in_an_argument() =>
-        Assert.Equal(@"""%%i $$A \"" \\ \x0a""", SystemdControl.QuoteArgument("%i $A \" \\ \n"));
+        Assert.Equal(@"""%%i $$A \"" \\ \x0a""", SystemdTarget.QuoteArgument("%i $A \" \\ \n"));
 
     [Theory]
     [InlineData("A=b/c+d=#e", "A='b/c+d=#e'\n")]
@@ -80,5 +99,5 @@ public sealed class ServicePlanTests
         Assert.Throws<ChorusException>(() => LoggerVariables.Normalize($"\n{line}", "file")).Message);
 
     private static string LineOf(ClusterPlan plan, int node) =>
-        string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(node), "data", "", ServerProcess.Node(1)));
+        string.Join(' ', ServerFlags.Of(plan, ServerProcess.Node(node), new("data", ""), ServerProcess.Node(1)));
 }

@@ -62,7 +62,7 @@ public sealed partial class ManifestTests
     public void The_launcher_does_not_choose_the_newest_command_version_by_itself()
     {
         string folder = Directory.CreateTempSubdirectory().FullName;
-        new KubernetesManifests(new ClusterPlan { Groups = [new(3, 3, [])] }).Write(folder, group: 0);
+        new KubernetesManifests(new ClusterPlan().WithNewGroup(3, [])).Write(folder, group: 0);
         string written = File.ReadAllText(Path.Combine(folder, "manifests/base/statefulset.yaml"));
         Directory.Delete(folder, recursive: true);
 
@@ -90,6 +90,10 @@ public sealed partial class ManifestTests
     [InlineData("chorus-logger@.service")]
     public void Systemd_never_gives_up_on_a_server_whose_address_is_late(string unit) =>
         Assert.Contains("\nStartLimitIntervalSec=0\n", Repository.Read($"deploy/systemd/{unit}"));
+
+    [Fact]
+    public void Systemd_does_not_manage_the_folder_that_a_logger_shares_with_replicas() =>
+        Assert.Contains("\nStateDirectory=chorus/%i\n", Repository.Read("deploy/systemd/chorus-logger@.service"));
 
     private static string Read(string manifest) => Repository.Read($"deploy/kubernetes/{manifest}");
 

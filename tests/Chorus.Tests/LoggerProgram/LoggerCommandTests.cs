@@ -119,6 +119,19 @@ public sealed class LoggerCommandTests
         Assert.Contains($"with -raft (this is its port + {offset})", logger.View.Statuses[0].Trouble);
     }
 
+    [Fact]
+    public void Each_cluster_may_have_its_own_certificate_and_no_Kafka_port()
+    {
+        string[] line = ["-id", "a,b", "-raft", ":1,:2", "-kafka", ",:3", "-tls-cert", "x,y"];
+
+        LoggerOptions options = Accept([.. line, "-tls-key", "k,l"]);
+
+        Assert.Equal([new("x", "k", null), new("y", "l", null)], options.Certificates);
+        Assert.Equal("b", Assert.Single(options.Kafka).Record);
+        Assert.Contains("-tls-key has 1 value", Run([.. line, "-tls-key", "k"]).Error);
+        Assert.Contains("several certificates", Run([.. line, "-tls-key", "k,l", "-http", ":4"]).Error);
+    }
+
     private static LoggerOptions Accept(params string[] args)
     {
         (int code, string error, LoggerOptions? options) = Run(args);

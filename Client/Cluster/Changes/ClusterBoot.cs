@@ -1,0 +1,172 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary><c>boot</c> and <c>up</c>: starts a new cluster, or continues the one in the folder.</summary>
+internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
+{
+    private ClusterFolder Folder => context.Folder;
+
+    /// <summary>Returns when all servers are ready.</summary>
+    public async Task RunAsync()
+    {
+        Rollout rollout;
+        using (await Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false))
+            rollout = await StartAsync(await KeptPlanAsync().ConfigureAwait(false)).ConfigureAwait(false);
+        await using var launcher = new Launcher(context, rollout.Plan);
+        await WaitAsync(launcher, rollout).ConfigureAwait(false);
+        if (!launcher.Plan.HasUnjoinedGroup)
+            return;
+        await launcher.LockAsync().ConfigureAwait(false);
+        var groups = new GroupLauncher(context, launcher);
+        if (JoinsGroups(rollout.Plan))
+            await groups.JoinAllAsync(isNew: rollout.Before is null).ConfigureAwait(false);
+        else if (await groups.RecordJoinedAsync().ConfigureAwait(false))
+            await groups.StartAsync(launcher.Plan, [.. launcher.Plan.InService().Nodes]).ConfigureAwait(false);
+    }
+
+    private static bool IsLearner(Observation seen) => seen.Status is { } status
+        && !status.Members.Any(one => one.Member.Id == status.Id && one.Member.Kind == Member.Types.Kind.Voter);
+
+    // Sharding cannot be undone, so a plain boot does not finish what an add-group has begun.
+    private bool JoinsGroups(ClusterPlan plan) => !plan.HasFormed || request.Groups == plan.Groups.Count;
+
+    // The plan to continue with; null if the folder is free for a new one.
+    private async Task<ClusterPlan?> KeptPlanAsync()
+    {
+        if (Folder.Read() is not { } stored)
+            return null;
+        await using IClusterTarget target = context.TargetOf(stored);
+        stored = await target.ResolveAsync(stored).ConfigureAwait(false);
+        await using var launcher = new Launcher(context, stored) { IsLockedByCaller = true };
+        await launcher.TryLookAsync().ConfigureAwait(false);
+        ClusterPlan plan = launcher.Plan;
+        ChorusException? conflict = request.Conflict(plan, Folder);
+        if (!plan.HasFormed && (plan.IsAbandoned || conflict is not null))
+        {
+            await DiscardAsync(target, plan).ConfigureAwait(false);
+            return null;
+        }
+        if (conflict is not null)
+            throw conflict;
+        context.Report($"continuing with the data in {Folder.Path}");
+        return request.Continue(plan);
+    }
+
+    private async Task DiscardAsync(IClusterTarget target, ClusterPlan failed)
+    {
+        // Wrong options must be refused before anything is stopped.
+        ClusterPlan wanted = request.NewPlan();
+        await using (IClusterTarget next = context.TargetOf(wanted))
+            next.Validate(wanted);
+        IReadOnlyList<Observation> seen = await target.FindAsync(failed).ConfigureAwait(false);
+        if (seen.Any(one => one.HasData || one.State != ProcessState.Stopped))
+            target.Confirm("sets aside the data of its failed first boot");
+        await target.RequireOwnAsync(failed).ConfigureAwait(false);
+        await target.StopAllAsync(failed).ConfigureAwait(false);
+        if (!failed.FoundData)
+            await target.SetDataAsideAsync(failed, failed.Processes).ConfigureAwait(false);
+        Folder.DeletePlan();
+    }
+
+    private async Task<Rollout> StartAsync(ClusterPlan? kept)
+    {
+        ClusterPlan plan = kept ?? request.NewPlan();
+        await using IClusterTarget target = context.TargetOf(plan);
+        if (kept is null)
+            plan = await LookAtPlaceAsync(target, plan).ConfigureAwait(false);
+        ClusterPlan starting = (JoinsGroups(plan) ? plan with { JoinedGroups = plan.Groups.Count } : plan).InService();
+        RolloutKind kind = request.Restore is null ? RolloutKind.Boot : RolloutKind.Restore;
+        var rollout = new Rollout(kind, kept, plan, [.. starting.Processes])
+        {
+            LoggerEnvironment = request.LoggerEnvironment,
+        };
+        await target.CheckAsync(rollout).ConfigureAwait(false);
+        await target.InstallAsync(rollout).ConfigureAwait(false);
+        if (request.Restore is { } restore)
+        {
+            // The next boot sets aside whatever a failure leaves.
+            Folder.Write(plan with { IsAbandoned = true });
+            context.Report($"restoring {target.NameOf(plan.Nodes.First())} from {restore.From}");
+            BootRestore.Report(await target.RestoreAsync(plan, restore).ConfigureAwait(false), context);
+        }
+        // Stored before the first process starts, so that shutdown finds every one.
+        Folder.Write(plan);
+        try
+        {
+            await target.StartAsync(rollout).ConfigureAwait(false);
+        }
+        catch (ChorusException) when (kept is null)
+        {
+            Folder.Write(plan with { IsAbandoned = true });
+            throw;
+        }
+        return rollout;
+    }
+
+    // Machines and namespaces have one place for a cluster, whichever folder its plan is in.
+    private async Task<ClusterPlan> LookAtPlaceAsync(IClusterTarget target, ClusterPlan plan)
+    {
+        target.Validate(plan);
+        plan = await target.ResolveAsync(plan).ConfigureAwait(false);
+        await target.RequireOwnAsync(plan).ConfigureAwait(false);
+        IReadOnlyList<Observation> seen = await target.FindAsync(plan).ConfigureAwait(false);
+        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
+            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was started");
+        if (seen.FirstOrDefault(one => one.State != ProcessState.Stopped) is { } other)
+        {
+            throw ChorusException.Failed(
+                "place_in_use",
+                $"{target.NameOf(other.Process)} of another cluster runs with its data in {target.DataPlace(plan)}",
+                "Shut that cluster down with its own -dir, or start this one elsewhere");
+        }
+        bool hasData = seen.Any(one => one.HasData);
+        if (hasData && request.Restore is not null)
+        {
+            throw ChorusException.Failed(
+                "place_in_use", $"-from: there is data of an earlier cluster in {target.DataPlace(plan)}",
+                "Move it away; nothing was changed");
+        }
+        // Data that this boot did not make is never set aside.
+        return plan with { FoundData = hasData };
+    }
+
+    private async Task WaitAsync(Launcher launcher, Rollout rollout)
+    {
+        Task MarkFormedAsync() => launcher.UpdateAsync(stored => stored with { HasFormed = true });
+        try
+        {
+            // The other nodes join a restored one, and vote only once they have its state.
+            bool IsUp(Observation one) => one.IsReady && (request.Restore is null || !IsLearner(one));
+            await launcher.WaitAsync(rollout.Servers, IsUp).ConfigureAwait(false);
+        }
+        catch (ChorusException error) when (rollout.Before is null && error.Code == "process_ended")
+        {
+            await AbandonAsync(launcher).ConfigureAwait(false);
+            throw;
+        }
+        catch (ChorusException error) when (error.Code == "not_ready")
+        {
+            // It has a leader, so it may be used.
+            await MarkFormedAsync().ConfigureAwait(false);
+            throw;
+        }
+        await MarkFormedAsync().ConfigureAwait(false);
+    }
+
+    // Half a new cluster is of no use, and would keep the ports that the corrected command needs.
+    private async Task AbandonAsync(Launcher launcher)
+    {
+        try
+        {
+            await launcher.Target.StopAllAsync(launcher.Plan).ConfigureAwait(false);
+            await launcher.UpdateAsync(stored => stored with { IsAbandoned = true }).ConfigureAwait(false);
+            context.Warn("the boot failed, and all its processes were stopped; boot accepts other options now");
+        }
+        catch (ChorusException error)
+        {
+            context.Warn(error.Message);
+        }
+    }
+}

@@ -1,0 +1,52 @@
+using Chorus.Common.Protocol;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>What is known about a process.</summary>
+internal enum ProcessState
+{
+    Running,
+
+    /// <summary>Its machine or Kubernetes reported that it does not run.</summary>
+    Stopped,
+
+    /// <summary>Kubernetes or systemd is about to start it.</summary>
+    Pending,
+
+    /// <summary>Kubernetes or systemd keeps trying to start it, without success.</summary>
+    Failing,
+
+    /// <summary>Its machine did not respond, so it may or may not run.</summary>
+    Unreachable,
+}
+
+/// <summary>What was seen of a process at one moment.</summary>
+internal sealed record Observation(ServerProcess Process, ProcessState State)
+{
+    public int? ProcessId { get; init; }
+
+    /// <summary>Whether it is stopped and has a data directory.</summary>
+    public bool HasData { get; init; }
+
+    /// <summary>The node's response; null if there was none, or the target cannot ask.</summary>
+    public Status? Status { get; init; }
+
+    /// <summary>Whether it responds to requests.</summary>
+    public bool Responds { get; init; }
+
+    /// <summary>Whether it responds, and takes part in a cluster with a leader.</summary>
+    public bool IsReady { get; init; }
+
+    /// <summary>Whether it shows that its group has a leader.</summary>
+    public bool ShowsLeader { get; init; }
+
+    /// <summary>Why it is unreachable, pending or failing.</summary>
+    public string Reason { get; init; } = "";
+
+    /// <summary>The status of a group's newest leader; null without one, or if the target cannot ask.</summary>
+    public static Status? LeaderOf(IEnumerable<Observation> seen, int group) => seen
+        .Where(one => one.ShowsLeader && one.Process.Group == group).MaxBy(one => one.Status?.Term)?.Status;
+
+    public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
+        seen.Any(one => one.ShowsLeader && one.Process.Group == group);
+}

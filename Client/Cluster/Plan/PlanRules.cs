@@ -1,0 +1,93 @@
+using System.Net;
+using Chorus.Common.Hosting;
+using static Chorus.Common.Hosting.FlagChecks;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>What makes a plan invalid on every target. These checks ask no machine.</summary>
+internal static class PlanRules
+{
+    private static readonly string[] SetForEachNode = ["id", "data", "port", "raft", "hjoin", "join", "http"];
+    private static readonly string[] SetForEachLogger =
+    [
+        "id", "logfolder", "raft", "join", "hrecov", "feed", "http", "kafka", "shards", "keyring", "tls-cert",
+        "tls-key", "tls-client-ca",
+    ];
+    private static readonly string[] SetIfSecure =
+        ["insecure", "auth", "keyring", "as", "advertise", "kafka-advertise"];
+
+    // A server with one of these passes its check, and exits when it is started.
+    private static readonly string[] Exiting = ["check-flags", "help", "h", "version"];
+
+    public static void Check(ClusterPlan plan)
+    {
+        Require(
+            plan.Processes.All(process => process.Number < ClusterPlan.NodesMax),
+            $"a cluster has at most {ClusterPlan.NodesMax} nodes");
+        if (plan.IsSharded)
+            CheckGroups(plan);
+        if (plan.IsSecure)
+            CheckSecureFlags(plan.Flags);
+        Require(plan.Kafka == 0 || plan.Program == ClusterPlan.Kvstore, $"-kafka: {plan.Program} has no topics");
+        int[] ports = [.. plan.Processes.SelectMany(plan.AllPortsOf)];
+        Require(
+            plan.Kafka == 0 || ports.Distinct().Count() == ports.Length,
+            $"-kafka: the ports from {plan.Kafka} on include one that the cluster uses", "Choose another one");
+        Require(
+            ports.Max() <= IPEndPoint.MaxPort, $"-port: {plan.Port} needs ports up to {ports.Max()}",
+            "Choose a lower one");
+    }
+
+    /// <summary>Checks the flags of a command line. Stored ones may outlast the last Logger.</summary>
+    public static void CheckNewFlags(ClusterPlan plan, IReadOnlyList<string> flags)
+    {
+        Require(!FlagList.Has(flags, "kafka"), "-kafka cannot follow --", "Write -kafka 9092 before it");
+        Refuse(flags, [.. SetForEachNode, .. SetForEachLogger.Select(OfLoggers)], "it is set for each node");
+        Refuse(flags, [.. Exiting, .. Exiting.Select(OfLoggers)], "the servers would exit at once");
+        string[] ofLoggers = FlagList.Dropped(flags, FlagList.ForNodes(flags));
+        Require(
+            ofLoggers.Length == 0 || plan.Loggers.Any(),
+            $"the cluster has no Logger, and these are flags of Loggers: {string.Join(' ', ofLoggers)}",
+            plan.HasFormed ? "Add one with launch log0" : "Add -loggers 1 before --");
+    }
+
+    /// <summary>Refuses Kafka ports at which tokens would travel in the clear.</summary>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="cure">How to get TLS on its target.</param>
+    public static void RequireTlsForKafka(ClusterPlan plan, string cure) => Require(
+        plan.Kafka == 0 || !plan.MakesKeys || plan.HasTls,
+        "-kafka needs TLS here, because its clients send a token from other machines",
+        $"{cure}, or boot with -- -insecure if the network is trusted");
+
+    private static void CheckGroups(ClusterPlan plan)
+    {
+        Require(plan.Groups.Count <= ClusterPlan.GroupsMax, $"the tool starts at most {ClusterPlan.GroupsMax} groups");
+        Require(
+            plan.Processes.All(process => process.Number < ClusterPlan.GroupPorts),
+            $"a sharded store has at most {ClusterPlan.GroupPorts} nodes in a group, and as many Loggers");
+        Require(
+            plan.Program == ClusterPlan.Kvstore,
+            $"{plan.Program} cannot be sharded: only Kvstore can have several groups");
+        Require(
+            plan.Guests.Count + plan.Attachments.Count == 0,
+            "a sharded store cannot share a Logger with another cluster", "Give each a Logger of its own");
+    }
+
+    private static void CheckSecureFlags(IReadOnlyList<string> flags)
+    {
+        Refuse(
+            flags, [.. SetIfSecure, .. SetIfSecure.Select(OfLoggers)],
+            "the tool sets up the keys, tokens and addresses of this cluster");
+        Require(
+            FlagList.Has(flags, "tls-cert") == FlagList.Has(flags, "tls-key"),
+            "-tls-cert and -tls-key need each other");
+    }
+
+    private static string OfLoggers(string name) => FlagList.LoggerPrefix + name;
+
+    private static void Refuse(IReadOnlyList<string> flags, string[] names, string reason)
+    {
+        foreach (string name in names)
+            Require(!FlagList.Has(flags, name), $"-{name} cannot follow -- or -set: {reason}", "Leave it out");
+    }
+}

@@ -1,0 +1,53 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Why servers are started.</summary>
+internal enum RolloutKind
+{
+    /// <summary>The whole cluster starts or continues.</summary>
+    Boot,
+
+    /// <summary>A new cluster starts from a backup.</summary>
+    Restore,
+
+    /// <summary>Single servers start, with the programs that their peers have.</summary>
+    Launch,
+
+    /// <summary>Servers restart with other flags.</summary>
+    Reconfigure,
+
+    /// <summary>Servers restart with other flags and programs.</summary>
+    Upgrade,
+}
+
+/// <summary>The start or restart of some servers, which a target first checks and then installs.</summary>
+/// <param name="Kind">Why they start.</param>
+/// <param name="Before">The plan in force; null for a new cluster.</param>
+/// <param name="Plan">The plan with which they start.</param>
+/// <param name="Servers">The servers.</param>
+internal sealed record Rollout(
+    RolloutKind Kind, ClusterPlan? Before, ClusterPlan Plan, IReadOnlyList<ServerProcess> Servers)
+{
+    /// <summary>The content of -logger-env; null if it stays as it is.</summary>
+    public string? LoggerEnvironment { get; init; }
+
+    public bool Restarts => Kind is RolloutKind.Reconfigure or RolloutKind.Upgrade;
+
+    public IEnumerable<ClusterHost> Machines => Servers.Select(Plan.HostOf).OfType<ClusterHost>().Distinct();
+
+    /// <summary>The error for a server whose <c>-check-flags</c> has failed with some output.</summary>
+    public static ChorusException Refusal(string server, string output) => ChorusException.Failed(
+        "process_ended", $"{server} would not start: {ProgramResult.LastLines(output).TrimEnd('.')}",
+        "Nothing was changed");
+
+    /// <summary>
+    /// The servers whose settings have never run in their place. Only these are tried out, because a server that cannot
+    /// start again must not keep the others down.
+    /// </summary>
+    public IEnumerable<ServerProcess> Untried()
+    {
+        ClusterPlan? tried = Restarts ? null : Before?.InService();
+        return Servers.Where(server => tried?.Find(server) is not { } known || known.Host != Plan.HostOf(server));
+    }
+}

@@ -1,0 +1,153 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Servers as systemd services. They are in production, so this target also guards against mistakes.</summary>
+internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(context, "/opt/chorus-launch")
+{
+    private const string DataFolder = "/var/lib/chorus";
+
+    public override bool IsSupervised => true;
+
+    /// <summary>Makes a text one argument of <c>ExecStart</c>, in which systemd expands nothing.</summary>
+    public static string QuoteArgument(string text)
+    {
+        IEnumerable<string> escaped = text.Select(letter => letter switch
+        {
+            '%' or '$' => $"{letter}{letter}",
+            '"' or '\\' => $"\\{letter}",
+            < ' ' or '\x7f' => $"\\x{(int)letter:x2}",
+            _ => $"{letter}",
+        });
+        return $"\"{string.Concat(escaped)}\"";
+    }
+
+    /// <summary>Where a guest's recording is, on its Logger's machine.</summary>
+    public static string DirectoryOf(GuestRecording guest) => $"{DataFolder}/{guest.Logger.Name}/{guest.Name}";
+
+    public override string DataPlace(ClusterPlan plan) => $"{DataFolder} on each machine";
+
+    public override void Validate(ClusterPlan plan)
+    {
+        base.Validate(plan);
+        ServerPlacement.Check(plan);
+    }
+
+    public override void Confirm(string effect) => FlagChecks.Require(
+        Context.IsConfirmed, $"{Context.Folder.Path} is a cluster of systemd services, and this command {effect}",
+        "If you mean that, repeat it with -yes (before any --)");
+
+    public override Task RequireOwnAsync(ClusterPlan plan) => InspectKeysAsync(plan with { Attachments = [] });
+
+    public override async Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host)
+    {
+        FlagChecks.Require(host is not null, $"{server.Name} needs a machine", "Name it with -host");
+        ClusterPlan placed = ServerPlacement.With(plan, server, host!);
+        Validate(placed);
+        await RequireOwnAsync(placed).ConfigureAwait(false);
+        // Such data may be another cluster's, whose server would then start and respond under this name.
+        if (await CallAsync(placed, server, "probe").ConfigureAwait(false) is not ["absent"])
+        {
+            throw ChorusException.Failed(
+                "place_in_use", $"{host!.Host} has an earlier {server.Name}, or its data",
+                $"Stop {UnitOf(server)} there, and move the contents of {DataOf(server)} away");
+        }
+        return placed;
+    }
+
+    public override async Task InstallAsync(Rollout rollout)
+    {
+        LoggerVariables.Store(rollout.LoggerEnvironment, Context.Folder);
+        await new CredentialCopier(Context, this, rollout.Plan).UpdateAsync(rollout.Machines).ConfigureAwait(false);
+        await base.InstallAsync(rollout).ConfigureAwait(false);
+        // After a restore, the first node has data and the others join it.
+        if (rollout.Kind is not (RolloutKind.Boot or RolloutKind.Launch))
+            return;
+        foreach (int group in rollout.Plan.GroupNumbers)
+            await AllowFoundingAsync(rollout, group).ConfigureAwait(false);
+    }
+
+    public override Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan)
+    {
+        // A command without -dir is meant for a trial cluster.
+        FlagChecks.Require(
+            !Context.IsDefaultFolder, "a cluster of systemd services cannot use the default folder",
+            "Give it a folder of its own, as in -dir prod");
+        return new ServiceFiles(Context, plan).InspectAsync();
+    }
+
+    public override Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
+        ClusterPlan plan, IEnumerable<ClusterHost> except) => new ServiceFiles(Context, plan).CopyAsync(except);
+
+    // Its key ends too, so that a machine that is down now cannot rejoin later.
+    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    {
+        try
+        {
+            await base.RetireAsync(plan, server).ConfigureAwait(false);
+        }
+        catch (ChorusException error)
+        {
+            Context.Warn(
+                $"{error.Message}. If that machine returns, run there: systemctl disable --now {UnitOf(server)}");
+        }
+        new ClusterKeys(Context.Folder.Keys).Discard(server.Name);
+    }
+
+    /// <summary>Gives a server the command line of a changed plan. One that is stopped stays so.</summary>
+    public async Task ReconfigureAsync(ClusterPlan plan, ServerProcess server)
+    {
+        if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"])
+        {
+            string[] settings = SettingsOf(plan, server, plan.NodesOf(server.Group).First());
+            await CallAsync(plan, server, "configure", settings).ConfigureAwait(false);
+            return;
+        }
+        Context.Report($"restarting {server.Name}");
+        await RestartAsync(plan, server).ConfigureAwait(false);
+    }
+
+    protected override bool ReplacesPrograms(Rollout rollout) =>
+        rollout.Kind == RolloutKind.Upgrade || rollout is { Kind: RolloutKind.Boot, Plan.HasFormed: false };
+
+    protected override ServerPaths PathsOf(ServerProcess process) =>
+        new($"{DataFolder}/{process.Name}", ServiceFiles.Folder, ServiceFiles.GuestFolder);
+
+    protected override MachineShell ShellOf(ClusterPlan plan, ClusterHost? host) =>
+        new(Context, host, plan.Rsh, "machine.sh", "volumes.sh", "services.sh") { NeedsRoot = true };
+
+    protected override string[] SettingsOf(ClusterPlan plan, ServerProcess process, ServerProcess contact) =>
+    [
+        VariablesOf(plan, process),
+        PathOf(plan, ProgramOf(plan, process)),
+        string.Join(' ', ServerFlags.Of(plan, process, PathsOf(process), contact).Select(QuoteArgument)),
+        EmbeddedFile.Read($"{TemplateOf(process)}.service"),
+    ];
+
+    protected override string[] FillFunction() => ["fill_with", LoggerVariables.StoredIn(Context.Folder) ?? ""];
+
+    private static string TemplateOf(ServerProcess process) => process.IsLogger ? "chorus-logger@" : "chorus@";
+
+    private static string UnitOf(ServerProcess process) => $"{TemplateOf(process)}{process.Name}.service";
+
+    // Deletes the files of -founded for a new group, and for one that was stopped and wiped on purpose.
+    private async Task AllowFoundingAsync(Rollout rollout, int group)
+    {
+        ClusterPlan plan = rollout.Plan;
+        ServerProcess[] nodes = [.. plan.NodesOf(group)];
+        async Task<int> CountAsync(string function)
+        {
+            string[][] results = await Task.WhenAll(
+                nodes.Select(node => ShellOf(plan, plan.HostOf(node)).CallAsync([function, node.Name])))
+                .ConfigureAwait(false);
+            return results.Count(result => result.Length > 0);
+        }
+        if (nodes.Except(rollout.Servers).Any())
+            return;
+        bool isNew = rollout.Before?.NodesOf(group).Any() != true;
+        if (!isNew && await CountAsync("say_if_wiped").ConfigureAwait(false) < nodes.Length)
+            return;
+        if (await CountAsync("allow_founding").ConfigureAwait(false) > 0 && !isNew)
+            Context.Warn(FoundsAnew);
+    }
+}

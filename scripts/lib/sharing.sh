@@ -1,0 +1,82 @@
+# Tests of the clusters kv and disk of docs/production.md, which share log0 on host0. They run with real systemd in
+# scripts/checks/test-systemd, and with its stand-in in scripts/test-machines.
+# shellcheck shell=bash
+
+# recovers PORT KEYRING KEYS [FLAG...]: Recovery finds that many keys at the Logger.
+recovers() { timeout 60 Recovery -recov "host0:$1" -keyring "$2" "${@:4}" </dev/null 2>&1 | grep -E "^keys +$3\$"; }
+both_recover() { { wait_for 120 recovers 14500 kv/keys "$1" && wait_for 120 recovers 14501 disk/keys "$2"; } || fail "a recording lacks keys"; }
+logger_pid() { ssh root@host0 systemctl show -p MainPID chorus-logger@log0 | grep MainPID; }
+
+# is_closed_to OWN PORT OTHER: the other cluster's callers are refused, although they know this one's public keys.
+is_closed_to() {
+  local key
+  rm -rf mixed && cp -a "$3/keys" mixed && cp "$1/keys/server.key" "$1/tls/ca.crt" "$3-audit/token" mixed
+  for key in client node0; do ! recovers "$2" mixed '.*' -as $key || fail "the key $key of $3 opens the recording of $1"; done
+  [ "$(http_status mixed "host0:$(($2 + 4000))") $(http_status "$1-audit" "host0:$(($2 + 4000))")" = '401 200' ] ||
+    fail "the recording of $1 does not admit exactly its own tokens"
+}
+
+# test_attachment KEYS: each cluster has that many keys after the guide's writes.
+test_attachment() {
+  step "one Logger for both"
+  local name pid
+  refused 2 'root on root@host0' Client cluster attach log0 -of kv -dir disk
+  guide 'cluster attach'
+  both_recover "$1" "$1"
+
+  step "the callers of each, and a revocation in one"
+  pid=$(logger_pid)
+  for name in kv disk; do Client cluster admit audit -dir $name -role reader -out $name-audit || fail "$name admits no one"; done
+  is_closed_to kv 14500 disk
+  is_closed_to disk 14501 kv
+  recovers 14501 disk-audit "$1" || fail "the guest's reader is refused"
+  { Client access revoke audit -keyring disk/keys && Client cluster push -dir disk | grep disk-log0; } || fail "no push to the Logger"
+  only_guest_is_revoked
+  [ "$(logger_pid)" = "$pid" ] || fail "a push has restarted the Logger"
+}
+
+only_guest_is_revoked() {
+  { recovers 14500 kv-audit '.*' && ! recovers 14501 disk-audit '.*' && [ "$(http_status disk-audit host0:18501)" = 401 ]; } ||
+    fail "the revocation does not hold in exactly one recording"
+}
+
+# restore_from_backup NAME HOST FLAG...: as a cluster of one node, on that machine.
+restore_from_backup() {
+  echo "root@$2" >one.txt
+  { Client backup -out "$1-backup" -keyring "$1/keys" && Client cluster shutdown -dir "$1" -yes &&
+    ssh "$2" 'rm -rf /var/lib/chorus/node* /var/lib/chorus/log0/log0' && mv "$1"/plan{,.old} &&
+    Client cluster boot 1 -on systemd:one.txt -dir "$1" -from "$1-backup" "${@:3}" &&
+    Client cluster attach log0 -of kv -dir disk -yes; } || fail "cannot restore $1"
+}
+
+test_changes_with_guest() {
+  step "each cluster changes by itself"
+  local pid
+  pid=$(logger_pid)
+  refused 1 'First run remove disk-log0' Client cluster remove log0 -dir kv -yes
+  refused 2 'cannot share a Logger' Client cluster add-group -dir kv
+  refused 2 'ends the recording disk-log0' Client cluster shutdown -dir kv
+  { Client cluster remove node0 -dir disk -yes && Client cluster remove 2 -dir disk -yes && Client cluster upgrade -dir disk; } ||
+    fail "the guest does not work without node0"
+  [ "$(logger_pid)" = "$pid" ] || fail "the guest has restarted the Logger"
+  Client cluster upgrade -dir kv -kafka 9092 -set nice=3 || fail "the owner's upgrade failed"
+  Client set 8 eight -keyring disk/keys || fail "no write"
+  both_recover 1 2
+
+  step "each is restored"
+  restore_from_backup disk host4 -program DiskStorage -- -slots 10000
+  restore_from_backup kv host0 -loggers 1
+  [[ $(ssh host0 ls /var/lib/chorus/log0 | xargs) == 'disk-log0 disk-log0.replaced-'+([0-9.-])' log0' ]] ||
+    fail "not exactly one recording was set aside"
+  { Client set 9 nine -keyring disk/keys && Client set again yes -keyring kv/keys; } || fail "no write"
+  both_recover 2 3
+
+  step "the guest leaves, returns and leaves in two steps, and the Logger goes"
+  guide 'remove disk-log0'
+  { wait_for 60 recovers 14500 kv/keys 2 && ssh host0 'test ! -e /etc/chorus-guests/disk-log0'; } || fail "the guest has not left"
+  Client cluster attach log0 -of kv -dir disk -yes || fail "the guest cannot return"
+  both_recover 2 3
+  { Client cluster remove disk-log0 -dir kv -yes && Client cluster remove disk-log0 -dir disk -yes &&
+    Client cluster remove log0 -dir kv -yes && Client cluster upgrade -dir kv; } || fail "cannot remove the Logger"
+  ! { Client members list -keyring kv/keys; Client members list -keyring disk/keys; } | grep log0 || fail "it is still a member"
+}

@@ -1,0 +1,117 @@
+using System.Runtime.Versioning;
+using Chorus.Client.Cluster;
+
+namespace Chorus.Tests.ClientProgram;
+
+/// <summary><c>Client cluster</c> and its scripts on a stopped cluster, with stand-ins for ssh and Kvstore.</summary>
+[UnsupportedOSPlatform("windows")]
+public sealed class SshLaunchTests : IDisposable
+{
+    private const string Ssh = """
+        cd "$(dirname "$0")" || exit 1
+        [ "$1" != -G ] || exec cat settings
+        echo "$*" >>calls
+        while [ "$1" != alpha ]; do shift; done
+        shift
+        printf 'Welcome'
+        CHORUS_LIBZMQ=unused exec sh -c "$*"
+        """;
+
+    private const string Kvstore = """
+        case $* in
+          -help | -version) echo -check-flags ;;
+          -check-flags*-snapshto*) echo 'error: unknown flag' >&2; exit 2 ;;
+        esac
+        """;
+
+    private readonly ProgramRun _program = new();
+    private readonly ClusterFolder _folder;
+    private readonly ClusterPlan _plan;
+
+    public SshLaunchTests()
+    {
+        WriteScript("ssh", Ssh);
+        WriteScript("programs/Kvstore", Kvstore);
+        File.WriteAllText(PathOf("programs/Kvstore.dll"), "");
+        File.WriteAllText(PathOf("settings"), "");
+        _program.Set("PATH", _program.Folder);
+        _folder = new ClusterFolder(PathOf("prod"));
+        // Nothing listens at this address, and the ports are those of no other test.
+        var request = new BootRequest(2) { On = "ssh:hosts", Hosts = [new("alpha", "127.0.0.77")], Port = 1_470 };
+        _plan = request.NewPlan() with { HasFormed = true, Programs = PathOf("programs") };
+        new ClusterKeys(_folder.Keys).EnsureAll(_plan);
+        _folder.Write(_plan);
+    }
+
+    public void Dispose() => _program.Dispose();
+
+    [Theory]
+    [InlineData("", 1)]
+    [InlineData("controlpath /own\n", 0)]
+    public void A_command_shares_one_connection_unless_the_user_does(string settings, int sockets)
+    {
+        File.WriteAllText(PathOf("settings"), settings);
+
+        Assert.Equal(0, Run("shutdown"));
+
+        string options = Assert.Single(File.ReadLines(PathOf("calls")).Distinct());
+        string[] paths = [.. options.Split("ControlPath=").Skip(1).Select(rest => rest.Split(' ')[0])];
+        Assert.Equal(sockets, paths.Length);
+        Assert.DoesNotContain(paths, path => Directory.Exists(Path.GetDirectoryName(path)));
+    }
+
+    [Fact]
+    public void A_mistyped_flag_changes_neither_the_plan_nor_the_machine()
+    {
+        Assert.Equal(1, Run("upgrade -set snapshto=4G"));
+
+        Assert.Contains("node0 on alpha would not start: error: unknown flag", _program.Error);
+        Assert.Equal(PlanText.Of(_plan), File.ReadAllText(_folder.PathOf("plan")));
+        Assert.Equal([PathOf("chorus-launch/programs")], Directory.GetFileSystemEntries(PathOf("chorus-launch")));
+    }
+
+    [Fact]
+    public void Boot_starts_neither_a_former_member_nor_a_group_that_has_not_joined()
+    {
+        _folder.Write(_plan.WithNewGroup(1, []).WithStanding(ServerProcess.Node(0), ServerStanding.Outside));
+
+        Assert.Equal(1, Run("boot 1"));
+
+        Assert.Contains("node1 has ended", _program.Error);
+        Assert.Equal([PathOf("chorus-launch/node1.log")], Directory.GetFiles(PathOf("chorus-launch"), "*.log"));
+    }
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(1)]
+    public void An_old_copy_of_the_folder_is_refused_even_from_before_revisions(int revisions)
+    {
+        Assert.Equal(0, Run("push"));
+        Assert.Equal(0, Run("admit shop -role writer"));
+        string file = _folder.PathOf(FolderRevisions.FileName);
+        File.WriteAllLines(file, File.ReadAllLines(file)[..revisions]);
+
+        Assert.Equal(1, Run("upgrade"));
+        Assert.Contains("out of date", _program.Error);
+    }
+
+    [Fact]
+    public void Half_a_key_of_a_bucket_is_refused()
+    {
+        File.WriteAllText(PathOf("bucket.env"), "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=\n");
+
+        Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
+        Assert.Contains("AWS_SECRET_ACCESS_KEY is empty", _program.Error);
+    }
+
+    private int Run(string line) => _program.Run(["cluster", "-dir", "prod", .. line.Split(' ')]);
+
+    private string PathOf(string name) => Path.Combine(_program.Folder, name);
+
+    private void WriteScript(string name, string text)
+    {
+        Directory.CreateDirectory(Path.GetDirectoryName(PathOf(name))!);
+        File.WriteAllText(PathOf(name), $"#!/bin/sh\n{text}\n");
+        File.SetUnixFileMode(PathOf(name), UnixFileMode.UserRead | UnixFileMode.UserExecute);
+    }
+}
