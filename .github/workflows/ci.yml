@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         # At night each part of the long checks gets a machine of its own.
-        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "soaks"]' || '["tests"]') }}
+        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "machines", "soaks"]' || '["tests"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     steps:

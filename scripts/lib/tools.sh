@@ -43,6 +43,9 @@ has() {
     production) has sshd && has sudo && has prometheus && has kcat && has openssl ;;
     kubernetes) has namespaces && has openssl && [ -x "$kubernetes/bin/kube-apiserver" ] ;;
     image-tools) has namespaces && has buildah && has debootstrap && has jq && [ -x "$kubernetes/bin/docker-compose" ] ;;
+    emulator)
+      has namespaces && has linker && has qemu-system-x86_64 && has debootstrap && has mkfs.ext4 && has ssh &&
+        apt-cache show linux-image-cloud-amd64 ;;
     linker) [ -z "$(native_obstacle)" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
@@ -93,6 +96,7 @@ install_tool() {
         kubernetes-server kubernetes-client etcd docker-compose ;;
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
     browser) apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
+    emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
     linker) apt_install gcc libc6-dev ;;
     go) apt_install golang-go ;;
     wine) apt_install wine wine64 ;;
