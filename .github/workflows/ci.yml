@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         # At night each part of the long checks gets a machine of its own.
-        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "machines", "soaks"]' || '["tests"]') }}
+        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "machines", "soaks", "search"]' || '["tests"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     steps:
@@ -26,8 +26,12 @@ jobs:
       - uses: actions/setup-dotnet@v4
         with:
           global-json-file: global.json
-      - name: Install the Python linters
-        run: pipx install ruff && pipx install mypy
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
       # Root installs the other tools, and creates the namespaces and the small disk that some tests need.
       - name: Test
         if: github.event_name != 'schedule'
