@@ -94,18 +94,19 @@ async function burst(count) {
 // Publishes one message, which loses its response, and cannot be repeated until many others have been published.
 async function repeat(others) {
   let flood;
-  async function publishOthers() {
-    await chorus.createTopic(`${PREFIX}flood`, { partitions: 256 });
-    for (let first = 0; first < others; first += 40) {
-      const keys = Array.from({ length: 40 }, (_, i) => `${first + i}`);
-      await Promise.all(keys.map((key) => chorus.publish(`${PREFIX}flood`, 1, { key })));
+  // Nearly each message of a request has a partition to itself, and without lanes would take an entry of its own.
+  async function publishOthers(_, number) {
+    const topic = `${PREFIX}flood${number}`;
+    await chorus.createTopic(topic, { partitions: 256 });
+    for (let first = 0; first < others / 10; first += 40) {
+      await Promise.all(Array.from({ length: 40 }, (_, i) => chorus.publish(topic, 1, { key: `${first + i}` })));
     }
   }
   async function lossy(url, request) {
     await flood;
     const response = await fetch(url, request);
     if (flood || !request.body) return response;
-    flood = publishOthers();
+    flood = Promise.all(Array.from({ length: 10 }, publishOthers));
     throw new Error("lost");
   }
   const client = new Chorus(SERVERS, { token: TOKEN, timeoutMs: 300_000, fetch: lossy });

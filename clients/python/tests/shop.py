@@ -97,12 +97,13 @@ def repeat(others):
     async def lose_response(*arguments):
         await attempt(*arguments)
         client._servers.attempt = attempt
-        with ThreadPoolExecutor(40) as pool:
-            list(pool.map(lambda number: chorus.publish(f"{PREFIX}flood", 1, key=str(number)), range(others)))
+        with ThreadPoolExecutor(400) as pool:
+            list(pool.map(lambda i: chorus.publish(f"{PREFIX}flood{i % 10}", 1, key=str(i)), range(others)))
         raise ChorusError({"code": "unreachable"})
 
     client = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=300)
-    client.create_topic(f"{PREFIX}flood", partitions=256)
+    for number in range(10):
+        client.create_topic(f"{PREFIX}flood{number}", partitions=256)
     attempt, client._servers.attempt = client._servers.attempt, lose_response
     client.publish(f"{PREFIX}repeated", 0)
 

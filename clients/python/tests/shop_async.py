@@ -102,12 +102,14 @@ async def repeat(others):
     async def lose_response(*arguments):
         await attempt(*arguments)
         client._servers.attempt = attempt
-        for first in range(0, others, 40):
-            await asyncio.gather(*(chorus.publish(f"{PREFIX}flood", 1, key=str(first + i)) for i in range(40)))
+        for first in range(0, others, 400):
+            numbers = range(first, first + 400)
+            await asyncio.gather(*(chorus.publish(f"{PREFIX}flood{i % 10}", 1, key=str(i)) for i in numbers))
         raise ChorusError({"code": "unreachable"})
 
     client = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"], timeout=300)
-    await client.create_topic(f"{PREFIX}flood", partitions=256)
+    for number in range(10):
+        await client.create_topic(f"{PREFIX}flood{number}", partitions=256)
     attempt, client._servers.attempt = client._servers.attempt, lose_response
     await client.publish(f"{PREFIX}repeated", 0)
 

@@ -42,7 +42,7 @@ def start_call(world, client, number):
         finally:
             call.stalled = world.now - max(start, world.answered_at)
 
-    call.task = asyncio.create_task(write(), name="main" if number % 200 == 7 and not call.key else None)
+    call.task = asyncio.create_task(write(), name="main" if number == 7 and not call.key else None)
     if world.strikes("cancel"):
         asyncio.get_running_loop().call_later(pick([0.001, 0.03, 5]), call.task.cancel)
     return call
@@ -167,6 +167,34 @@ class AsyncioTests(unittest.TestCase):
             before = await client.publish("t", "a", key="k")
             world.cluster.publish(world.requests[-1].lane, 99, "clone", world.requests[-1].messages)
             self.assertEqual((await client.publish("t", "b", key="k")).offset, before.offset + 2)
+
+    @scenario()
+    async def test_a_batch_that_is_overtaken_after_a_lost_response_is_not_sent_anew(self, world, client):
+        await client.get("k")
+        world.faults = {"lost_response": 1}
+        call = asyncio.create_task(client.publish("t", "a", key="k"))
+        await asyncio.sleep(1)
+        for number in range(2, 8):
+            world.cluster.publish(world.requests[-1].lane, number, "clone", [{"key": "k", "value": number}])
+        world.faults = {}
+        [error] = await asyncio.gather(call, return_exceptions=True)
+        self.assertEqual((error.code, error.maybe_applied, len(world.cluster.copies["a"])), ("overtaken", True, 1))
+
+    @scenario()
+    async def test_a_batch_keeps_its_form_when_its_sender_leaves(self, world, client):
+        for server in world.servers.values():
+            server.kind = "old"
+        calls = [asyncio.create_task(client.publish("t", value, key="k")) for value in "abc"]
+        while not any(len(request.messages) > 1 for request in world.requests):
+            await asyncio.sleep(0.001)
+        for server in world.servers.values():
+            server.kind = "new"
+        world.latency = 0
+        await client.get("k")
+        calls[-1].cancel()
+        await calls[1]
+        await asyncio.sleep(1)
+        self.assertEqual(len(world.cluster.copies["b"]), 1)
 
     @scenario()
     async def test_a_publish_goes_on_to_old_servers_if_the_only_new_one_refuses_connections(self, world, client):
