@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;

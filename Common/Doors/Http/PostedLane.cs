@@ -15,6 +15,9 @@ internal sealed record PostedLane(string Producer, long Number)
     private const int NameLengthMax = 255;
     private const int HashBits = 32;
 
+    // Each partition of a request costs a command, and an entry in the table of producers.
+    private const int SpreadMax = 16;
+
     /// <summary>The response to a request that was skipped, and is not among the last five of its lane.</summary>
     public static Problem Overtaken => new(
         StatusCodes.Status409Conflict, "overtaken", "The lane is further on",
@@ -35,6 +38,15 @@ internal sealed record PostedLane(string Producer, long Number)
                 "Send that header, and ?lane=NAME&number=N"));
         }
         return new PostedLane("lane:" + key.HashOfCallerWith(name), number.Value);
+    }
+
+    /// <summary>Chooses the partition of a message without a key. All releases must compute the same.</summary>
+    public long TurnOf(int index, int messages, int partitions)
+    {
+        if (partitions <= SpreadMax)
+            return Number + index;
+        int spread = Math.Min(messages, SpreadMax);
+        return (Number * spread) + (index % spread);
     }
 
     /// <summary>The producer's sequence for a request. Replicas of all releases must compute the same.</summary>

@@ -167,7 +167,7 @@ internal sealed class PublishRoute(TopicRequests requests, BodyBudget budget)
             ?? PartitionChoice.Of(count, one.Message.HasKey, one.Message.Key.Span, producer, turn, topic.Partitioner)
             ?? any;
         return Enumerable.Range(0, messages.Length)
-            .GroupBy(index => PartitionOf(messages[index], lane is null ? 1 : lane.Number + index));
+            .GroupBy(index => PartitionOf(messages[index], lane?.TurnOf(index, messages.Length, count) ?? 1));
     }
 
     private void Remember(string name, TopicResult topic)

@@ -8,7 +8,7 @@ import { Transaction } from "./transaction.js";
 import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
 import { changesOf } from "./watch.js";
 import { work } from "./worker.js";
-import { messageLanes, writeOnce } from "./writes.js";
+import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 /** @import { Handler } from "./job.js" */
 /** @import { ReadOptions } from "./reading.js" */
@@ -172,11 +172,12 @@ export class Chorus {
    */
   async publish(topic, value, { idempotencyKey, signal, ...options } = {}) {
     const path = `/topic/${segmentOf(topic)}/messages?batch`;
-    const json = JSON.stringify(messageOf(value, options));
+    const message = messageOf(value, options);
+    const json = JSON.stringify(message);
     const key = typeof options.key === "string" ? options.key : undefined;
     const lanes = key === undefined ? this.#keyless : this.#keyed;
     const write =
-      idempotencyKey === undefined
+      idempotencyKey === undefined && !isMistyped(message)
         ? lanes.add(path, { json, steps: 1, key }, signal)
         : writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey).then(([place]) => place);
     const { partition, offset } = await this.#writes.track(write);

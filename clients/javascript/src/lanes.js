@@ -83,7 +83,7 @@ export class Lanes {
       const [batch] = lane.batches;
       batch.isOpen = false;
       if (batch.calls.size > 0) await this.#send(path, lane, batch);
-      if (batch.calls.size === 0) target.removeFirst(lane);
+      if (lane.batches[0].calls.size === 0) target.removeFirst(lane);
       // Callers in a loop would otherwise just miss the next batch, and always wait for two responses.
       for (let turn = 0; turn < REJOIN_TURNS && lane.batches.length === 1; turn++) await undefined;
     }

@@ -1,19 +1,21 @@
-import { Heap } from "./heap.js";
-import { nowMs, onAbort, onExpiry } from "./wait.js";
+import { onAbort, onExpiry } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
+
+/** @typedef {{admit?: (url: string) => void, next?: Waiter}} Waiter One without `admit` has left. */
 
 const ATTEMPTS_PER_SERVER_MAX = 32;
 
 /** Limits the attempts, and so the connections, at each server. The others wait for whichever server is in use. */
 export class Pool {
-  /** When an attempt last had a clear outcome. */
+  /** When a request that has passed it last had a clear outcome. */
   advancedAt = -Infinity;
   #currentUrl;
   /** @type {Map<string, number>} */
   #running = new Map();
-  /** @type {Heap<{order: number, admit?: (url: string) => void}>} One without `admit` has left. */
-  #waiting = new Heap();
+  /** @type {Waiter} The queue is a linked list, which begins after this one. */
+  #admitted = {};
+  #last = this.#admitted;
 
   /** @param {() => string} currentUrl After each change of its result, call `admitWaiting`. */
   constructor(currentUrl) {
@@ -22,12 +24,11 @@ export class Pool {
 
   /**
    * Takes a slot, and returns its server. Returns undefined if the deadline or the signal comes first.
-   * @param {number} order The lowest is admitted first.
    * @param {Deadline} deadline
    * @param {AbortSignal} [signal]
    * @returns {string | Promise<string | undefined>}
    */
-  acquire(order, deadline, signal) {
+  acquire(deadline, signal) {
     if (this.#hasRoom) return this.#occupy();
     return new Promise((resolve) => {
       const end = (/** @type {string | undefined} */ url = undefined) => {
@@ -37,29 +38,27 @@ export class Pool {
         deadline.waitIn(undefined);
         resolve(url);
       };
-      /** @type {{order: number, admit?: typeof end}} */
-      const waiter = { order, admit: end };
+      /** @type {Waiter} */
+      const waiter = { admit: end };
       deadline.waitIn(this);
       const stopTimer = onExpiry(() => deadline.leftMs(), end);
       const stopListening = onAbort(signal, end);
-      this.#waiting.push(waiter);
+      this.#last.next = waiter;
+      this.#last = waiter;
     });
   }
 
-  /**
-   * @param {string} url
-   * @param {boolean} hasOutcome
-   */
-  release(url, hasOutcome) {
-    if (hasOutcome) this.advancedAt = nowMs();
+  /** @param {string} url */
+  release(url) {
     this.#running.set(url, this.#countAt(url) - 1);
     this.admitWaiting();
   }
 
   admitWaiting() {
     while (this.#hasRoom) {
-      const waiter = this.#waiting.pop();
+      const waiter = this.#admitted.next;
       if (!waiter) return;
+      this.#admitted = waiter;
       if (waiter.admit) waiter.admit(this.#occupy());
     }
   }

@@ -32,7 +32,7 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @property {string} [body] Makes it a POST.
  * @property {() => string} [makeBody] In place of `body`; is called when the first attempt begins.
  * @property {string} [lane] Is added to the path if the servers know lanes.
- * @property {boolean} [isForJob] Uses the second pool, so that no burst of calls lets a lease run out.
+ * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
@@ -52,9 +52,13 @@ export class Servers {
   #answeredAt = new Map();
   /** @type {ChorusError | undefined} Since the last success. */
   #lastOutage;
-  #callPool = new Pool(() => this.url);
-  #jobPool = new Pool(() => this.url);
-  #requestCount = 0;
+  // They are separate so that no burst lets a lease run out, and calls that keep failing at one shard starve no others.
+  #pools = {
+    calls: new Pool(() => this.url),
+    batches: new Pool(() => this.url),
+    retries: new Pool(() => this.url),
+    jobs: new Pool(() => this.url),
+  };
 
   /**
    * @param {string | string[]} servers
@@ -102,13 +106,12 @@ export class Servers {
   async send(request, deadline = new Deadline(this.timeoutMs)) {
     const { signal, makeBody } = request;
     let { body } = request;
-    const order = this.#requestCount++;
     // One server that hangs must leave time for the others.
     const attemptMs = Math.min(ATTEMPT_MS, this.timeoutMs / Math.min(this.count, 2));
     const retries = new Retries(request);
     while (true) {
       try {
-        const reply = await this.#inPool(request, order, deadline, (url) => {
+        const reply = await this.#inPool(request, retries.failures > 0, deadline, (url) => {
           if (retries.failures === 0) body = checkedBody(makeBody?.() ?? body);
           const lane = retries.chooseLane(this.hasLanes);
           const isFirst = retries.failures === 0 && this.count > 1;
@@ -135,7 +138,7 @@ export class Servers {
   async sendOnce(request, timeoutMs = ATTEMPT_MS) {
     const attempt = (/** @type {string} */ url) => this.#attempt(url, request, timeoutMs, Infinity);
     if (!request.isForJob) return attempt(this.url);
-    const reply = await this.#inPool(request, this.#requestCount++, new Deadline(timeoutMs), attempt);
+    const reply = await this.#inPool(request, false, new Deadline(timeoutMs), attempt);
     if (!reply) throw this.expiry(false);
     return reply;
   }
@@ -157,14 +160,17 @@ export class Servers {
    * Makes an attempt once it has a slot. Returns undefined if the time is over before that.
    * @template T
    * @param {Request} request
-   * @param {number} order
+   * @param {boolean} isRetry
    * @param {Deadline} deadline
    * @param {(url: string) => Promise<T>} attempt
    */
-  async #inPool({ isForJob, signal }, order, deadline, attempt) {
+  async #inPool({ isForJob, lane, signal }, isRetry, deadline, attempt) {
     signal?.throwIfAborted();
-    const pool = isForJob ? this.#jobPool : this.#callPool;
-    const url = await pool.acquire(order, deadline, signal);
+    const { calls, batches, retries, jobs } = this.#pools;
+    let firstPool = lane ? batches : calls;
+    if (isForJob) firstPool = jobs;
+    const pool = isRetry && !isForJob ? retries : firstPool;
+    const url = await pool.acquire(deadline, signal);
     let hasOutcome = false;
     try {
       signal?.throwIfAborted();
@@ -177,7 +183,11 @@ export class Servers {
       hasOutcome = error instanceof ChorusError && !isOutage(error);
       throw error;
     } finally {
-      if (url !== undefined) pool.release(url, hasOutcome);
+      if (hasOutcome) {
+        pool.advancedAt = nowMs();
+        firstPool.advancedAt = pool.advancedAt;
+      }
+      if (url !== undefined) pool.release(url);
     }
   }
 
@@ -282,8 +292,7 @@ export class Servers {
   #leave(url) {
     if (url !== this.url) return;
     this.#current = (this.#current + 1) % this.count;
-    this.#callPool.admitWaiting();
-    this.#jobPool.admitWaiting();
+    for (const pool of Object.values(this.#pools)) pool.admitWaiting();
   }
 }
 

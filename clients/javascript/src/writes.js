@@ -29,6 +29,16 @@ export async function writeOnce(servers, request, idempotencyKey = randomName())
 }
 
 /**
+ * Whether the server will refuse a message for the type of its key or of a header. A program tends to make that mistake
+ * in all its messages, and halving their batch would take two round trips for each. So they are sent alone.
+ * @param {Fields} message
+ */
+export function isMistyped({ key, headers }) {
+  const isNoText = (/** @type {unknown} */ value) => Number.isFinite(value) || typeof value === "boolean";
+  return isNoText(key) || Object.values(headers).some(isNoText);
+}
+
+/**
  * Lanes whose results are the places of messages.
  * @param {Servers} servers
  * @param {boolean} haveKeys
@@ -82,8 +92,8 @@ function outcomeOfRefusal(error, count, isSecondTry) {
   if (!partial && hasCode(error, "bad_request", "too_large", "no_key")) error.maybeApplied = false;
   if (partial && !places) error.maybeApplied = true;
   if (error.maybeApplied) return error;
-  // An http_error is from a proxy, which may have its own rules for size and content.
-  if (count > 1 && hasCode(error, "bad_request", "too_large", "http_error")) return IN_HALVES;
+  // A proxy may have its own limit for the size, and names no code.
+  if (count > 1 && (error.code === "bad_request" || error.status === 413)) return IN_HALVES;
   return !isSecondTry && hasCode(error, "no_topic", "overtaken") ? AGAIN : error;
 }
 

@@ -244,10 +244,20 @@ test("a client", { concurrency: true, timeout: 120_000 }, async (t) => {
     assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 198]));
   });
 
+  it("spreads each batch over another 16 partitions", async (name) => {
+    await chorus.createTopic(name, { partitions: 64 });
+    const used = new Set();
+    for (const expected of [16, 32, 48, 64]) {
+      const places = await Promise.all(Array.from({ length: 100 }, () => chorus.publish(name, 1)));
+      for (const { partition } of places) used.add(partition);
+      assert.equal(used.size, expected);
+    }
+  });
+
   it("fails only the bad messages of a batch", async (name) => {
     await chorus.createTopic(name, { partitions: 4, compact: true });
     const lossy = connect({ fetch: lossyFetch() });
-    const options = [{ key: "a" }, { key: "b", headers: { n: 1 } }, {}, { key: "c" }];
+    const options = [{ key: "a" }, { key: "b", headers: { n: {} } }, {}, { key: "c" }];
     const calls = options.map((one, i) => lossy.publish(name, i, one).catch((error) => error));
     const codes = (await Promise.all(calls)).map((outcome) => outcome.code);
     assert.deepEqual(codes, [undefined, "bad_request", "no_key", undefined]);

@@ -1,6 +1,6 @@
 // A cluster, a network and a clock in memory. model.test.js compares the cluster with a real replica.
 
-import { Heap } from "../src/heap.js";
+import { Heap } from "./heap.js";
 
 export function seededRandom(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1) | 1;

@@ -26,7 +26,7 @@ function startCall(world, client, number) {
   const stop = world.chance(world.faults.cancel) ? new AbortController() : undefined;
   if (stop) setTimeout(() => stop.abort("cancelled"), world.pick([1, 30, 5_000]));
   if (world.chance(0.9)) call.value = `${number}`.padEnd(world.chance(0.03) ? 70_000 : 0);
-  const options = { key: call.key, headers: call.isBad ? { bad: 1 } : {}, signal: stop?.signal };
+  const options = { key: call.key, headers: call.isBad ? { bad: {} } : {}, signal: stop?.signal };
   const write = call.value ? client.publish("t", call.value, options) : client.set("k", 1, { signal: stop?.signal });
   const end = (outcome) =>
     Object.assign(call, outcome, { stalledMs: world.now - Math.max(call.start, world.answeredAt) });
@@ -70,7 +70,7 @@ function checkOutcomes({ cluster, servers, faults }, calls, mayFail) {
     lastOfKey.set(key, copies[0].order);
   }
   assert.ok(
-    servers.every((server) => server.openMax <= 32 && server.open === 0),
+    servers.every((server) => server.openMax <= 3 * 32 && server.open === 0),
     "connections are bounded",
   );
 }
@@ -126,6 +126,39 @@ scenario("messages without a key spread, share requests and take few entries", a
     before.map((size) => size + 100),
   );
   assert.ok(world.cluster.table.size <= 25);
+});
+
+scenario("calls that keep failing at one shard starve no others", async (world, client) => {
+  world.routes.keys = () => sleep(1_000).then(() => ({ status: 503, code: "no_leader" }));
+  const failing = Promise.allSettled(times(300, () => client.get("k")));
+  await client.publish("t", "a");
+  assert.ok(world.now < 100);
+  await sleep(15_000);
+  await client.set("k", 1);
+  assert.ok(world.now < 15_200);
+  await failing;
+});
+
+scenario("a mistake in all messages is refused quickly, and holds up no other", async (world, client) => {
+  const refused = times(320, () => assert.rejects(client.publish("t", 1, { key: "k", headers: { bad: 1 } })));
+  await Promise.all([...refused, client.publish("t", "a", { key: "k" })]);
+  assert.ok(world.now < 400, `${world.now} ms`);
+  assert.equal(Math.max(...world.servers.map((server) => server.openMax)), 33);
+});
+
+scenario("a call ends in whichever microtask the other half of its batch is cancelled", async (world) => {
+  for (let turns = 0; turns < 40; turns++) {
+    const stop = new AbortController();
+    async function abortSoon() {
+      for (let turn = 0; turn < turns; turn++) await undefined;
+      stop.abort();
+    }
+    const fetch = (...request) => world.fetch(...request).finally(() => void abortSoon());
+    const client = connect(world, { fetch });
+    const good = client.publish("t", "a", { key: "k" });
+    await assert.rejects(client.publish("t", "b", { key: "k", headers: { bad: {} }, signal: stop.signal }));
+    await good;
+  }
 });
 
 scenario("large messages use all lanes", async (world, client) => {

@@ -1,9 +1,8 @@
 """Limits the attempts, and so the connections, at each server."""
 
-import heapq
 import math
 import threading
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -61,22 +60,22 @@ class Pool:
     """The attempts that have no slot wait for whichever server is in use. Thread-safe."""
 
     def __init__(self, runtime: Runtime, lock: threading.RLock, current_url: Callable[[], str]) -> None:
-        # When an attempt last had a clear outcome.
+        # When a request that has passed it last had a clear outcome.
         self.advanced_at = -math.inf
         self._runtime = runtime
         self._lock = lock
         self._current_url = current_url
         self._running: Counter[str] = Counter()
-        self._waiting: list[tuple[int, Waiter]] = []
+        self._waiting: deque[Waiter] = deque()
 
-    async def acquire(self, order: int, deadline: RequestDeadline) -> str | None:
-        """Takes a slot, and returns its server, or None at the deadline. The lowest order is admitted first."""
+    async def acquire(self, deadline: RequestDeadline) -> str | None:
+        """Takes a slot, and returns its server, or None at the deadline."""
         with self._lock:
             if not self._waiting and (url := self._occupy()):
                 return url
             mailbox = self._runtime.mailbox()
             waiter = Waiter(mailbox)
-            heapq.heappush(self._waiting, (order, waiter))
+            self._waiting.append(waiter)
             # The server in use may have changed.
             self._admit_waiting()
         try:
@@ -85,17 +84,14 @@ class Pool:
                 await mailbox.get(left)
         except BaseException:
             if url := self._stop_waiting(waiter, deadline):
-                self.release(url, has_outcome=False)
+                self.release(url)
             raise
         return self._stop_waiting(waiter, deadline)
 
-    def release(self, url: str, has_outcome: bool) -> None:
+    def release(self, url: str) -> None:
         with self._lock:
             self._running[url] -= 1
-            if self._waiting:
-                if has_outcome:
-                    self.advanced_at = now()
-                self._admit_waiting()
+            self._admit_waiting()
 
     def _stop_waiting(self, waiter: Waiter, deadline: RequestDeadline) -> str | None:
         with self._lock:
@@ -112,7 +108,7 @@ class Pool:
 
     def _admit_waiting(self) -> None:
         while self._waiting and (url := self._occupy()):
-            _, waiter = heapq.heappop(self._waiting)
+            waiter = self._waiting.popleft()
             if waiter.mailbox:
                 waiter.url = url
                 waiter.mailbox.put(url)

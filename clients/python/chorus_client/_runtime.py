@@ -28,7 +28,7 @@ class Request(NamedTuple):
     make_body: Callable[[], bytes] | None = None
     # Is added to the path if the servers know lanes.
     lane: str = ""
-    # Uses the second pool, so that no burst of calls lets a lease run out.
+    # Whether it renews, acknowledges or releases jobs.
     is_for_job: bool = False
 
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 from ._batches import Target
 from ._lane_names import LaneNames
 from ._pool import Pool
-from ._runtime import Mailbox, Runtime
+from ._runtime import Mailbox, Request, Runtime
 
 T = TypeVar("T")
 
@@ -49,12 +49,19 @@ class Scope:
     def __init__(self, runtime: Runtime, current_url: Callable[[], str], lane_names: LaneNames) -> None:
         # Guards the pools and the lanes.
         self.lock = threading.RLock()
-        self.call_pool = Pool(runtime, self.lock, current_url)
-        self.job_pool = Pool(runtime, self.lock, current_url)
+        # They are separate so that no burst lets a lease run out, and calls that fail at one shard starve no others.
+        self._pools = {kind: Pool(runtime, self.lock, current_url) for kind in ("calls", "batches", "retries", "jobs")}
         self.targets: dict[object, Target] = {}
         self.threads_in_lanes: set[int] = set()
         self.lane_names = lane_names
         self.writes = PendingWrites(runtime)
+
+    def pool_for(self, request: Request, is_retry: bool) -> Pool:
+        if request.is_for_job:
+            return self._pools["jobs"]
+        if is_retry:
+            return self._pools["retries"]
+        return self._pools["batches" if request.make_body else "calls"]
 
 
 class Scopes:

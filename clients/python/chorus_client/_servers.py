@@ -1,5 +1,4 @@
 import asyncio
-import itertools
 import json
 import math
 import os
@@ -132,7 +131,6 @@ class Servers:
         self._answered_at: dict[str, float] = {}
         # The problem of the last outage, unless an attempt has succeeded since.
         self._last_outage: dict[str, Any] | None = None
-        self._orders = itertools.count()
         self._scopes = Scopes(runtime, self._rotation.url)
 
     def scope(self) -> Scope:
@@ -152,10 +150,9 @@ class Servers:
 
     async def resume(self, retries: Retries, deadline: RequestDeadline) -> Reply:
         """The same for a request that may have had attempts already."""
-        order = next(self._orders)
         while True:
             try:
-                reply = await self._attempt_in_pool(retries.request, order, deadline, retries)
+                reply = await self._attempt_in_pool(retries.request, deadline, retries)
                 break
             except ChorusError as error:
                 retries.note(error)
@@ -170,7 +167,7 @@ class Servers:
         """Makes one attempt. Unless it is for a job, it uses no pool, because a take waits at its server."""
         if not request.is_for_job:
             return await self.attempt(self._rotation.url(), request, AttemptDeadline(timeout))
-        reply = await self._attempt_in_pool(request, next(self._orders), RequestDeadline(timeout), None)
+        reply = await self._attempt_in_pool(request, RequestDeadline(timeout), None)
         if reply is None:
             raise self.expiry(was_sent=False)
         return reply
@@ -237,13 +234,12 @@ class Servers:
             raise unreachable(url, cause) from cause
 
     async def _attempt_in_pool(
-        self, request: Request, order: int, deadline: RequestDeadline, retries: Retries | None
+        self, request: Request, deadline: RequestDeadline, retries: Retries | None
     ) -> Reply | None:
         """Returns None if the time is over before it has a slot."""
-        pool = None
-        if self.runtime.can_queue():
-            pool = self.scope().job_pool if request.is_for_job else self.scope().call_pool
-        url = await pool.acquire(order, deadline) if pool else self._rotation.url()
+        scope = self.scope()
+        pool = scope.pool_for(request, bool(retries and retries.failures)) if self.runtime.can_queue() else None
+        url = await pool.acquire(deadline) if pool else self._rotation.url()
         if url is None:
             return None
         has_outcome = False
@@ -267,7 +263,9 @@ class Servers:
             raise
         finally:
             if pool:
-                pool.release(url, has_outcome)
+                if has_outcome:
+                    pool.advanced_at = scope.pool_for(request, is_retry=False).advanced_at = now()
+                pool.release(url)
 
     def _shorten(self, limit: AttemptDeadline, url: str, is_first: bool) -> None:
         """One server that hangs must leave time for the others."""

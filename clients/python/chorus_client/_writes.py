@@ -30,13 +30,22 @@ async def commit(servers: Servers, transaction: Transaction, idempotency_key: st
 
 async def publish(servers: Servers, topic: str, message: Fields, idempotency_key: str | None) -> Place:
     path = f"/topic/{segment_of(topic)}/messages?batch"
-    if idempotency_key is None:
+    if idempotency_key is None and not is_mistyped(message):
         key = message["key"] if isinstance(message["key"], str) else None
         lanes = Lanes(servers, KEYLESS_MESSAGES if key is None else KEYED_MESSAGES, path)
         place = await lanes.scope.writes.track(lanes.add(Item(encode(message), key)))
     else:
         [place] = await write_once(servers, path, encode([message]), idempotency_key)
     return Place(place["partition"], place["offset"])
+
+
+def is_mistyped(message: Fields) -> bool:
+    """Whether the server will refuse a message for the type of its key or of a header.
+
+    A program tends to make that mistake in all its messages, and halving their batch would take two round trips for
+    each. So they are sent alone.
+    """
+    return any(isinstance(value, (int, float)) for value in (message["key"], *message["headers"].values()))
 
 
 async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields) -> None:
@@ -104,8 +113,8 @@ def judge_refusal(error: ChorusError, count: int, is_second_try: bool) -> object
         error.maybe_applied = True
     if error.maybe_applied:
         return None
-    # An http_error is from a proxy, which may have its own rules for size and content.
-    if count > 1 and error.code in ("bad_request", "too_large", "http_error"):
+    # A proxy may have its own limit for the size, and names no code.
+    if count > 1 and (error.code == "bad_request" or error.status == 413):
         return IN_HALVES
     return AGAIN if not is_second_try and error.code in ("no_topic", "overtaken") else None
 

@@ -99,7 +99,7 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(await values_of(self.chorus.read(self.name, from_=newest.cursor)), ["d"])
 
     async def test_a_bad_message_fails_alone(self):
-        good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": 1}))
+        good, [bad] = await asyncio.gather(self.publish_all("ab"), self.publish_all("c", headers={"n": {}}))
         self.assertEqual((sorted(place.offset for place in good), bad.code), ([0, 1], "bad_request"))
 
     async def test_of_a_partial_batch_each_message_gets_what_is_known_of_it(self):

@@ -436,7 +436,7 @@ class ClientTests(unittest.TestCase):
     def test_publishes_of_many_threads_are_applied_once_and_each_gets_its_own_place(self):
         def publish(number):
             if number % 20 == 0:
-                return self.failure_of(lambda: self.chorus.publish(self.name, number, headers={"n": 1})).code
+                return self.failure_of(lambda: self.chorus.publish(self.name, number, headers={"n": {}})).code
             return self.chorus.publish(self.name, number).offset
 
         self.lose_first_responses()

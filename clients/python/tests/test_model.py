@@ -34,7 +34,7 @@ def start_call(world, client, number):
         start = world.now
         try:
             if call.value:
-                call.place = await client.publish("t", call.value, key=call.key, headers=call.is_bad and {"bad": 1})
+                call.place = await client.publish("t", call.value, key=call.key, headers=call.is_bad and {"bad": {}})
             else:
                 await client.set("k", 1)
         except ChorusError as error:
@@ -90,7 +90,7 @@ def check_outcomes(world, calls, may_fail):
     for request in world.requests:
         if request.lane:
             assert process_of_lane.setdefault(request.lane, request.process) == request.process, "a fork resets lanes"
-    assert all(one.open_max <= 33 and one.open == 0 for one in world.servers.values()), "connections are bounded"
+    assert all(one.open_max <= 97 and one.open == 0 for one in world.servers.values()), "connections are bounded"
 
 
 def scenario(**options):
@@ -127,7 +127,7 @@ class AsyncioTests(unittest.TestCase):
         world.requests[0].server.state = "hung"
         await asyncio.gather(*(client.get("k") if i % 2 else client.publish("t", i) for i in range(300)))
         self.assertAlmostEqual(world.now, 3.25, delta=0.25)
-        self.assertEqual(max(server.open_max for server in world.servers.values()), 32)
+        self.assertEqual(world.requests[0].server.open_max, 33)
 
     @scenario()
     async def test_a_slow_request_stays_at_a_server_that_answers_others(self, world, client):
@@ -153,6 +153,25 @@ class AsyncioTests(unittest.TestCase):
             await client.publish("t", f"single {i}")
         self.assertEqual(list(map(len, world.cluster.partitions)), [size + 100 for size in before])
         self.assertLessEqual(len(world.cluster.table), 25)
+
+    @scenario()
+    async def test_calls_that_keep_failing_at_one_shard_starve_no_others(self, world, client):
+        world.routes, world.latency = {"keys": {"status": 503, "code": "no_leader"}}, 1
+        failing = asyncio.gather(*(client.get("k") for _ in range(300)), return_exceptions=True)
+        await asyncio.sleep(0.01)
+        await client.publish("t", "a")
+        self.assertLess(world.now, 1.6)
+        await asyncio.sleep(15)
+        await client.set("k", 1)
+        self.assertLess(world.now, 18.2)
+        await failing
+
+    @scenario()
+    async def test_a_mistake_in_all_messages_is_refused_quickly(self, world, client):
+        calls = (client.publish("t", 1, key="k", headers={"bad": 1}) for _ in range(320))
+        errors = await asyncio.gather(*calls, return_exceptions=True)
+        self.assertEqual({error.code for error in errors}, {"bad_request"})
+        self.assertLess(world.now, 0.4)
 
     @scenario()
     async def test_large_messages_use_all_lanes(self, world, client):
@@ -213,9 +232,9 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual(list(world.cluster.copies), ["a", "c"])
         for server in world.servers.values():
             server.state = "hung"
-        calls = [*(client.set("k", 1) for _ in range(500)), client.publish("t", "d")]
+        calls = [*(client.set("k", 1) for _ in range(500)), *(client.publish(f"t{i}", 1) for i in range(500))]
         errors = await asyncio.gather(*calls, return_exceptions=True)
-        self.assertEqual([errors[i].maybe_applied for i in (0, -2, -1)], [True, False, False])
+        self.assertEqual([errors[i].maybe_applied for i in (0, 499, 999)], [True, False, False])
         self.assertLess(world.now, TIMEOUT + 0.1)
 
     @scenario(timeout=1)
