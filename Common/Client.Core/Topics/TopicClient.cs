@@ -141,6 +141,19 @@ public sealed class TopicClient
         }
     }
 
+    /// <summary>Reads a page of the newest messages that fit the keys and patterns of the options.</summary>
+    /// <typeparam name="T">The type of the values.</typeparam>
+    /// <param name="count">How many, up to 10,000. A page has fewer if no more are kept, or if it has 64 MiB.</param>
+    /// <param name="options">Use the same for all pages.</param>
+    /// <param name="before">The <see cref="MessagePage{T}.Earlier"/> of the previous page; null for the newest.</param>
+    /// <param name="cancellation">Cancels the read.</param>
+    /// <exception cref="TopicException">There is no such topic, or it is not the one of the cursor.</exception>
+    /// <exception cref="TopicGapException">A Logger's history has a hole.</exception>
+    /// <exception cref="ArgumentException">The count, the cursor, the keys or the patterns are not valid.</exception>
+    public ValueTask<MessagePage<T>> ReadLastAsync<T>(
+        int count, ReadOptions? options = null, string? before = null, CancellationToken cancellation = default) =>
+        new BackwardPaging(this, options ?? new ReadOptions()).ReadAsync<T>(count, before, cancellation);
+
     /// <summary>
     /// Joins a consumer, which is created if it is missing, and reads from its stored offsets. The partitions are
     /// divided among all loops that use the name. Commit within the loop: its end leaves the consumer.

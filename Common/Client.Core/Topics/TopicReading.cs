@@ -93,10 +93,10 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
             await FindAsync(!options.StopAtEnd && from.Offsets is null, cancellation).ConfigureAwait(false);
         var poll = new PartitionPoll(cancellation);
         await using ConfiguredAsyncDisposable polling = poll.ConfigureAwait(false);
-        int[] numbers = partition is { } one ? [one] : [.. Enumerable.Range(0, topic.Partitions.Count)];
+        int[] numbers = NumbersOf(topic, partition);
         // All messages of a topic that was awaited are new, however many the first description shows.
         PartitionReader[] readers = from.LastCount is { } count && !WasMissing
-            ? await FindLastAsync(topic, numbers, count, cancellation).ConfigureAwait(false)
+            ? await FindLastAsync(topic, partition, count, cancellation).ConfigureAwait(false)
             : [.. numbers.Select(number => ReaderOf(topic, number, OffsetOf(topic, number, from), from))];
         foreach (PartitionReader unfinished in readers.Where(each => each.Next < each.Until))
             poll.Add(unfinished);
@@ -135,35 +135,55 @@ internal sealed class TopicReading(TopicRequests requests, string name, Delivery
         }
     }
 
-    // Returns readers that begin before the newest matches.
-    private async ValueTask<PartitionReader[]> FindLastAsync(
-        TopicInfo topic, int[] numbers, int count, CancellationToken cancellation)
+    /// <summary>The offsets before a position, in one partition or all.</summary>
+    public SearchedPartition[] RangesOf(TopicInfo topic, int? partition, TopicPosition end) =>
+    [
+        .. from number in NumbersOf(topic, partition)
+           let offset = OffsetOf(topic, number, end)
+           select new SearchedPartition(number, floor: 0, topic.Partitions[number].First, offset),
+    ];
+
+    /// <summary>Runs a <see cref="BackwardSearch"/>, and reports the optional history that it has skipped.</summary>
+    public async ValueTask<LastMatches> SearchAsync(
+        TopicInfo topic, SearchedPartition[] partitions, int count, long? resultBytesMax, bool hasFixedEnds,
+        CancellationToken cancellation)
     {
-        List<SearchedPartition> partitions = [];
-        Dictionary<uint, PartitionReader> searchers = [];
-        foreach (int number in numbers)
-        {
-            ulong end = OffsetOf(topic, number, TopicPosition.End);
-            partitions.Add(new SearchedPartition(number, floor: 0, topic.Partitions[number].First, end));
-            searchers[(uint)number] = ReaderOf(topic, number, 0, TopicPosition.Beginning);
-        }
+        Dictionary<uint, PartitionReader> searchers = partitions.ToDictionary(
+            one => (uint)one.Number, one => ReaderOf(topic, one.Number, 0, TopicPosition.Beginning));
         OptionalHistory? history = options is ReadOptions { IsHistoryOptional: true } ? new(requests.Time) : null;
         var search = new BackwardSearch(
-            [.. partitions], count,
-            fetch => searchers[fetch.Partition].ReadForSearchAsync(fetch, history, cancellation))
+            partitions, count, fetch => searchers[fetch.Partition].ReadForSearchAsync(fetch, history, cancellation))
         {
             Filter = Filter is null ? null : Filter.Matches,
             Hints = Hints,
             PageBytes = SearchPageBytes,
             PartitionsAtOnce = SearchedPartitionsAtOnce,
+            ResultBytesMax = resultBytesMax,
+            HasFixedEnds = hasFixedEnds,
         };
         LastMatches found = await search.RunAsync().ConfigureAwait(false);
-        var readers = new PartitionReader[numbers.Length];
+        foreach ((SearchedPartition partition, OffsetRange? skipped) in partitions.Zip(found.Skipped))
+        {
+            if (skipped is not null)
+                ReportSkipped(partition.Number, skipped);
+        }
+        return found;
+    }
+
+    private static int[] NumbersOf(TopicInfo topic, int? partition) =>
+        partition is { } one ? [one] : [.. Enumerable.Range(0, topic.Partitions.Count)];
+
+    // Returns readers that begin before the newest matches.
+    private async ValueTask<PartitionReader[]> FindLastAsync(
+        TopicInfo topic, int? partition, int count, CancellationToken cancellation)
+    {
+        SearchedPartition[] ranges = RangesOf(topic, partition, TopicPosition.End);
+        LastMatches found =
+            await SearchAsync(topic, ranges, count, null, hasFixedEnds: false, cancellation).ConfigureAwait(false);
+        var readers = new PartitionReader[ranges.Length];
         for (int i = 0; i < readers.Length; i++)
         {
-            if (found.Skipped[i] is { } skipped)
-                ReportSkipped(numbers[i], skipped);
-            readers[i] = ReaderOf(topic, numbers[i], found.Starts[i], TopicPosition.At((long)found.Starts[i]));
+            readers[i] = ReaderOf(topic, ranges[i].Number, found.Starts[i], TopicPosition.At((long)found.Starts[i]));
             readers[i].Until = Math.Max(readers[i].Until, found.Ends[i]);
         }
         return readers;

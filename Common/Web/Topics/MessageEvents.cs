@@ -1,4 +1,4 @@
-using Chorus.Common.Reading;
+using Chorus.Common.Client;
 
 namespace Chorus.Web;
 

@@ -1,6 +1,6 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Common.Reading;
 using Failure = Chorus.Common.Protocol.TopicReply.Types.Failure;
 
 namespace Chorus.Web;

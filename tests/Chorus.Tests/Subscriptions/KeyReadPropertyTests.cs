@@ -102,6 +102,7 @@ public sealed class KeyReadPropertyTests
         AssertSameInEachPartition(Scan(reader, sinceSeconds), all);
         List<string> newest = await reader.ReadWithLibraryAsync(TopicPosition.Last(last));
         AssertSameInEachPartition(Scan(reader, 0).TakeLast(last), newest);
+        Assert.Equal(Scan(reader, 0), await reader.PageBackwardsWithLibraryAsync(pageLength));
     }
 
     private static string[] Scan(ModelReader reader, long sinceSeconds) =>

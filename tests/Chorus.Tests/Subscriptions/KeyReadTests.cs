@@ -48,6 +48,8 @@ public sealed class KeyReadTests
         Assert.Equal(["gap", "0:2010"], await reader.ReadWithLibraryAsync(TopicPosition.Beginning));
         Assert.Equal(["gap", "0:2010"], await reader.StreamAsync(last: 2));
         Assert.Equal(["gap", "0:2010"], await reader.ReadWithLibraryAsync(TopicPosition.Last(2)));
+        Assert.Equal(["0:2010", "gap"], await reader.PageBackwardsWithLibraryAsync(1));
+        await Assert.ThrowsAsync<TopicGapException>(() => reader.PageBackwardsWithLibraryAsync(2, acceptsGaps: false));
         Assert.Equal("gap", (await RefusalAsync(reader.PageAsync(last: 2))).Code);
         Assert.Equal("k", (await reader.PageAsync(last: 1)).Keys());
     }

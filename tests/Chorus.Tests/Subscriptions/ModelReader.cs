@@ -88,6 +88,29 @@ internal sealed record ModelReader(ModelPages Topic, params string[] Patterns)
         return places;
     }
 
+    public async Task<List<string>> PageBackwardsWithLibraryAsync(int last, bool acceptsGaps = true)
+    {
+        List<string> places = [];
+        await using var store = new KeyValueStore(Topic);
+        var options = new ReadOptions
+        {
+            Match = Patterns.Length > 0 ? Patterns : null,
+            Partition = Partition,
+            OnGap = acceptsGaps ? _ => places.Add("gap") : null,
+        };
+        string? before = null;
+        for (int pages = 0; pages < PagesMax; pages++)
+        {
+            MessagePage<byte[]> page = await store.Topic("t").ReadLastAsync<byte[]>(last, options, before);
+            Assert.InRange(page.Messages.Count, page.Earlier is null ? 0 : last, last);
+            places.InsertRange(0, page.Messages.Select(message => $"{message.Partition}:{message.Offset}"));
+            before = page.Earlier;
+            if (before is null)
+                return places;
+        }
+        throw new InvalidOperationException("the pages do not end");
+    }
+
     private static string PlaceOf(JsonNode? message) => $"{message!["partition"]}:{message["offset"]}";
 
     private static KeyFilter? FilterOf(string[] patterns) => patterns.Length == 0 ? null : KeyFilter.Of([], patterns);

@@ -492,6 +492,28 @@ public sealed class HistoryTests : IDisposable
         Assert.Contains("no Logger serves them now", program.Error);
     }
 
+    [Fact]
+    public async Task Pages_go_backwards_into_the_history_and_end_early_if_that_is_optional_and_unavailable()
+    {
+        await StartAsync("-history");
+        StartLogger();
+        await PublishAsync(0, "a", "b", "c");
+        await TrimWhenArchivedAsync(2);
+        static string TextOf(MessagePage<string> page) => string.Concat(page.Messages.Select(one => one.Value));
+
+        MessagePage<string> newest = await Topic.ReadLastAsync<string>(2);
+        await PublishAsync(0, "d");
+        MessagePage<string> older = await Topic.ReadLastAsync<string>(2, before: newest.Earlier);
+
+        Assert.Equal(("bc", "a", null), (TextOf(newest), TextOf(older), older.Earlier));
+        Assert.Equal("d", (await Topic.ReadAsync<string>(newest.End).FirstAsync()).Value);
+        await Assert.ThrowsAsync<ArgumentException>(async () => await Topic.ReadLastAsync<string>(2, before: "x"));
+        await Assert.ThrowsAsync<TopicException>(async () => await Topic.ReadLastAsync<string>(2, before: "1_0"));
+        _logger!.Dispose();
+        MessagePage<string> kept = await Topic.ReadLastAsync<string>(5, new() { IsHistoryOptional = true });
+        Assert.Equal(("cd", null), (TextOf(kept), kept.Earlier));
+    }
+
     private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);
 
     private static string ValuesOf(IConsumer<string?, string?> consumer, int count) =>

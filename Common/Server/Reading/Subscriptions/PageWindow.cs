@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Storage;

@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Reading;

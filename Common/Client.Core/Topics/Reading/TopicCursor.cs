@@ -1,7 +1,7 @@
 using System.Globalization;
 using Chorus.Common.Protocol;
 
-namespace Chorus.Common.Reading;
+namespace Chorus.Common.Client;
 
 /// <summary>Where the reader of a compacted topic has got the messages before its cursor, if that matters.</summary>
 internal enum CursorOrigin
