@@ -6,6 +6,7 @@ Needs PyJWT: apt-get install python3-jwt python3-cryptography, or pip install 'p
 """
 import argparse
 import json
+import random
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -15,7 +16,9 @@ import jwt
 
 
 def ticket_for(user: int) -> str:
-    claims = {"aud": "chorus", "exp": int(time.time()) + options.ttl,
+    # Servers allow 30 seconds more, so access ends within a minute. A random time spreads the renewals.
+    seconds = random.randint(15, 30) if options.ttl is None else options.ttl
+    claims = {"aud": "chorus", "exp": int(time.time()) + seconds, "sub": str(user),
               "topic": "inbox", "keys": ["all"], "prefixes": [f"user/{user}/"]}
     return jwt.encode(claims, private_key, algorithm="ES256", headers={"kid": "shop"})
 
@@ -27,6 +30,8 @@ class Handler(BaseHTTPRequestHandler):
         user = parse_qs(url.query).get("user", [""])[0]
         if not user.isdecimal():
             self.send_error(404, "Open /?user=7")
+        elif url.path == "/ticket" and int(user) in options.removed:
+            self.send_error(403)
         elif url.path == "/ticket":
             self.reply("application/json", json.dumps({"ticket": ticket_for(int(user)), "servers": options.servers}).encode())
         else:
@@ -44,7 +49,8 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("key", type=Path, help="the file with the private key of the signer 'shop'")
 parser.add_argument("servers", nargs="+", help="the URLs of replicas or Loggers, such as http://localhost:18000")
 parser.add_argument("--port", type=int, default=8080)
-parser.add_argument("--ttl", type=int, default=600, help="seconds for which a ticket is valid")
+parser.add_argument("--ttl", type=int, help="seconds for which a ticket is valid (default: 15 to 30)")
+parser.add_argument("--removed", type=int, action="append", default=[], help="a user who gets no more tickets")
 options = parser.parse_args()
 private_key = options.key.read_text()
 server = ThreadingHTTPServer(("127.0.0.1", options.port), Handler)

@@ -218,6 +218,8 @@ internal sealed class MessageResponse(
         if (IsHead)
             return floor;
         long startedAt = Stopwatch.GetTimestamp();
+        // The ends may be from after the end of the ticket, and the search of a compacted topic may move them.
+        bool mayFindLater = HasExpired || table.IsCompacted;
         long pageBytesMax = budget.IsHalfUsed ? PageBytes : JsonBytesMax;
         _history = last.IsHistoryOptional ? new OptionalHistory(dispatchers.Options.Time) : null;
         bool hasNewTime = false;
@@ -262,6 +264,8 @@ internal sealed class MessageResponse(
             return start;
         }
         _found = await search.ConfigureAwait(false);
+        if (HasExpired && mayFindLater)
+            throw new ProblemException(TicketGate.ProblemOf(TicketException.Expired()));
         _hasLeftStart = true;
         if (LastRequest.ProblemOfSkipped(topic, floor, _found.Skipped, start: null) is { } skipped)
             throw new ProblemException(skipped);
@@ -399,6 +403,9 @@ internal sealed class MessageResponse(
     private async ValueTask<bool> CopyAsync(CursorReader reader, TimeSpan wait)
     {
         if (await reader.NextAsync(NextPageBytes, wait, stop).ConfigureAwait(false) is not var (index, read))
+            return false;
+        // A fetch that was delayed may have messages from after the end of the ticket.
+        if (HasExpired)
             return false;
         _table!.Note(read);
         if (read.Outcome == ReadOutcome.Gap)

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net.ServerSentEvents;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
@@ -71,6 +72,40 @@ public sealed class FilteredResponseTests : ITopicPages, IPageSource, IDisposabl
 
         JsonNode page = JsonNode.Parse(body.ToArray())!;
         Assert.Equal(("", "1_0", true), (page.Keys(), (string)page["cursor"]!, (bool)page["more"]!));
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(Count)]
+    public async Task A_fetch_that_returns_after_the_end_of_its_ticket_delivers_nothing(int? limit)
+    {
+        _topic.Partitions[0].End = Count;
+        using var body = new MemoryStream();
+        var context = new DefaultHttpContext { Response = { Body = body } };
+        var lifetime = TimeSpan.FromMilliseconds(500);
+
+        Task responding = Respond(context, "even", lifetime).PageAsync(limit, TimeSpan.Zero);
+        var watch = Stopwatch.StartNew();
+        await Waiting.UntilAsync(() => Task.FromResult(watch.Elapsed > lifetime), "the ticket ends");
+        _published.SetResult();
+        await responding;
+        await context.Response.BodyWriter.FlushAsync();
+
+        JsonNode page = JsonNode.Parse(body.ToArray())!;
+        Assert.Equal(("", "1_0", true), (page.Keys(), (string)page["cursor"]!, (bool)page["more"]!));
+    }
+
+    [Fact]
+    public async Task The_last_messages_are_refused_if_the_ticket_has_ended_before_the_topic_was_found()
+    {
+        _topic.Partitions[0].End = Count;
+        _published.SetResult();
+        MessageResponse response = Respond(new DefaultHttpContext(), "even", lifetime: TimeSpan.Zero);
+        response.Last = new LastRequest(1, TopicPlace.Parse("end"));
+
+        var refusal = await Assert.ThrowsAsync<ProblemException>(() => response.PageAsync(null, TimeSpan.Zero));
+
+        Assert.Equal("ticket_expired", refusal.Problem.Code);
     }
 
     [Fact]
