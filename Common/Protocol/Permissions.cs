@@ -105,7 +105,7 @@ internal static class Permissions
         ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
         ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
         ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages" or "/topic/{topic}/offsets"
-            or "/consumers" or "/topic/{topic}/consumer/{consumer}"
+            or "/topic/{topic}/subscribers" or "/consumers" or "/topic/{topic}/consumer/{consumer}"
             or "/topic/{topic}/consumer/{consumer}/jobs") => Rights.Read,
         ("PUT", "/topic/{topic}/consumer/{consumer}") => Rights.Consume,
         ("PUT" or "DELETE", "/topic/{topic}") or ("DELETE", "/topic/{topic}/consumer/{consumer}")

@@ -78,7 +78,7 @@ public static class LoggerWeb
                     "/status", context => Json.AnswerAsync(context, Status(view, TokenGate.CallerOf(context)))),
                 routes => MetricRoutes.Map(routes, _ => Collect(view, health, tls)),
                 routes => PageRoutes.Map(routes, watch, stop),
-                routes => TopicReadRoute.Map(routes, pages, data, stop),
+                routes => TopicReadRoute.Map(routes, port.Name, pages, data, stop),
                 routes => ArchiveRoutes.Map(routes, view, pages, data),
                 routes => AccessRoute.Map(routes, data, AccessRoute.Archive, () => false),
             ],

@@ -34,6 +34,7 @@ internal static class RepeatedParameters
     private static bool MayRepeat(string method, string pattern, string name) =>
         (method, pattern, name.ToLowerInvariant()) is ("GET" or "HEAD", "/keys", "key")
             or ("GET" or "HEAD", TopicReadRoute.Pattern, "key" or "match")
+            or ("GET" or "HEAD", SubscribersRoute.Pattern, "sub")
             or ("POST", TopicReadRoute.Pattern, "header")
             or (_, "/livez" or "/readyz", "exclude")
             // Browsers' libraries add it to bypass caches.

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Security.Cryptography;
+using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Topics;
@@ -23,6 +24,9 @@ internal sealed class TicketCommand(CommandContext context, KeyringFolder keyrin
         "prefix", "TEXT", "allow the messages whose keys begin with this; may be repeated", text => text)
         .WithoutVariable();
 
+    private readonly FlagOption<string?> _user =
+        Flag.Text("sub", "USER", "the user, whom servers list among the topic's subscribers").WithoutVariable();
+
     private readonly FlagOption<double> _lifetime =
         Flag.Seconds("ttl", "how long the ticket is valid, up to a day", 3_600, 1, Ticket.LifetimeSecondsMax)
             .WithoutVariable();
@@ -33,7 +37,7 @@ internal sealed class TicketCommand(CommandContext context, KeyringFolder keyrin
     {
         _signer, _topic,
     }
-        .WithFlags(_keys, _prefixes, _lifetime, _pem, context.Output)
+        .WithFlags(_keys, _prefixes, _user, _lifetime, _pem, context.Output)
         .WithExamples(new CommandExample(
             "Client access ticket shop inbox -prefix user/7/ -key all", "for an hour, signed with shop.pem"))
         .Does((parsed, _) => Task.FromResult(Run(parsed)));
@@ -47,10 +51,13 @@ internal sealed class TicketCommand(CommandContext context, KeyringFolder keyrin
         IReadOnlyList<string> prefixes = parsed.GetValue(_prefixes) ?? [];
         if (keys.Count + prefixes.Count == 0)
             throw ChorusException.Usage("a ticket needs -key or -prefix", "Name a user's keys, as in -prefix user/7/");
+        string? user = parsed.GetValue(_user);
+        if (user is not null && Encoding.UTF8.GetByteCount(user) is 0 or > Ticket.UserBytesMax)
+            throw ChorusException.Usage($"-sub needs 1 to {Ticket.UserBytesMax} bytes", "Name the user by an id");
         using var key = ECDsa.Create();
         SignerPem.ImportPrivate(key, Path.Combine(context.Terminal.Folder, parsed.GetValue(_pem) ?? $"{signer}.pem"));
         DateTimeOffset expiry = DateTimeOffset.UtcNow.AddSeconds(parsed.GetValue(_lifetime));
-        string ticket = Ticket.Sign(key, signer, topic, keys, prefixes, expiry);
+        string ticket = Ticket.Sign(key, signer, topic, keys, prefixes, expiry, user);
         Verify(ticket, signer, key);
         context.AnswerFor(parsed).Tell(
             ticket, () => new JsonObject { ["ticket"] = ticket, ["exp"] = expiry.ToUnixTimeSeconds() });

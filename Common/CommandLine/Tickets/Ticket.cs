@@ -23,6 +23,9 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
     /// <summary>A single ticket cannot be revoked, so none may last long.</summary>
     public const int LifetimeSecondsMax = 86_400;
 
+    /// <summary>The limit of <see cref="User"/>, in UTF-8.</summary>
+    public const int UserBytesMax = 256;
+
     private const int SkewSeconds = 30;
     private const int SignatureBytes = 64;
 
@@ -36,6 +39,9 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
     /// padding, white space and even its numbers, and keep it valid.
     /// </summary>
     public UInt128 Id { get; private init; }
+
+    /// <summary>The claim <c>sub</c>; null if it names nobody.</summary>
+    public string? User { get; private init; }
 
     /// <summary>Whether a text has the three parts of a signed token.</summary>
     public static bool HasForm(string text) => text.AsSpan().Count('.') == 2;
@@ -98,7 +104,7 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
     /// <summary>Signs a ticket, as an application does with its own library.</summary>
     public static string Sign(
         ECDsa key, string signer, string topic, IEnumerable<string> keys, IEnumerable<string> prefixes,
-        DateTimeOffset expiry)
+        DateTimeOffset expiry, string? user = null)
     {
         var header = new JsonObject { ["alg"] = Algorithm, ["kid"] = signer };
         var claims = new JsonObject
@@ -109,6 +115,8 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
             ["keys"] = new JsonArray([.. keys.Select(text => (JsonNode)text)]),
             ["prefixes"] = new JsonArray([.. prefixes.Select(text => (JsonNode)text)]),
         };
+        if (user is not null)
+            claims["sub"] = user;
         string signed = $"{Encode(header)}.{Encode(claims)}";
         byte[] signature = key.SignData(Encoding.UTF8.GetBytes(signed), HashAlgorithmName.SHA256);
         return $"{signed}.{Base64Url.EncodeToString(signature)}";
@@ -147,7 +155,28 @@ internal sealed record Ticket(TrustedSigner Signer, string Topic, KeyFilter Keys
             throw new TicketException("the ticket has an empty prefix", "Name the keys of one user, as in user/7/");
         var keys = new KeyFilter(
             ListOf(claims, "keys").Select(KeyPattern.Exactly).Concat(prefixes.Select(KeyPattern.StartingWith)));
-        return new Ticket(signer, topic, keys, validUntil);
+        return new Ticket(signer, topic, keys, validUntil) { User = UserOf(claims) };
+    }
+
+    // Earlier releases did not read this claim, so no value of it may make a ticket invalid.
+    private static string? UserOf(JsonElement claims)
+    {
+        if (!claims.TryGetProperty("sub", out JsonElement sub))
+            return null;
+        try
+        {
+            string? user = sub.ValueKind switch
+            {
+                JsonValueKind.String => sub.GetString(),
+                JsonValueKind.Number when !sub.GetRawText().AsSpan().ContainsAny(".eE") => sub.GetRawText(),
+                _ => null,
+            };
+            return Encoding.UTF8.GetByteCount(user ?? "") is > 0 and <= UserBytesMax ? user : null;
+        }
+        catch (Exception error) when (IsMalformed(error))
+        {
+            return null;
+        }
     }
 
     private static DateTimeOffset CheckTimes(JsonElement claims, DateTimeOffset now)

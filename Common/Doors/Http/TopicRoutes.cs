@@ -30,7 +30,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         routes.MapPut(Topic, guard.Wrap(topics.PutAsync));
         routes.MapDelete(Topic, guard.Wrap(topics.DeleteAsync));
         routes.MapPost(TopicReadRoute.Pattern, guard.Wrap(new PublishRoute(requests, guard.Budget).AnswerAsync));
-        TopicReadRoute.Map(routes, pages, guard, replica.Stop);
+        TopicReadRoute.Map(routes, replica.Options.Host.Id, pages, guard, replica.Stop);
         var offsets = new OffsetRoutes(requests, pages, guard.Budget);
         routes.MapMethods(Topic + "/offsets", reads, guard.Wrap(offsets.FindAsync));
         routes.MapPost(Topic + "/trim", guard.Wrap(offsets.TrimAsync));

@@ -1,3 +1,4 @@
+using Chorus.Common.Metrics;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
@@ -24,6 +25,11 @@ internal sealed record StoreUsage
 
     /// <summary>What the topics take on one replica of each group.</summary>
     public long TopicBytes { get; init; }
+
+    /// <summary>The HTTP streams of this process alone, because servers do not tell each other of theirs.</summary>
+    public int Streams { get; } = StreamUsage.Process.Streams;
+
+    public int StreamsMax { get; } = StreamUsage.Process.StreamsMax;
 
     public required IReadOnlyList<ReplicaUsage> Replicas { get; init; }
 

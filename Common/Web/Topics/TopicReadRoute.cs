@@ -26,16 +26,22 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
     private readonly TopicDispatchers _dispatchers =
         new(new SharedReads(pages, TimeProvider.System, stopping), new DispatchOptions(), stopping);
 
-    /// <summary>Adds the route.</summary>
+    private readonly SubscriberTable _subscribers = new(TimeProvider.System);
+
+    /// <summary>Adds the route, and the one that lists its subscribers.</summary>
     /// <param name="routes">The server.</param>
+    /// <param name="server">Its name.</param>
     /// <param name="pages">Has the messages.</param>
     /// <param name="guard">Of the server.</param>
     /// <param name="stopping">Cancelled when the process is to stop.</param>
     public static void Map(
-        IEndpointRouteBuilder routes, ITopicPages pages, DataGuard guard, CancellationToken stopping) =>
-        routes.MapMethods(
-            Pattern, [HttpMethods.Get, HttpMethods.Head],
-            guard.Wrap(new TopicReadRoute(pages, guard, stopping).AnswerAsync));
+        IEndpointRouteBuilder routes, string server, ITopicPages pages, DataGuard guard, CancellationToken stopping)
+    {
+        var reads = new TopicReadRoute(pages, guard, stopping);
+        var listing = new SubscribersRoute(server, reads._subscribers, guard.Budget);
+        routes.MapMethods(Pattern, [HttpMethods.Get, HttpMethods.Head], guard.Wrap(reads.AnswerAsync));
+        routes.MapGetAndHead(SubscribersRoute.Pattern, guard.Wrap(listing.AnswerAsync));
+    }
 
     private static TimeSpan WaitOf(HttpContext context) =>
         context.Request.Query["wait"].FirstOrDefault() is not { } text ? TimeSpan.Zero
@@ -92,6 +98,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
                 "the ticket opens none of the keys that the stream asks for", "Get a ticket with one of these keys"));
         }
         Task RespondAsync() => isStream ? response.StreamAsync(limit) : response.PageAsync(limit, wait);
+        Task RespondListedAsync() => _subscribers.RunAsync(topic, ticket.User, RespondAsync);
 
         try
         {
@@ -102,7 +109,7 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
                     return;
             }
             if (ticket is not null)
-                await guard.Streams.RunAsync(context, StreamKind.Ticket, RespondAsync).ConfigureAwait(false);
+                await guard.Streams.RunAsync(context, StreamKind.Ticket, RespondListedAsync).ConfigureAwait(false);
             else if (isStream || wait > TimeSpan.Zero)
                 await guard.Streams.RunAsync(context, StreamKind.Reader, RespondAsync).ConfigureAwait(false);
             else

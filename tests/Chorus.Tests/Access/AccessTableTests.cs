@@ -139,6 +139,7 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("GET", "/topics", Readers, Limit.Excludes),
         .. Http("GET HEAD", "/consumers?prefix=KEY", Readers, Limit.OwnKeys),
         .. Http("GET", "/consumers", Readers, Limit.Excludes),
+        .. Http("GET HEAD", "/topic/{topic}/subscribers", Readers, Limit.OwnKeys),
         .. Http("GET HEAD", "/topic/{topic}/offsets", Readers, Limit.OwnKeys),
         .. Http("GET HEAD", "/topic/{topic}/timers", Readers, Limit.OwnKeys),
         .. Http("DELETE", "/topic/{topic}/timer/{**timer}", Writers, Limit.OwnKeys),

@@ -64,6 +64,7 @@ public sealed class TopicRouteTests(DoorServers servers) : IDisposable
     [InlineData("POST a/b/messages", "x", 404, "no_route")]
     [InlineData("GET a/messages?form=4", null, 400, "bad_request")]
     [InlineData("POST a/messages?kye=k", "x", 400, "bad_request")]
+    [InlineData("GET a/subscribers", null, 400, "bad_request")]
     [InlineData("GET a%252Fb", null, 400, "bad_request")]
     [InlineData("PUT bad", """{"partition":2}""", 400, "bad_request")]
     [InlineData("PUT bad", """{"limit_bytes":1}""", 400, "bad_request")]

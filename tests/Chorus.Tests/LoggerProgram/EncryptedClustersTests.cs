@@ -86,6 +86,14 @@ public sealed class EncryptedClustersTests : IDisposable
         using HttpResponseMessage known = await _http.GetAsync(ticketed + own.Ticket);
         using HttpResponseMessage foreign = await _http.GetAsync(ticketed + other.Ticket);
         Assert.Equal((HttpStatusCode.OK, HttpStatusCode.Unauthorized), (known.StatusCode, foreign.StatusCode));
+
+        using Stream open = await _http.GetStreamAsync($"{ticketed}{own.Ticket}&stream");
+        foreach (Site site in (Site[])[own, other])
+        {
+            using HttpResponseMessage list = await GetAsync(site, "topic/inbox/subscribers", site.Token);
+            string users = await list.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+            Assert.Equal(site == own, users.Contains($"user-of-{own.Name}"));
+        }
     }
 
     // The console learns the name of the replica only if it asks with the keys of that cluster.
@@ -192,7 +200,7 @@ public sealed class EncryptedClustersTests : IDisposable
             Token = token;
             using var signer = new TestSigner("app");
             signer.File.Write(Path.Combine(Keys.TrustedPath, "app" + SignerFile.End));
-            Ticket = signer.For("inbox");
+            Ticket = signer.For("inbox", user: $"user-of-{name}");
             Replica = new RunningReplica(
                 $"{name}0", Path.Combine(folder, $"{name}0"),
                 change: options => options with { Keys = Keys.Open($"{name}0") });

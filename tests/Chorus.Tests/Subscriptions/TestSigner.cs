@@ -13,8 +13,8 @@ internal sealed class TestSigner(string name) : IDisposable
     public SignerFile File => SignerFile.Of(name, ["inbox"], _key);
 
     /// <summary>A ticket for the keys <c>all</c> and <c>*</c>, and those under <c>user/7/</c>.</summary>
-    public string For(string topic, int seconds = 3_600) =>
-        Ticket.Sign(_key, name, topic, ["all", "*"], ["user/7/"], DateTimeOffset.UtcNow.AddSeconds(seconds));
+    public string For(string topic, int seconds = 3_600, string? user = null) =>
+        Ticket.Sign(_key, name, topic, ["all", "*"], ["user/7/"], DateTimeOffset.UtcNow.AddSeconds(seconds), user);
 
     /// <summary>Signs any text, in which single quotes stand for double ones.</summary>
     public string Sign(string header, string claims)

@@ -116,6 +116,35 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task Users_are_listed_until_their_streams_are_closed_or_aborted_even_if_the_topic_is_missing()
+    {
+        string topic = $"{Topic}-missing";
+        const string Odd = "\"é +";
+        using EventStream odd = await OpenAsync(Odd);
+        using EventStream unnamed = await OpenAsync(null);
+        using (await OpenAsync("7"))
+        {
+            Assert.Equal($"{Odd},7 and 1", await ListAsync(""));
+            Assert.Equal($"{Odd} and 1", await ListAsync($"sub=9&sub={Uri.EscapeDataString(Odd)}"));
+        }
+        await Waiting.UntilAsync(async () => await ListAsync("") == $"{Odd} and 1", "the closed stream is gone");
+
+        // The server aborts these streams, as it does one that is displaced.
+        File.Delete(SignerPath);
+        await Waiting.UntilAsync(async () => await ListAsync("") == " and 0", "the aborted streams are gone");
+
+        async Task<EventStream> OpenAsync(string? user) => new(await server.SendAsync(
+            null, "GET", $"topic/{topic}/messages?stream&ticket={_signer.For(topic, user: user)}"));
+
+        async Task<string> ListAsync(string query)
+        {
+            JsonNode list = await server["reader"].SendAsync("GET", $"topic/{topic}/subscribers?{query}").JsonAsync();
+            IEnumerable<string> users = list["subscribers"]!.AsArray().GetValues<string>();
+            return $"{string.Join(',', users.Order(StringComparer.Ordinal))} and {list["unnamed"]}";
+        }
+    }
+
+    [Fact]
     public async Task The_metrics_count_an_open_stream()
     {
         using var stream = new EventStream(await GetAsync("stream"));

@@ -29,6 +29,23 @@ public sealed class TicketTests : IDisposable
         Assert.True(Verify(_signer.Sign(Header, Claims.Replace(part, replacement))).Keys.Matches("all"u8));
 
     [Theory]
+    [InlineData("'ann'", "ann")]
+    [InlineData("-12345678901234567890", "-12345678901234567890")]
+    [InlineData("'FULL'", "FULL")]
+    [InlineData("'FULLx'", null)]
+    [InlineData("''", null)]
+    [InlineData("null", null)]
+    [InlineData("7.5", null)]
+    [InlineData("['ann']", null)]
+    [InlineData(@"'\ud83d'", null)]
+    public void A_sub_names_the_user_or_is_ignored(string sub, string? user)
+    {
+        string full = new('ü', Ticket.UserBytesMax / 2);
+        string claims = Claims.Replace("2000", $"2000,'sub':{sub.Replace("FULL", full)}");
+        Assert.Equal(user?.Replace("FULL", full), Verify(_signer.Sign(Header, claims)).User);
+    }
+
+    [Theory]
     [InlineData("ES256", "none", "alg")]
     [InlineData("ES256", "HS256", "alg")]
     [InlineData("'kid'", "'jwk'", "no kid")]
@@ -116,6 +133,8 @@ public sealed class TicketTests : IDisposable
 
         Assert.Equal(0, program.Run("access", "ticket", "shop", "inbox", "-prefix", "user/7/", "-ttl", "10m"));
         Assert.True(Ticket.Verify(program.Out.Trim(), _ => signer, DateTimeOffset.UtcNow).Keys.Matches("user/7/a"u8));
+        Assert.Equal(0, program.Run("access", "ticket", "shop", "inbox", "-key", "k", "-sub", "7"));
+        Assert.Equal("7", Ticket.Verify(program.Out.Trim(), _ => signer, DateTimeOffset.UtcNow).User);
         Assert.Equal(1, program.Run("access", "signer", "shop"));
         Assert.Equal(2, program.Run("access", "ticket", "shop", "inbox"));
         Assert.Equal(2, program.Run("access", "ticket", "shop", "payroll", "-key", "k"));

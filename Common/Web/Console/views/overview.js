@@ -205,9 +205,12 @@ function memoryCell({ memory_bytes: used, quota_bytes: quota }) {
   return [size(used), " ", soft(`of ${size(quota)}`), meter(used / quota, used / quota >= 0.8 ? "warn" : "good")];
 }
 
-function capacityCard({ replicas }) {
+function capacityCard({ replicas, streams, streams_max: streamsMax }) {
   const hasDisks = replicas.some((replica) => replica.disk_free_bytes);
-  if (!hasDisks && !replicas.some((replica) => replica.memory_bytes)) return null;
+  const held = `This server holds ${whole(streams)} of at most ${whole(streamsMax)} HTTP streams.`;
+  if (!hasDisks && !replicas.some((replica) => replica.memory_bytes)) {
+    return streams > 0 && card("Capacity", h("p", { class: "hint" }, held));
+  }
   const nameOf = ({ id, group, role }) => [
     id,
     " ",
@@ -219,7 +222,8 @@ function capacityCard({ replicas }) {
     hasDisks && { title: "Free disk", kind: "number", cell: (replica) => size(replica.disk_free_bytes) },
   ];
   const keyOf = (replica) => `${replica.group} ${replica.id}`;
-  return card("Capacity", table({ label: "Capacity", columns, rows: replicas, keyOf }));
+  const foot = h("p", { class: "hint foot" }, held);
+  return card("Capacity", table({ label: "Capacity", columns, rows: replicas, keyOf }), foot);
 }
 
 function backupCard({ backups, silent_groups: silent, groups_without_logger: unrecorded }) {
