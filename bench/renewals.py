@@ -1,0 +1,53 @@
+"""The part `tickets` of bench/fanout: what short tickets and listings cost subscribers, with TLS."""
+import json
+import subprocess
+from pathlib import Path
+
+import harness
+import replicas
+import runner
+from replicas import Replicas
+from runner import Options, Result
+
+SHORT, LONG, OLD = "short tickets and listings", "long tickets", "long tickets, old version"
+
+
+def measure(options: Options, place: str, variant: str) -> Result:
+    programs = runner.versions(options.old)["old version" if variant == OLD else "this version"]
+    with Replicas("tickets", voters=1, programs=programs) as cluster:
+        def run(*command: str) -> str:
+            return subprocess.run(command, cwd=cluster.dir, check=True, capture_output=True, text=True).stdout
+
+        cluster.use_keys()
+        access = cluster.program("Client"), "access"
+        run(*access, "new", "log0", "-role", "observer")
+        run(*access, "signer", "app", "-out", "signer.pem")
+        Path(cluster.dir, "token").write_text(run(*access, "token", "backend", "-role", "writer"))
+        run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key",
+            "-out", "ca.crt", "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1")
+        flags = "-auth", "-tls-cert", "ca.crt", "-tls-key", "tls.key"
+        cluster.start("-init-newest", *flags, doors=["-http"])
+        cluster.run("topic", "create", "bench")
+        port = cluster.door("-http", 1 if place == "Logger" else 0)
+        if place == "Logger":
+            cluster.observe(1, "-http", f":{port}", *flags)
+        server = cluster.procs[-1].pid
+        empty_kib = harness.memory_kib(server, "VmRSS")
+        numbers = cluster.door("-http"), port, options.subscribers, options.rate, options.warm, options.dur, int(variant == SHORT)
+        command = ["node", f"{replicas.ROOT}/bench/renewals.mjs", *map(str, numbers)]
+        with subprocess.Popen(command, cwd=cluster.dir, stdout=subprocess.PIPE, text=True) as client:
+            assert client.stdout
+            client.stdout.readline()
+            added_kib, cpu = harness.memory_kib(server, "VmRSS") - empty_kib, harness.cpu(server)
+            figures = json.loads(client.stdout.readline())
+            figures["CPU, % of a core"] = 100 * (harness.cpu(server) - cpu) / options.dur
+        figures["KiB a subscriber"] = added_kib / options.subscribers
+        return {f"at a {place}: {name}": value for name, value in figures.items()}
+
+
+def compare(options: Options) -> None:
+    def repeat_at(place: str) -> dict[str, runner.Results]:
+        return runner.repeat(options, variants, lambda variant: measure(options, place, variant))
+
+    variants = [SHORT, LONG, OLD] if options.old else [SHORT, LONG]
+    runner.print_versions(repeat_at("replica"), repeat_at("Logger"))
