@@ -65,19 +65,19 @@ check_new_cluster() {
   [ "$(sort -n packed)" = "$expected" ] || fail "the queue has done: $(xargs <packed)"
   [ "$(cat audited)" = "$expected" ] || fail "the Kafka group has read: $(xargs <audited)"
   [ "$(messages_of shop.large new-shop-keys)" = "$(cat catalogue)" ] || fail "the large message is lost"
-  timeout 180 Client subscribe shop.reminders -keyring new-shop-keys -from start -count 2 || fail "a timer is lost"
   [ "$(messages_of shop.reminders new-shop-keys | xargs)" = '10s 120s' ] || fail "a timer has fired twice"
   [ "$(Client timer list shop.reminders -keyring new-shop-keys -o json | wc -l)" = 1 ] || fail "the last timer is lost"
   ssh host3 "grep -rq $secret /var/lib" || fail "the search does not find the text even in the old cluster"
   for host in host0 host1 host2; do
     ssh "$host" grep -rq catalogue /var/lib || fail "$host lacks the team's data"
-    ! { ssh "$host" grep -rl "$secret" /var/lib /opt || true; } | grep . || fail "$host has another team's data"
+    ssh "$host" grep -rl "$secret" /var/lib /opt
+    (($? == 1)) || fail "$host has another team's data, or cannot be searched"
   done
   ! grep -rl "$secret" shop || fail "the launch folder has another team's data"
 }
 
 test_move() {
-  local delay
+  local delay cluster
   prepare_production
   build_worker
   step "a cluster of two teams"
@@ -95,7 +95,13 @@ test_move() {
   moving 'prefixes='
   moving '<other-topics'
   moving 'boot 3'
+  # A timer that fired between the two halves of the comparison would be a difference.
+  for cluster in prod shop; do
+    timeout 180 Client subscribe shop.reminders -keyring "$cluster/keys" -from start -count 2 || fail "$cluster lacks a timer"
+  done
   moving diff
+  Client publish shop.orders late -keyring prod/keys
+  ! block docs/moving.md diff | lines || fail "the comparison misses a late publish"
   offsets shop | grep -F '["shop.orders","kitchen",[5]]' || fail "the guide compares no offsets"
   seq 10 12 | Client publish shop.orders -keyring new-shop-keys
   Client consumer replay shop.orders packers -alone -keyring new-shop-keys || fail "the dead job cannot be replayed"

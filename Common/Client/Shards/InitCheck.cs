@@ -58,7 +58,7 @@ internal sealed class InitCheck(ShardCalls calls)
             .. histories.SelectMany(history => history.Writes)
                 .OrderByDescending(write => (write.LastMicros, write.Count)).DistinctBy(KindOf),
         ];
-        CheckDeadLetters(leader, writes);
+        CheckDeadLetters(writes);
         CheckWrites(writes, report.SpanningTransactions);
         await CheckKafkaAsync().ConfigureAwait(false);
         string period = CheckPeriod(histories.Min(history => (long?)history.SinceMicros));
@@ -140,23 +140,18 @@ internal sealed class InitCheck(ShardCalls calls)
     }
 
     // It takes the writes of these letters, and of their replays, out of the list, since they have another cure.
-    private void CheckDeadLetters(Status leader, List<SpanningWrite> writes)
+    private void CheckDeadLetters(List<SpanningWrite> writes)
     {
-        IEnumerable<ConsumerLag> lags = TopicSummary.Parser.ParseOrNull(leader.Topics.Span)?.Lags ?? [];
         foreach ((string topic, string consumer, string letters) in FindDeadLetters())
         {
             bool IsOfLetters(SpanningWrite write) => write.Consumer == JobRules.ReplayerOf(topic, consumer)
                 || (write.Consumer == consumer && write.Name.ToStringUtf8() == topic
                     && write.Other.ToStringUtf8() == letters);
 
-            ConsumerLag? lag = lags.FirstOrDefault(one => one.Topic == topic && one.Consumer == consumer);
-            // A topic's first id is the time of its creation, which is usually that of its first letter.
-            bool isInUse = _topics.TryGetValue(letters, out TopicInfo? found)
-                && (IsRecent((long)found.Files) || IsRecent(lag?.Progress?.DeadMicros ?? 0)
-                    || writes.Exists(write => IsOfLetters(write) && IsRecent(write.LastMicros)));
             writes.RemoveAll(IsOfLetters);
+            // The age of its letters says nothing: a worker with such a topic is refused even while no job fails.
             Add(
-                isInUse,
+                isEvident: _topics.ContainsKey(letters),
                 $"consumer {consumer} of {topic} has used the dead-letter topic {letters}, which is in another slot",
                 $"Replay its letters, and let it use the default topic, or {MoveToSlotOf(topic, letters)}");
         }

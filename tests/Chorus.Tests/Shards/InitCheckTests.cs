@@ -69,10 +69,11 @@ public sealed class InitCheckTests
         Assert.Empty(await CheckAsync());
 
         Consume("errors", replayer);
+        _groups.NowMs += 2 * DayMs;
         Assert.Equal(ObstacleWeight.NeedsForce, Assert.Single(await CheckAsync()).Weight);
 
-        _groups.NowMs += 2 * DayMs;
-        Assert.Equal(ObstacleWeight.Warning, Assert.Single(await CheckAsync()).Weight);
+        Write("a", new TopicStep { Kind = Kind.Delete, Topic = "errors" });
+        Assert.Empty(await CheckAsync());
     }
 
     [Fact]

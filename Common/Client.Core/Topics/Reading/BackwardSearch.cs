@@ -32,6 +32,7 @@ internal sealed class BackwardSearch(
     private const int FilteredRangeLengthMin = 256;
 
     private bool _hasFinishedRound;
+    private bool _hasLostLogger;
 
     /// <summary>Null if all messages match.</summary>
     public Func<StoredMessage, bool>? Filter { get; init; }
@@ -199,6 +200,8 @@ internal sealed class BackwardSearch(
         {
             partition.Gap = new OffsetRange { From = partition.Floor, Until = partition.SearchedFrom };
             partition.IsGapSkipped = true;
+            if (oldest.Cause == WaitCause.Silent)
+                _hasLostLogger = true;
             return;
         }
         bool isBeginning = oldest.GapEnd >= gap.Offset;
@@ -275,7 +278,7 @@ internal sealed class BackwardSearch(
         }
         bool isAnyLeft = partitions.Where((partition, index) => earlier[index] > partition.Floor).Any();
         OffsetRange?[] skipped = RelevantGaps(areSkipped: true);
-        if (ResultBytesMax is null && partitions.Any(partition => partition.IsGapSkipped))
+        if (ResultBytesMax is null && _hasLostLogger)
             SkipTrimmedStarts(starts, skipped);
         return new LastMatches([.. certain], starts, ends, isAnyLeft ? earlier : null, gaps, skipped);
     }
