@@ -74,7 +74,7 @@ internal sealed record LastRequest(int Count, TopicPlace Before, bool IsHistoryO
         return gap with
         {
             Detail = $"{gap.Detail}, and no Logger serves them now",
-            Cure = "Continue with the cursor as from, and read them when a Logger is back",
+            Cure = "Read them when a Logger is back",
         };
     }
 

@@ -28,6 +28,7 @@ internal sealed class MessageResponse(
     private ArchiveDoubt? _doubt;
     private LastMatches? _found;
     private OptionalHistory? _history;
+    private Problem? _skipped;
     private MessageEvents? _events;
     private bool _hasWrittenMessage;
     private bool _isStream;
@@ -132,6 +133,8 @@ internal sealed class MessageResponse(
         _writer.Write($"],\"cursor\":\"{TextOf(reader.Cursor)}\",");
         if (_found?.Earlier is { } earlier)
             _writer.Write($"\"earlier\":\"{TextOf(reader.Cursor.At(earlier))}\",");
+        if (_skipped is not null)
+            _writer.Write($"\"gap\":{_skipped.ToJson()},");
         if (reader.Cursor.Only is not null)
             _writer.Write($"\"next_offset\":{reader.Cursor.Offsets[0]},");
         if ((pages.DoubtAbout(topic) ?? _doubt) is { } doubt)
@@ -267,8 +270,10 @@ internal sealed class MessageResponse(
         if (HasExpired && mayFindLater)
             throw new ProblemException(TicketGate.ProblemOf(TicketException.Expired()));
         _hasLeftStart = true;
-        if (LastRequest.ProblemOfSkipped(topic, floor, _found.Skipped, start: null) is { } skipped)
-            throw new ProblemException(skipped);
+        _skipped = LastRequest.ProblemOfSkipped(topic, floor, _found.Skipped, start: null);
+        // A reader that got its own cursor back would repeat the request until a Logger returns.
+        if (_skipped is not null && !last.Before.IsEnd && _found.Earlier?.SequenceEqual(_found.Ends) == true)
+            _found = _found with { Earlier = null };
         return LastRequest.ProblemOf(topic, floor, _found.Gaps) is { } gap
             ? throw new ProblemException(WithCure(gap))
             : floor.At(_found.Ends);

@@ -12,7 +12,7 @@ import { incomplete } from "./pages.js";
  * @property {Fields[]} messages
  * @property {string | null} earlier Null if nothing comes before them.
  * @property {string} cursor
- * @property {string} [from] The end of the gaps that the server has reported.
+ * @property {Fields} [gap] The optional history that the server has left out.
  */
 
 // Of the parameters last and limit.
@@ -54,13 +54,11 @@ export const lacksLast = (error) =>
  */
 export async function readLast(pages, count, before, history) {
   const span = await getSpan(pages, { last: count, before, history });
-  if (span.messages.length === count || !span.earlier) return span;
+  if (span.messages.length === count || !span.earlier || span.gap) return span;
   // A server ends a page after a second, or at 4 MiB.
-  while (span.messages.length < count && span.earlier) {
-    // Without `from`, each page would wait for the Loggers again, and report the same gap.
-    const from = history && span.from;
-    const older = await getSpan(pages, { last: count - span.messages.length, before: span.earlier, history, from });
-    span.from = older.from;
+  while (span.messages.length < count && span.earlier && !span.gap) {
+    const older = await getSpan(pages, { last: count - span.messages.length, before: span.earlier, history });
+    span.gap = older.gap;
     span.messages = older.messages.concat(span.messages);
     span.earlier = older.earlier;
   }
@@ -88,14 +86,15 @@ export async function findStartOfLast(pages, count) {
 
 /**
  * @param {Pages} pages
- * @param {{last: number, before?: string | null, history?: string, from?: string}} parameters
+ * @param {{last: number, before?: string | null, history?: string}} parameters
  * @returns {Promise<Span>}
  */
 async function getSpan(pages, parameters) {
   const given = Object.fromEntries(Object.entries(parameters).filter(([, value]) => value));
   try {
-    const { messages, earlier = null, cursor, from } = await pages.getAfterGaps(given);
-    return { messages, earlier, cursor, from };
+    const { messages, earlier = null, cursor, gap } = await pages.getAfterGaps(given);
+    if (gap) await pages.reportGap(new ChorusError(gap));
+    return { messages, earlier, cursor, gap };
   } catch (error) {
     if (!lacksLast(error)) throw error;
     return await search(pages, parameters.last, parameters.before);

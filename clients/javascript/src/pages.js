@@ -77,14 +77,11 @@ export class Pages {
     }
   }
 
-  /**
-   * @param {Fields} parameters
-   * @returns {Promise<Fields>} The page, with the `from` that has led to it.
-   */
+  /** @param {Fields} parameters */
   async getAfterGaps(parameters) {
     for (let asked = parameters; ; ) {
       try {
-        return { ...(await this.#getAtAnyServer(asked)), from: asked.from };
+        return await this.#getAtAnyServer(asked);
       } catch (error) {
         if (!(error instanceof ChorusError) || error.code !== "gap") throw error;
         await this.reportGap(error);

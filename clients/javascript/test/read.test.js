@@ -166,11 +166,16 @@ test("a read refuses the mistakes that would skip messages", async () => {
   assert.throws(() => reading.cursor, /not known yet/);
 });
 
-test("optional history needs no handler for its gap, and later pages do not ask for it again", async () => {
-  const gap = refusal(410, { code: "gap", cause: "logger_unavailable", cursor: "1_5" });
-  const { client, requests } = scripted(gap, { earlier: "1_7" }, {}, {});
-  await client.read("t", { last: 2, history: "optional" }).toArray();
-  assert.match(requests[2].url, /before=1_7&history=optional&from=1_5$/);
+test("optional history ends a read at its gap, which needs no handler", async () => {
+  const page = { earlier: "1_5", gap: { code: "gap", cause: "logger_unavailable" } };
+  const { client, requests } = scripted(page, page);
+  const gaps = [];
+  for (const onGap of [undefined, (gap) => gaps.push(gap.problem.cause)]) {
+    const reading = client.read("t", { last: 2, history: "optional", onGap });
+    await reading.toArray();
+    assert.equal(reading.earlier, "1_5");
+  }
+  assert.deepEqual([requests.length, gaps], [2, ["logger_unavailable"]]);
   assert.throws(() => client.read("t", { history: "optional" }), /needs the option last/);
   assert.throws(() => client.read("t", { last: 2, history: true }), /can only be/);
 });

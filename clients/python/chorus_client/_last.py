@@ -18,8 +18,7 @@ class Span:
     messages: list[Fields]
     earlier: str | None
     cursor: str
-    # The end of the gaps that the server has reported.
-    from_: str | None = None
+    lacks_history: bool = False
 
     def keep_newest(self, added: list[Fields], count: int) -> None:
         """The sort is stable, so the added ones come last among messages of the same time."""
@@ -56,15 +55,13 @@ def lacks_last(error: ChorusError) -> bool:
 
 
 async def read_last(pages: Pages, count: int, before: str | None, history: str | None) -> Span:
-    span = await get_span(pages, count, before, history, None)
-    if len(span.messages) == count or not span.earlier:
+    span = await get_span(pages, count, before, history)
+    if len(span.messages) == count or not span.earlier or span.lacks_history:
         return span
     # A server ends a page after a second, or at 4 MiB.
-    while len(span.messages) < count and span.earlier:
-        # Without `from`, each page would wait for the Loggers again, and report the same gap.
-        from_ = span.from_ if history else None
-        older = await get_span(pages, count - len(span.messages), span.earlier, history, from_)
-        span.from_ = older.from_
+    while len(span.messages) < count and span.earlier and not span.lacks_history:
+        older = await get_span(pages, count - len(span.messages), span.earlier, history)
+        span.lacks_history = older.lacks_history
         span.messages = older.messages + span.messages
         span.earlier = older.earlier
     if not before:
@@ -88,11 +85,13 @@ async def find_start_of_last(pages: Pages, count: int) -> str:
     return with_offsets(span.cursor, offsets)
 
 
-async def get_span(pages: Pages, last: int, before: str | None, history: str | None, from_: str | None) -> Span:
-    parameters = {"last": last, "before": before, "history": history, "from": from_}
+async def get_span(pages: Pages, last: int, before: str | None, history: str | None) -> Span:
+    parameters = {"last": last, "before": before, "history": history}
     try:
         page = await pages.get_after_gaps({name: value for name, value in parameters.items() if value})
-        return Span(page["messages"], page.get("earlier"), page["cursor"], page["from"])
+        if "gap" in page:
+            await pages.report_gap(ChorusError(page["gap"]))
+        return Span(page["messages"], page.get("earlier"), page["cursor"], "gap" in page)
     except ChorusError as error:
         if not lacks_last(error):
             raise

@@ -83,10 +83,9 @@ class Pages:
         return await self._send(path)
 
     async def get_after_gaps(self, parameters: Fields) -> Fields:
-        """Returns the page, with the `from` that has led to it."""
         while True:
             try:
-                return {**await self._get_at_any_server(parameters), "from": parameters.get("from")}
+                return await self._get_at_any_server(parameters)
             except ChorusError as error:
                 if error.code != "gap":
                     raise

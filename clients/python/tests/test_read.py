@@ -77,13 +77,15 @@ class ReadTests(unittest.TestCase):
             self.assertEqual(self.read(**options), self.mine[-1:])
             self.assertEqual(next(messages).value, self.mine[-1])
 
-    def test_optional_history_needs_no_handler_for_its_gap_and_later_pages_do_not_ask_for_it_again(self):
-        gap = ChorusError({"code": "gap", "status": 410, "detail": "", "cause": "logger_unavailable", "cursor": "1_5"})
-        page = {"messages": [], "cursor": "1_9", "more": False}
-        pages = [SimpleNamespace(json=fields) for fields in ({**page, "earlier": "1_7"}, page, page)]
-        with patch.object(Servers, "send", AsyncMock(side_effect=[gap, *pages])) as sent:
-            self.read(last=2, history="optional")
-        self.assertIn("before=1_7&history=optional&from=1_5", sent.call_args_list[2].args[0].path)
+    def test_optional_history_ends_a_read_at_its_gap_which_needs_no_handler(self):
+        gap = {"code": "gap", "status": 410, "detail": "", "cause": "logger_unavailable"}
+        page = SimpleNamespace(json={"messages": [], "cursor": "1_9", "earlier": "1_5", "gap": gap})
+        gaps = []
+        for on_gap in (None, gaps.append):
+            with patch.object(Servers, "send", AsyncMock(side_effect=[page])):
+                reading = self.chorus.read(self.topic, last=2, history="optional", on_gap=on_gap)
+                self.assertEqual((list(reading), reading.earlier), ([], "1_5"))
+        self.assertEqual([error.problem["cause"] for error in gaps], ["logger_unavailable"])
         self.assertRaises(ValueError, self.read, history="optional")
         self.assertRaises(ValueError, self.read, last=2, history=True)
 

@@ -128,13 +128,16 @@ public sealed class KeyReadTests
         Array.Fill(topic.Firsts, 5ul);
         var reader = new ModelReader(topic, "k") { IsHistoryOptional = true };
 
-        JsonObject gap = (await RefusalAsync(reader.PageAsync(last: 3))).Fields!;
-        JsonNode page = await (reader with { From = (string)gap["cursor"]! }).PageAsync(last: 3);
+        JsonNode page = await reader.PageAsync(last: 3);
+        JsonNode gap = page["gap"]!;
 
         Assert.Equal("logger_unavailable 1_5.5 2", $"{gap["cause"]} {gap["cursor"]} {gap["gaps"]!.AsArray().Count}");
         Assert.Equal(["0:5", "0:6"], ModelReader.PlacesOf(page));
         Assert.Equal(["gap", "0:5", "0:6"], await reader.StreamAsync(last: 3));
         Assert.Equal("1_5.5", (await reader.EventsAsync(last: 3)).First(one => one.EventType == "gap").EventId);
+        Assert.Null((await reader.PageAsync(3, (string)page["earlier"]!))["earlier"]);
+        topic.IsLoggerDown = false;
+        Assert.Equal("k k k", (await reader.PageAsync(3, (string)page["earlier"]!)).Keys());
     }
 
     [Fact]
