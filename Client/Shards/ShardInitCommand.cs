@@ -65,7 +65,7 @@ internal static class ShardInitCommand
         string details = output is null ? $"; {string.Join("; ", lines)}" : "";
         string cure = verdict.Obstacles.Any(obstacle => obstacle.Refuses(force: true))
             ? "Change those programs, let the open transactions end, and then pass -force"
-            : "Change those programs, and then pass -force";
+            : "Change those programs, and then pass -force, because their earlier writes stay listed";
         throw new ShardException(
             $"sharding would break programs and cannot be undone, so nothing was changed{details}",
             $"{verdict.Scope} {cure}");

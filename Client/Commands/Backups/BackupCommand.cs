@@ -90,7 +90,7 @@ internal static class BackupCommand
         return TimeText.Duration(text) is { TotalSeconds: >= 1 } time
             ? time.Ticks / TimeSpan.TicksPerMicrosecond
             : throw ChorusException.Usage(
-                $"-keepfor: '{text}' is not a duration of 1s or more", "Write it with a unit, as in 12h or 30d");
+                $"-keepfor: '{text}' is not a duration of 1s or more", "Write all, or a time with a unit, as in 30d");
     }
 
     private static async Task<int> RunAsync(
