@@ -16,6 +16,9 @@ internal static partial class FlagReference
     // A flag that this many commands describe in the same words is listed once.
     private const int SharedMin = 10;
 
+    // A command that repeats this many flags of an earlier one refers to that.
+    private const int RepeatedMin = 3;
+
     public static readonly (string Name, string Manual, Func<RootCommand> Create)[] Programs =
     [
         ("Kvstore", "kvstore.md", () => KvstoreCommand.Create((_, _) => 0)),
@@ -45,8 +48,16 @@ internal static partial class FlagReference
         page.Append("[Flags and variables](client.md#flags-and-variables) explains the syntax.\n\n");
         page.Append("## Shared flags\n\n");
         AppendTable(page, "flag", shared);
+        List<(string Name, Row[] Rows)> listed = [];
         foreach (Help help in all)
-            Append(page, help, shared);
+        {
+            (string Name, Row[] Rows) repeated = listed
+                .Select(earlier => (earlier.Name, Rows: help.Flags.Intersect(earlier.Rows).ToArray()))
+                .Where(earlier => earlier.Rows.Length >= RepeatedMin)
+                .OrderByDescending(earlier => earlier.Rows.Length).FirstOrDefault(("", []));
+            Append(page, help, shared, repeated);
+            listed.Add((help.Name, [.. help.Flags.Except(shared).Except(repeated.Rows)]));
+        }
         return page.ToString();
     }
 
@@ -81,8 +92,9 @@ internal static partial class FlagReference
             Rows("arguments:\n"), groups, Section("examples:\n"));
     }
 
-    private static void Append(StringBuilder page, Help help, Row[] shared)
+    private static void Append(StringBuilder page, Help help, Row[] shared, (string Name, Row[] Rows) repeated)
     {
+        Row[] elsewhere = [.. shared, .. repeated.Rows];
         string? manual = Programs.FirstOrDefault(program => program.Name == help.Name).Manual;
         page.Append(manual is null ? "### " : "## ").Append(help.Name).Append("\n\n    ").Append(help.Usage);
         page.Append("\n\n").Append(Escape(help.Command.Description ?? ""));
@@ -91,12 +103,18 @@ internal static partial class FlagReference
         page.Append(manual is null ? "\n\n" : $" See the [manual]({manual}).\n\n");
         if (help.Groups.Length == 1)
         {
-            AppendTable(page, "argument or flag", [.. help.Arguments, .. help.Flags.Except(shared)]);
+            AppendTable(page, "argument or flag", [.. help.Arguments, .. help.Flags.Except(elsewhere)]);
         }
         else
         {
             foreach (FlagGroup group in help.Groups)
-                AppendTable(page, group.Title, [.. group.Rows.Except(shared)]);
+                AppendTable(page, group.Title, [.. group.Rows.Except(elsewhere)]);
+        }
+        if (repeated.Rows.Length > 0)
+        {
+            page.Append("As for [").Append(repeated.Name).Append("](#").Append(PageNavigation.Anchor(repeated.Name));
+            page.Append("): `").AppendJoin("`, `", repeated.Rows.Select(row => row.Name.Split(' ')[0]));
+            page.Append("`.\n\n");
         }
         page.Append("[Shared flags](#shared-flags): `");
         page.AppendJoin("`, `", help.Flags.Intersect(shared).Select(row => row.Name.Split(' ')[0])).Append("`.\n\n");

@@ -10,7 +10,6 @@ internal static partial class PageNavigation
     private const int ShortPageWordsMax = 1500;
 
     // Its headings only keep old links alive.
-    private const string MovedSections = "Moved sections";
 
     /// <summary>The pages of the manual, without its index.</summary>
     public static IEnumerable<string> Pages =>
@@ -39,7 +38,6 @@ internal static partial class PageNavigation
         [
             .. from Match section in SectionPattern().Matches(FencedBlockPattern().Replace(body, ""))
                let heading = section.Groups[1].Value
-               where heading != MovedSections
                select $"- [{heading}](#{Anchor(heading)})\n",
         ];
         return entries.Length == 0 ? "" : $"{string.Concat(entries)}\n";
