@@ -38,6 +38,9 @@ class RequestDeadline(Deadline):
     def left(self) -> float:
         return max(0, max(self.start, self.advanced_at()) + self.seconds - now())
 
+    def restart(self) -> None:
+        self.start = min(now(), self._first_sent_at + TIMEOUT_SECONDS_MAX - self.seconds)
+
     def wait_in(self, pool: "Pool | None") -> None:
         self._wait = (self._credit(), pool, now())
 

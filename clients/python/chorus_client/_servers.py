@@ -146,7 +146,11 @@ class Servers:
 
     async def send(self, request: Request) -> Reply:
         """Repeats a request until a server responds or the time is over. It must be safe to repeat."""
-        return await self.resume(Retries(request), RequestDeadline(self.timeout))
+        deadline = RequestDeadline(self.timeout)
+        if self.runtime.is_async:
+            # The loop begins all tasks of a gather before it attends to any socket, which can take long.
+            asyncio.get_running_loop().call_soon(deadline.restart)
+        return await self.resume(Retries(request), deadline)
 
     async def resume(self, retries: Retries, deadline: RequestDeadline) -> Reply:
         """The same for a request that may have had attempts already."""

@@ -257,6 +257,22 @@ class AsyncioTests(unittest.TestCase):
         await burst
 
 
+class BusyLoopTests(unittest.TestCase):
+    is_async = True
+
+    @scenario()
+    async def test_a_gather_may_take_longer_to_begin_than_the_timeout(self, world, client):
+        async def compute():
+            world.now += 2 * TIMEOUT
+            world.latency = 0.02
+
+        # The first attempts cannot even connect while the loop is busy.
+        world.latency = 1000
+        calls = [client.set("k", 1) if i % 2 else client.publish("t", i) for i in range(200)]
+        await asyncio.gather(*calls, compute())
+        self.assertEqual(sum(map(len, world.cluster.partitions)), 100)
+
+
 class ThreadTests(AsyncioTests):
     is_async = False
 
