@@ -21,6 +21,7 @@ HTTP_PORT = 8080
 VALUE_BYTES, BATCH, BATCHES_A_SECOND = 1024, 4, 50
 COPIED_TOPICS, MESSAGES_A_TOPIC = 300, 300
 FAR_MS = 40
+FULL_SPEED_BATCHES = 1000
 VOTER, REPLICA, LOGGER, OLD_LOGGER = "the voter", "a non-voting replica", "a Logger", "a Logger, old version"
 P50, P99 = "p50, ms", "p99, ms"
 
@@ -151,7 +152,7 @@ def measure_delay(network: Network, programs: str, place: str, condition: Condit
 def compare_delays(options: Options) -> None:
     network = Network()
     new, *old = runner.versions(options.old).values()
-    places = {VOTER: new, REPLICA: new, LOGGER: new, **{OLD_LOGGER: programs for programs in old}}
+    places = {VOTER: new, REPLICA: new, LOGGER: new, **({OLD_LOGGER: old[0]} if old else {})}
 
     def compare(condition: Condition) -> dict[str, runner.Results]:
         network.shape(condition.round_trip_ms)
@@ -169,7 +170,7 @@ def compare_delays(options: Options) -> None:
 
 
 def has_all_topics(replica: Host) -> bool:
-    """A replica passes reads on to the leader until it has its own copy, so only its metrics can tell."""
+    """A new replica reports that it is ready before it has caught up."""
     with contextlib.closing(http.client.HTTPConnection(replica.front, HTTP_PORT, timeout=30)) as connection:
         return re.search(rf"\nchorus_topics(\{{.*\}})? {COPIED_TOPICS}\n", request(connection, "GET", "/metrics").decode()) is not None
 
@@ -222,3 +223,40 @@ def compare_copies(options: Options) -> None:
         return result
 
     runner.print_versions(runner.repeat(options, versions, measure))
+
+
+def measure_cost(network: Network, programs: str, seconds: int) -> Result:
+    result = {}
+    with Regions(network, programs) as regions:
+        regions.start_voter()
+        request(regions.publisher, "PUT", "/topic/events", {"partitions": 16})
+        regions.start_observer(LOGGER)
+        servers = dict(zip(("voter", "Logger"), (process.pid for process in regions.procs)))
+
+        @contextlib.contextmanager
+        def charged(load: str) -> Iterator[None]:
+            before = {name: harness.exact_cpu(pid) for name, pid in servers.items()}
+            yield
+            for name, pid in servers.items():
+                result[f"{load}: {name}'s CPU, ms"] = 1000 * (harness.exact_cpu(pid) - before[name])
+                result[f"{load}: {name}'s memory, MB"] = harness.rss_mb(pid)
+
+        time.sleep(2)
+        with charged("idle"):
+            time.sleep(seconds)
+        with charged("steady"):
+            publish_steadily(regions, seconds * BATCHES_A_SECOND * BATCH)
+        messages = [{"key": f"user{number}", "value": "x" * VALUE_BYTES} for number in range(32)]
+        with charged("full speed"):
+            began = time.monotonic()
+            for _ in range(FULL_SPEED_BATCHES):
+                request(regions.publisher, "POST", "/topic/events/messages?batch", messages)
+            result["full speed: publishes a second"] = FULL_SPEED_BATCHES / (time.monotonic() - began)
+            time.sleep(1)
+    return result
+
+
+def compare_costs(options: Options) -> None:
+    network = Network()
+    versions = runner.versions(options.old)
+    runner.print_versions(runner.repeat(options, versions, lambda version: measure_cost(network, versions[version], options.dur)))
