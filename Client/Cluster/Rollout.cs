@@ -39,7 +39,7 @@ internal sealed record Rollout(
     /// <summary>The error for a server whose <c>-check-flags</c> has failed with some output.</summary>
     public static ChorusException Refusal(string server, string output) => ChorusException.Failed(
         "process_ended", $"{server} would not start: {ProgramResult.LastLines(output).TrimEnd('.')}",
-        "Nothing was changed");
+        "These settings were not stored");
 
     /// <summary>
     /// The servers whose settings have never run in their place. Only these are tried out, because a server that cannot

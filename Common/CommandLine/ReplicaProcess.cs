@@ -21,7 +21,7 @@ public static class ReplicaProcess
         ReplicaHostOptions host = options.Host;
         Keyring.UsualName = host.Id;
         if (options.OnlyChecks)
-            return StartCheck.Run([host.Keys ?? Keyring.OfProcess(host.Id)], [options.Tls]);
+            return StartCheck.OfReplica(host, options.Tls);
         using Profiler profiler = Profiler.StartTentatively(options.CpuProfile, options.MemoryProfile);
         using var daemon = new Daemon(
             host.Id, host.InMemory ? null : host.DataDirectory, options.Verbose, options.Quiet, options.LogForm);

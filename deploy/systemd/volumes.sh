@@ -6,11 +6,20 @@ founded=/var/lib/chorus-founded
 # has_data DIRECTORY: a new volume is not quite empty.
 has_data() { [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found 2>/dev/null)" ]; }
 
-# lacks_volume NAME: the replica had its data on another file system, which is not mounted now.
+same_device() { [ "$(stat -Lc %d "$1")" = "$(stat -Lc %d "$2")" ]; }
+
+# lacks_volume NAME: the place of the replica's data is not the one that it had when it last started.
 lacks_volume() {
+  [ -e "$founded/$1" ] || return 1
   nearest=/var/lib/chorus/$1
   while [ ! -e "$nearest" ]; do nearest=${nearest%/*}; done
-  grep -qsx volume=1 "$founded/$1" && [ "$(stat -Lc %d "$nearest")" = "$(stat -Lc %d "$founded")" ]
+  # Removing the data changes its directory. A bare mount point has not changed since before the first start.
+  [ -n "$(find "$nearest/" -maxdepth 0 -newer "$founded/$1")" ] || return 0
+  case $(cat "$founded/$1") in
+    volume=1) same_device "$nearest" "$founded" ;;
+    volume=2) [ "$nearest" != "/var/lib/chorus/$1" ] || same_device "$nearest" /var/lib/chorus ;;
+    *) false ;;
+  esac
 }
 
 # was_wiped NAME: the replica was stopped, and its data removed. One that has started without its volume has left files.

@@ -54,6 +54,8 @@ test_changes_with_guest() {
   local pid
   pid=$(logger_pid)
   refused 1 'First run remove disk-log0' Client cluster remove log0 -dir kv -yes
+  refused 1 'would not start' Client cluster upgrade -dir disk -set slots=1000
+  refused 2 'while a Logger is shared' Client cluster upgrade -dir kv -set tls-client-ca=ca.pem
   refused 2 'cannot share a Logger' Client cluster add-group -dir kv
   refused 2 'ends the recording disk-log0' Client cluster shutdown -dir kv
   { Client cluster remove node0 -dir disk -yes && Client cluster remove 2 -dir disk -yes && Client cluster upgrade -dir disk; } ||

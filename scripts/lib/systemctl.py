@@ -200,7 +200,7 @@ def systemctl(arguments: list[str]) -> int:
 
 
 def journalctl(arguments: list[str]) -> int:
-    name = next(word for word in arguments if "@" in word).removeprefix("_SYSTEMD_UNIT=")
+    name = next(word for word in arguments if "@" in word[1:]).removeprefix("_SYSTEMD_UNIT=")
     count = arguments[arguments.index("-n") + 1] if "-n" in arguments else "+1"
     return subprocess.call(["tail", "-n", count, journal_of(name)])
 

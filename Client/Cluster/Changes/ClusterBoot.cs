@@ -40,7 +40,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         await using IClusterTarget target = context.TargetOf(stored);
         stored = await target.ResolveAsync(stored).ConfigureAwait(false);
         await using var launcher = new Launcher(context, stored) { IsLockedByCaller = true };
-        await launcher.TryLookAsync().ConfigureAwait(false);
+        IReadOnlyList<Observation> seen = await launcher.TryLookAsync().ConfigureAwait(false);
         ClusterPlan plan = launcher.Plan;
         ChorusException? conflict = request.Conflict(plan, Folder);
         if (!plan.HasFormed && (plan.IsAbandoned || conflict is not null))
@@ -51,7 +51,19 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (conflict is not null)
             throw conflict;
         context.Report($"continuing with the data in {Folder.Path}");
-        return request.Continue(plan);
+        return request.Continue(target.IsSupervised ? plan : WithFoundersIfEmpty(plan, seen));
+    }
+
+    // After the removal of a founder, nodes can only join. With -inmem or without any data, they would wait for ever.
+    private static ClusterPlan WithFoundersIfEmpty(ClusterPlan plan, IReadOnlyList<Observation> seen)
+    {
+        foreach (var nodes in seen.Where(one => !one.Process.IsLogger).GroupBy(one => one.Process.Group))
+        {
+            GroupPlan group = plan.Groups[nodes.Key];
+            if (group.Founders == 0 && nodes.All(one => one is { State: ProcessState.Stopped, HasData: false }))
+                plan = plan.WithGroup(nodes.Key, group with { Founders = plan.NextNumber(nodes.First().Process) });
+        }
+        return plan;
     }
 
     private async Task DiscardAsync(IClusterTarget target, ClusterPlan failed)

@@ -131,8 +131,13 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         await Target.PublishAsync(Plan).ConfigureAwait(false);
     }
 
-    private static bool Lists(JsonArray? map, int group) =>
-        map?.Any(one => (string?)one?["name"] == GroupPlan.NameOf(group)) == true;
+    // The operator may have joined the group by hand, under another name.
+    private bool Lists(JsonArray? map, int group)
+    {
+        string[] addresses = [.. Plan.NodesOf(group).Select(node => Target.AddressOf(Plan, node))];
+        return (map ?? []).Any(one => (string?)one?["name"] == GroupPlan.NameOf(group)
+            || one?["addresses"]?.AsArray().Any(server => addresses.Contains($"{server}")) == true);
+    }
 
     private async Task RetryAsync(Func<Task> step)
     {

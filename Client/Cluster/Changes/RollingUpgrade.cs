@@ -68,7 +68,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
             context.Warn($"this ends the backup. To keep it, upgrade again with -set bucket={bucket}");
         // No error, because an interrupted upgrade is repeated with the same options.
         foreach (string name in request.Unset.Where(name => !FlagList.Has(Plan.Flags, name)))
-            context.Warn($"-unset: -{name} is not among the present flags, which are: {string.Join(' ', Plan.Flags)}");
+            context.Warn($"-unset: -{name} is not set");
     }
 
     // Refuses an upgrade that cannot succeed, before anything is changed.

@@ -47,6 +47,11 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
             await launcher.UpdateAsync(plan => plan.WithStanding(server, ServerStanding.Expected))
                 .ConfigureAwait(false);
             await launcher.LookAsync().ConfigureAwait(false);
+            foreach (GuestRecording guest in Plan.GuestsOf(server))
+            {
+                context.Warn($"if {name} has lost its data, {guest.Name} records nothing until you run attach {name} "
+                    + $"-of {context.Folder.Path} -dir {guest.OtherFolder}");
+            }
         }
         return starts;
     }

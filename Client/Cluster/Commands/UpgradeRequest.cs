@@ -37,6 +37,13 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
         };
         PlanRules.CheckNewFlags(changed, [.. Flags ?? [], .. Set]);
         PlanRules.Check(changed);
+        foreach (string name in Unset.Where(name => !FlagList.Has(plan.Flags, name)))
+            FlagChecks.Require(FlagList.IsKnown(name), $"-unset: no server has the flag -{name}");
+        FlagChecks.Require(
+            plan is { Guests: [], Attachments: [] }
+                || FlagList.ValueOf(changed.Flags, "tls-client-ca") == FlagList.ValueOf(plan.Flags, "tls-client-ca"),
+            "-tls-client-ca cannot change while a Logger is shared, because that has one for all its clusters",
+            "Remove the guests, change it in all clusters, and attach them again");
         BootRequest.CheckLoggerEnvironment(LoggerEnvironment, plan);
         if (changed.MakesKeys != plan.MakesKeys
             || FlagList.ValueOf(changed.Flags, "keyring") != FlagList.ValueOf(plan.Flags, "keyring"))

@@ -16,6 +16,10 @@ internal static class FlagList
 
     public static bool Has(IReadOnlyList<string> flags, string name) => Named(flags, name).Any();
 
+    /// <summary>Whether any server of this release has such a flag.</summary>
+    public static bool IsKnown(string name) =>
+        ServerHelp.OfReplica.Concat(ServerHelp.OfLogger).Any(group => group.Names.Contains($"-{Unprefixed(name)}"));
+
     /// <summary>Whether a switch is given and not turned off.</summary>
     public static bool IsOn(IReadOnlyList<string> flags, string name) => Named(flags, name).FirstOrDefault() switch
     {

@@ -45,10 +45,15 @@ internal static class PlanRules
         Refuse(flags, [.. SetForEachNode, .. SetForEachLogger.Select(OfLoggers)], "it is set for each node");
         Refuse(flags, [.. Exiting, .. Exiting.Select(OfLoggers)], "the servers would exit at once");
         string[] ofLoggers = FlagList.Dropped(flags, FlagList.ForNodes(flags));
+        string cure = plan switch
+        {
+            { Attachments: [var attached, ..] } => $"Give them to the owner of {attached.Name}: {attached.OtherFolder}",
+            { HasFormed: true } => "Add one with launch log0",
+            _ => "Add -loggers 1 before --",
+        };
         Require(
             ofLoggers.Length == 0 || plan.Loggers.Any(),
-            $"the cluster has no Logger, and these are flags of Loggers: {string.Join(' ', ofLoggers)}",
-            plan.HasFormed ? "Add one with launch log0" : "Add -loggers 1 before --");
+            $"the cluster has no Logger of its own for these flags of Loggers: {string.Join(' ', ofLoggers)}", cure);
     }
 
     /// <summary>Refuses Kafka ports at which tokens would travel in the clear.</summary>

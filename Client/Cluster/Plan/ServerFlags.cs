@@ -60,7 +60,8 @@ internal static class ServerFlags
         {
             Add("-join", JoinOf(contact), guest => guest.Join);
             int founders = process.IsLogger ? 0 : plan.Groups[process.Group].Founders;
-            foreach (ServerProcess founder in plan.NodesOf(process.Group).Where(node => node.Number < founders))
+            ClusterPlan members = plan.Where(server => server.Standing != ServerStanding.Outside);
+            foreach (ServerProcess founder in members.NodesOf(process.Group).Where(node => node.Number < founders))
                 line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, plan.PortsOf(founder).Raft)}");
         }
         Listen("-raft", one => one.Raft);

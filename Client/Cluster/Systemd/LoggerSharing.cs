@@ -15,6 +15,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
 {
     private string OwnerPath => owner.Context.Folder.Path;
 
+    private ServiceFiles Files => new(owner.Context, owner.Plan);
+
     private string GuestPath => guest.Context.Folder.Path;
 
     /// <summary>Opens both folders in the order of their paths, so that two commands cannot block each other.</summary>
@@ -71,6 +73,10 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         var rollout = new Rollout(RolloutKind.Reconfigure, owner.Plan, ofOwner, [logger]);
         await CheckAsync(rollout, ofGuest, recording).ConfigureAwait(false);
 
+        // A former guest of that name may have left its recording, which no start may open with this guest's keys.
+        var clusterId = new Guid(leader.ClusterId.Span);
+        if (owner.Plan.Guests.All(one => one.Name != recording.Name))
+            await Files.ClaimRecordingAsync(recording, clusterId).ConfigureAwait(false);
         guest.Store(ofGuest);
         new ClusterKeys(guest.Context.Folder.Keys).Ensure(recording.Name, KeyRole.Observer);
         await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).UpdateAsync([recording.Host])
@@ -78,7 +84,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         // Only now, because every later start of the Logger needs the guest's keys.
         owner.Store(ofOwner);
         await owner.Target.InstallAsync(rollout).ConfigureAwait(false);
-        await RestartAsync(rollout, recording, new Guid(leader.ClusterId.Span)).ConfigureAwait(false);
+        await RestartAsync(rollout, recording, clusterId).ConfigureAwait(false);
         await WaitAsync(recording).ConfigureAwait(false);
         return recording;
     }
@@ -196,7 +202,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         guest.Target.Confirm(
             $"restarts {recording.Logger.Name} of {OwnerPath}, which then records both. The operators of both must be "
                 + $"root on {recording.Host.Host}, so each can read the other's keys and data there. The owner's "
-                + "bucket, retention and origins apply to both recordings");
+                + "bucket, retention, origins and client CA apply to both recordings");
         IReadOnlyList<MachineFailure> failures =
             await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync().ConfigureAwait(false);
         MachineFailure.ThrowIfAmong(failures, [recording.Host]);
@@ -210,8 +216,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         try
         {
             // The cluster would refuse an empty recording under the name of a member.
-            var files = new ServiceFiles(owner.Context, owner.Plan);
-            if (!await files.ClaimRecordingAsync(recording, clusterId).ConfigureAwait(false))
+            if (!await Files.ClaimRecordingAsync(recording, clusterId).ConfigureAwait(false))
                 await RemoveMemberAsync(guest, recording.Name).ConfigureAwait(false);
         }
         finally

@@ -72,7 +72,7 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
 
     /// <summary>
     /// Whether a guest has a recording of its present cluster. That of another, as before a restore, is moved aside.
-    /// The Logger must be stopped.
+    /// The Logger must not have it open.
     /// </summary>
     public async Task<bool> ClaimRecordingAsync(GuestRecording guest, Guid clusterId)
     {

@@ -134,7 +134,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     private async Task AllowFoundingAsync(Rollout rollout, int group)
     {
         ClusterPlan plan = rollout.Plan;
-        ServerProcess[] nodes = [.. plan.NodesOf(group)];
+        ServerProcess[] nodes = [.. plan.Where(server => server.Standing != ServerStanding.Outside).NodesOf(group)];
         async Task<int> CountAsync(string function)
         {
             string[][] results = await Task.WhenAll(
@@ -142,12 +142,14 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
                 .ConfigureAwait(false);
             return results.Count(result => result.Length > 0);
         }
-        if (nodes.Except(rollout.Servers).Any())
+        bool isPending = group > plan.JoinedGroups;
+        if (nodes.Except(rollout.Servers).Any() || (rollout.Kind == RolloutKind.Launch && !isPending))
             return;
         bool isNew = rollout.Before?.NodesOf(group).Any() != true;
         if (!isNew && await CountAsync("say_if_wiped").ConfigureAwait(false) < nodes.Length)
             return;
-        if (await CountAsync("allow_founding").ConfigureAwait(false) > 0 && !isNew)
+        await CountAsync("allow_founding").ConfigureAwait(false);
+        if (plan.HasFormed && !isPending && plan.Groups[group].Founders > 0)
             Context.Warn(FoundsAnew);
     }
 }

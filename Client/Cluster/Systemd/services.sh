@@ -111,9 +111,9 @@ fill_with() {
   fill "$@"
 }
 
-# say_if_wiped NAME, allow_founding NAME: the second says "yes" if the node had belonged to a cluster.
+# say_if_wiped NAME, allow_founding NAME
 say_if_wiped() { ! was_wiped "$1" || say yes; }
-allow_founding() { [ ! -e "${founded:?}/$1" ] || { rm "$founded/$1" && say yes; }; }
+allow_founding() { rm -f "${founded:?}/$1"; }
 
 # A service runs as another user, and must find whole files after a power failure.
 settle_programs() { chmod a+rx,go-w . programs && chmod -R a+rX,go-w "$1" && find "$1" -exec sync {} +; }
@@ -148,14 +148,10 @@ as_server() {
   id "${user:=chorus}" >/dev/null 2>&1 || user=nobody
   settings=$(assignments "$2" | grep -E '^[A-Za-z_][A-Za-z0-9_]*=')
   shift 2
-  set -- "$(command -v chroot)" "--userspec=$user" / "$@"
   rm -f "$trial/logger.env" && chown -R "$user" "$trial" || exit 1
-  # With env -i, the key of the bucket would show in a command line.
-  for variable in $(env | sed -n 's/^\([A-Z_][A-Z0-9_]*\)=.*/\1/p'); do [ "$variable" = PATH ] || unset "$variable"; done
-  while IFS= read -r variable; do [ -z "$variable" ] || export "${variable?}"; done <<SETTINGS
-HOME=$(getent passwd "$user" | cut -d : -f 6)
-PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-$settings
-SETTINGS
-  exec "$@"
+  # The variables come as input, so that they neither show in a command line nor affect a program that runs as root.
+  # shellcheck disable=SC2016 # the inner shell expands them
+  printf '%s\n' "HOME=$(getent passwd "$user" | cut -d : -f 6)" "$settings" |
+    env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin chroot "--userspec=$user" / \
+      sh -c 'while IFS= read -r line; do [ -z "$line" ] || export "$line"; done; exec "$@"' sh "$@"
 }

@@ -38,10 +38,9 @@ internal static class FoundedFile
         {
             string folder = Path.GetDirectoryName(Path.GetFullPath(path)) ?? path;
             PrivatePaths.CreateFolder(folder);
-            bool isOnVolume = LibC.InodeOf(folder)?.Device != LibC.InodeOf(options.DataDirectory)?.Device;
-            string text = TextOf(isOnVolume);
+            string text = DescribePlace(Path.GetFullPath(options.DataDirectory), folder);
             // Any other content is the operator's.
-            if (File.Exists(path) && !Holds(path, TextOf(!isOnVolume)))
+            if (File.Exists(path) && !IsOutdated(path, text))
                 return;
             using var file = new FileStream(path, FileMode.OpenOrCreate, FileAccess.Write);
             file.Write(Encoding.ASCII.GetBytes(text));
@@ -61,8 +60,18 @@ internal static class FoundedFile
         "Mount its volume, start the other nodes, or restore a backup. To begin a new, empty cluster instead, delete "
             + $"{options.FoundedPath} and the same file of each other node");
 
-    private static string TextOf(bool isOnVolume) => $"volume={(isOnVolume ? 1 : 0)}\n";
+    // 2: the data directory is a mount point. 1: it lies on another file system than this file. 0: neither.
+    private static string DescribePlace(string data, string folder)
+    {
+        ulong? device = LibC.InodeOf(data)?.Device;
+        if (device != LibC.InodeOf(Path.GetFullPath("..", data))?.Device)
+            return "volume=2\n";
+        return device != LibC.InodeOf(folder)?.Device ? "volume=1\n" : "volume=0\n";
+    }
 
-    private static bool Holds(string path, string text) =>
-        new FileInfo(path).Length == text.Length && File.ReadAllText(path) == text;
+    private static bool IsOutdated(string path, string text)
+    {
+        string present = new FileInfo(path).Length == text.Length ? File.ReadAllText(path) : "";
+        return present != text && present.StartsWith("volume=", StringComparison.Ordinal);
+    }
 }

@@ -173,7 +173,7 @@ public sealed class ReplicaHost(
         var node = new Identity(
             directory?.Incarnation ?? NodeDirectory.NewIncarnation(), directory?.ClusterId ?? Guid.Empty,
             directory?.StateBase);
-        CheckStateBase(node);
+        CheckStateBase(options, node.ClusterId, node.StateBase);
         Configuration? bootstrap = null;
         bool isNew = node.ClusterId == Guid.Empty;
         if (isNew)
@@ -647,12 +647,13 @@ public sealed class ReplicaHost(
                 + "data, remove this node from the cluster, move the directory away, and join again with an empty one");
     }
 
-    private void CheckStateBase(Identity node)
+    /// <summary>Refuses flags that describe another initial state than that of the stored data.</summary>
+    internal static void CheckStateBase(ReplicaHostOptions options, Guid clusterId, string? stateBase)
     {
-        if (node.ClusterId == Guid.Empty || node.StateBase == options.StateBase)
+        if (clusterId == Guid.Empty || stateBase == options.StateBase)
             return;
         throw ChorusException.Usage(
-            $"the data in {options.DataDirectory} started from '{node.StateBase}', not from '{options.StateBase}'",
+            $"the data in {options.DataDirectory} started from '{stateBase}', not from '{options.StateBase}'",
             "Use the same program, and the same -preload or -slots and -slotsize, as at the first start; or use "
                 + "another -data, which begins without this data");
     }

@@ -202,6 +202,7 @@ public sealed class ClusterFileTests : IDisposable
     [InlineData("upgrade -set version", "would exit")]
     [InlineData("upgrade -set =4G", "name of a flag")]
     [InlineData("upgrade -unset insecure", "cannot change")]
+    [InlineData("upgrade -unset histroy", "no server has the flag")]
     [InlineData("launch 4", "would leave a gap")]
     [InlineData("remove g0", "is part of the store")]
     [InlineData("remove log0", "there is no log0")]
