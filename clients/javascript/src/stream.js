@@ -11,6 +11,8 @@ const SILENCE_MS = 45_000;
 // After a stream that has lasted this long, the pauses between connections begin anew.
 const STABLE_MS = 10_000;
 
+const END_WAIT_MS = 200;
+
 const FINAL_EVENTS = ["gone", "expired", "unavailable"];
 
 /** @typedef {{event: string, id?: string, data?: string}} ServerEvent */
@@ -168,6 +170,10 @@ async function* readEvents(servers, url, request, signal) {
       connection.signal.throwIfAborted();
       if (piece.done) throw new Error("the stream has ended");
       for (const event of parser.feed(piece.value)) {
+        // If the response is read to its end, the next ticket can use its connection, and needs no TLS handshake.
+        if (event.event === "expired") {
+          await Promise.race([reader.read().catch(() => {}), pause(END_WAIT_MS, connection.signal)]);
+        }
         if (FINAL_EVENTS.includes(event.event)) throw new ChorusError(JSON.parse(event.data ?? ""));
         yield event;
       }

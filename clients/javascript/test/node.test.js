@@ -105,6 +105,16 @@ test("close leaves only streams open", { timeout: 60_000 }, async (t) => {
   await messages.return();
 });
 
+test("the next ticket uses the connection of the one that has expired", async (t) => {
+  const sockets = [];
+  const folder = await keyringFor(t, (request, response) => {
+    const expiry = 'event: expired\ndata: {"code":"ticket_expired","status":401}\n\n';
+    response.end(sockets.push(request.socket) === 1 ? expiry : 'id: 1\ndata: {"value":"a"}\n\n');
+  });
+  for await (const _ of fromKeyring(folder, { onError() {} }).subscribe("t", { ticket: () => "a.b.c" })) break;
+  assert.ok(sockets[0] === sockets[1]);
+});
+
 test("it names a file that is damaged or missing", async (t) => {
   const folder = await keyringFor(t, assert.fail);
   for (const name of ["ca.crt", "token", "addresses.json"]) {
