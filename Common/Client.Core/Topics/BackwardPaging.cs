@@ -24,9 +24,12 @@ internal sealed class BackwardPaging(TopicClient client, ReadOptions options)
             .ConfigureAwait(false);
         ReportGaps(partitions, found);
         var end = new TopicCursor(topic.Id, options.Partition, found.Ends);
+        ulong[]? earlier = EarlierOf(partitions, found);
+        // The next page asks for skipped history again, but a loop must end while the Loggers stay down.
+        bool isStuck = given is not null && earlier?.SequenceEqual(found.Ends) == true;
         return new MessagePage<T>(
             [.. found.Messages.Select(message => new ReceivedMessage<T>(client, message))],
-            EarlierOf(partitions, found) is { } earlier ? TextOf(topic, end.At(earlier)) : null,
+            earlier is null || isStuck ? null : TextOf(topic, end.At(earlier)),
             TextOf(topic, end), PositionOf(topic, end));
     }
 
@@ -53,8 +56,7 @@ internal sealed class BackwardPaging(TopicClient client, ReadOptions options)
     {
         if (found.Earlier is null)
             return null;
-        ulong[] earlier =
-            [.. found.Earlier.Select((offset, i) => offset <= (found.Gaps[i] ?? found.Skipped[i])?.Until ? 0 : offset)];
+        ulong[] earlier = [.. found.Earlier.Select((offset, i) => offset <= found.Gaps[i]?.Until ? 0 : offset)];
         return earlier.Where((offset, i) => offset > partitions[i].Floor).Any() ? earlier : null;
     }
 

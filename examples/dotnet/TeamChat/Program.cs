@@ -41,9 +41,10 @@ inRoom.MapGet("/messages", async (string room, string? before, CancellationToken
     {
         return Results.Ok(await rooms.ReadPageAsync(room, before, cancellation));
     }
-    catch (ArgumentException)
+    catch (Exception error) when (
+        error is ArgumentException or TopicException { Error: TopicError.NoTopic or TopicError.WrongOffset })
     {
-        return Results.BadRequest("before is not a cursor");
+        return Results.BadRequest("before is not a cursor of this chat");
     }
 });
 

@@ -511,7 +511,9 @@ public sealed class HistoryTests : IDisposable
         await Assert.ThrowsAsync<TopicException>(async () => await Topic.ReadLastAsync<string>(2, before: "1_0"));
         _logger!.Dispose();
         MessagePage<string> kept = await Topic.ReadLastAsync<string>(5, new() { IsHistoryOptional = true });
-        Assert.Equal(("cd", null), (TextOf(kept), kept.Earlier));
+        MessagePage<string> rest =
+            await Topic.ReadLastAsync<string>(5, new() { IsHistoryOptional = true }, kept.Earlier);
+        Assert.Equal(("cd", "", null), (TextOf(kept), TextOf(rest), rest.Earlier));
     }
 
     private static Timestamp TimeOf(long timeMs) => new(timeMs, TimestampType.CreateTime);

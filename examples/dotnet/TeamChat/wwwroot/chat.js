@@ -68,7 +68,8 @@ async function showOlder() {
   byId("older").hidden = true;
   const page = await request(`${roomPath}/messages${earlier ? `?before=${earlier}` : ""}`);
   byId("messages").prepend(...page.messages.map(itemOf));
-  earlier = page.earlier;
+  // After a gap, the Logger may be back at the next click.
+  earlier = page.earlier ?? (page.hasGap && page.messages.length === 0 ? earlier : null);
   byId("older").hidden = !earlier;
   byId("gap").hidden = !page.hasGap;
   return page;
@@ -133,4 +134,7 @@ byId("form").onsubmit = (event) => {
   // One at a time, so that they keep their order in an outage.
   sending = sending.then(() => request(path, "PUT", { text })).catch(showError);
 };
-follow().catch(showError);
+follow().catch((error) => {
+  isConnected = false;
+  showState(`${error.message}. Reload the page`);
+});
