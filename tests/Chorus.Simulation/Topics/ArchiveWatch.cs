@@ -161,6 +161,9 @@ internal sealed class ArchiveWatch
                 ulong trimmedAt = _ledger.Files.TrimmedAt(name);
                 if (trimmedAt == 0 && partition.IsDeleted)
                     throw new Violation("only deleted topics count as deleted", $"{Logger.Name} has given up {name}");
+                // An upstream Logger may offer a deleted topic again, which this one has removed or missed long ago.
+                if (Logger.Upstream is not null)
+                    continue;
                 if (trimmedAt > 0 && trimmedAt <= index && !_struck.Contains(name) && !extent.IsUnread
                     && !IsDurable(Logger.Messages, extent.Content))
                     throw new Violation("a report covers what is durable", $"{Logger.Name} reports {index}: {name}");
