@@ -60,6 +60,10 @@ internal sealed class RestoreClaim(LogUploader log)
     {
         RestorePoint? claimed = Point;
         UploadedRun? run = log.Run;
+        // The first complete base may be older than what the Logger keeps of its log by then. The claim would run from
+        // that base over objects that no audit has looked for.
+        if (newest is null && run is not null)
+            after = Math.Min(after, run.After);
         List<LogObject> listed =
             FolderListing.ListLog(folder, Math.Min(after, newest?.Index ?? after), joinsBefore: ulong.MaxValue);
         RestorePoint? verified = newest is { } one ? FolderListing.Reach(listed, one.Point) : null;

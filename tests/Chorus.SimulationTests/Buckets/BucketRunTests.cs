@@ -151,6 +151,24 @@ public sealed class BucketRunTests
     }
 
     [Fact]
+    public void A_first_base_is_not_claimed_beyond_a_hole_before_the_log_that_the_Logger_still_keeps()
+    {
+        var run = new BucketRun(seed: 1) { Options = new() { EveryMicros = 100_000, CallsMax = 1 } };
+        run.RunCalmly(seconds: 5);
+        var logger = new UploadingLogger(run, keepBytes: null, new SeededRandom(1));
+        logger.Start();
+        run.Cluster.Records.ForEach(_ => logger.Record());
+        logger.UploadLog();
+        run.Bucket.Lose(run.Bucket.List($"{ModelCluster.Id}/log/").ElementAt(^10).Key);
+        RestoreClaim claim = logger.Keeper!.Claim;
+
+        claim.Audit(run.Watch.Folder, newest: null, after: run.Cluster.Last.Index.Value);
+        claim.Add(BaseObject.Empty);
+
+        Assert.Equal(BaseObject.Empty.Point, claim.Point);
+    }
+
+    [Fact]
     public void Retention_whose_floor_is_lost_does_not_delete_the_base_with_which_another_Logger_begins_again()
     {
         var run = new BucketRun(seed: 1)
