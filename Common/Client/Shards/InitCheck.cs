@@ -153,7 +153,8 @@ internal sealed class InitCheck(ShardCalls calls)
             Add(
                 isEvident: _topics.ContainsKey(letters),
                 $"consumer {consumer} of {topic} has used the dead-letter topic {letters}, which is in another slot",
-                $"Let it use the default topic, or {MoveToSlotOf(topic, letters)}. Then replay the letters, and delete "
+                $"Let it use the default topic, or {MoveToSlotOf(topic, letters)}. Then replay the old letters with "
+                    + $"'Client consumer replay {topic} {consumer} -dead-letters {letters}', and delete "
                     + $"{letters} unless you need its other messages");
         }
     }
