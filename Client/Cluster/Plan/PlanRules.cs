@@ -1,5 +1,4 @@
 using System.Net;
-using Chorus.Common.Hosting;
 using static Chorus.Common.Hosting.FlagChecks;
 
 namespace Chorus.Client.Cluster;

@@ -9,8 +9,6 @@ internal static partial class PageNavigation
 
     private const int ShortPageWordsMax = 1500;
 
-    // Its headings only keep old links alive.
-
     /// <summary>The pages of the manual, without its index.</summary>
     public static IEnumerable<string> Pages =>
         Repository.Documents.Where(file => Repository.IsIn(file, "docs") && file != IndexPage);
