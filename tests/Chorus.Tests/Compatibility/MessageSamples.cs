@@ -115,6 +115,9 @@ internal static class MessageSamples
         {
             foreach (TransferContent content in Enum.GetValues<TransferContent>())
             {
+                // These came after the newest set, which is released. MessageStreamFormatsTests has their bytes.
+                if (type == TransferMessageType.Follow || content == TransferContent.Messages)
+                    continue;
                 var header = new TransferHeader
                 {
                     Type = type,
