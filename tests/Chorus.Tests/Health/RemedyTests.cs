@@ -137,6 +137,8 @@ public sealed class RemedyTests : IDisposable
         _shell.Run("topic trim t -before end");
         Array.ForEach(MessageFiles("a"), file => file.Delete());
         _shell.Run("publish t later");
+        // The replica would stream the lost message from its cache of 32 MiB.
+        _shell.Run("publish filler", Lines(360));
         logger.Start();
         // It looks for another source for half a minute.
         Waiting.Poll(() => logger.FindingOf(FindingCatalogue.MessagesLost) is not null, "it gives up");
