@@ -113,7 +113,7 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     /// <summary>A source no longer keeps what is missing here, and has a snapshot instead.</summary>
     public void Offered(string address, LogIndex snapshot) => _offers[address] = snapshot;
 
-    /// <summary>The lack ends: whoever offers a snapshot is asked anew another time, in the usual order.</summary>
+    /// <summary>The replica has caught up, so the next search asks its sources in the usual order again.</summary>
     public void End()
     {
         _offers.Clear();

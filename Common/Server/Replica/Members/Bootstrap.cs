@@ -278,7 +278,7 @@ internal sealed record FoundingOptions
     /// <summary>Who begins a new cluster, in the order of their names; empty: nobody that is known here.</summary>
     public required IReadOnlyList<Member> Founders { get; init; }
 
-    /// <summary>Whether it has belonged to a cluster. It then asks the founders, but is none of them.</summary>
+    /// <summary>Whether it has belonged to a cluster. It then asks the founders, but does not count as one.</summary>
     public bool OnlyJoins { get; init; }
 
     /// <summary>Any number; answers to an earlier life of the process name another one.</summary>
