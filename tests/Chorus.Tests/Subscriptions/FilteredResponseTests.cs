@@ -85,14 +85,23 @@ public sealed class FilteredResponseTests : ITopicPages, IPageSource, IDisposabl
         var lifetime = TimeSpan.FromMilliseconds(500);
 
         Task responding = Respond(context, "even", lifetime).PageAsync(limit, TimeSpan.Zero);
-        var watch = Stopwatch.StartNew();
-        await Waiting.UntilAsync(() => Task.FromResult(watch.Elapsed > lifetime), "the ticket ends");
-        _published.SetResult();
+        await PublishAfterAsync(lifetime);
         await responding;
         await context.Response.BodyWriter.FlushAsync();
 
         JsonNode page = JsonNode.Parse(body.ToArray())!;
         Assert.Equal(("", "1_0", true), (page.Keys(), (string)page["cursor"]!, (bool)page["more"]!));
+    }
+
+    [Fact]
+    public async Task A_stream_ends_before_a_page_that_is_fetched_after_the_end_of_its_ticket()
+    {
+        _topic.Partitions[0].End = Count;
+
+        List<SseItem<string>> events = await StreamAsync("even", lifetime: TimeSpan.FromMilliseconds(500));
+
+        Assert.DoesNotContain(events, one => one.EventType == "message");
+        Assert.Equal("1_0", events.Last(one => one.EventType == "position").EventId);
     }
 
     [Fact]
@@ -138,12 +147,19 @@ public sealed class FilteredResponseTests : ITopicPages, IPageSource, IDisposabl
         return ReadResult.Of(fetch, new FetchedPage(page.ToByteArray()));
     }
 
-    private async Task<List<SseItem<string>>> StreamAsync(string key)
+    private async Task PublishAfterAsync(TimeSpan lifetime)
+    {
+        var watch = Stopwatch.StartNew();
+        await Waiting.UntilAsync(() => Task.FromResult(watch.Elapsed >= lifetime), "the ticket ends");
+        _published.SetResult();
+    }
+
+    private async Task<List<SseItem<string>>> StreamAsync(string key, TimeSpan? lifetime = null)
     {
         using var body = new MemoryStream();
         var context = new DefaultHttpContext { Response = { Body = body } };
-        Task streaming = Respond(context, key).StreamAsync(null);
-        _published.SetResult();
+        Task streaming = Respond(context, key, lifetime).StreamAsync(null);
+        await PublishAfterAsync(lifetime ?? TimeSpan.Zero);
         await streaming.WaitAsync(Waiting.Patience);
         await context.Response.BodyWriter.FlushAsync();
         body.Position = 0;

@@ -1,10 +1,12 @@
 using System.Net.Http.Headers;
+using System.Net.ServerSentEvents;
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
 using Chorus.Tests.Access;
 using Chorus.Tests.Doors;
 using Chorus.Tests.Kafka;
+using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Subscriptions;
 
@@ -145,6 +147,33 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
     }
 
     [Fact]
+    public async Task A_replica_without_a_leader_lists_its_subscribers()
+    {
+        int[] ports = FreePorts.Take(2);
+        using var folder = new TemporaryDirectory();
+        using var lonely = new Fixtures.ReplicaProcess("a", folder.Path);
+        lonely.Start("-keyring", server.Keys.Path, "-auth", "-http", $":{ports[0]}", "-join", $":{ports[1]}");
+        string url = $"http://127.0.0.1:{ports[0]}";
+        await Waiting.UntilAsync(IsListeningAsync, "the replica listens");
+
+        JsonNode list = await server["reader"].SendAsync("GET", $"{url}/topic/{Topic}/subscribers").JsonAsync();
+
+        Assert.Equal("""{"server":"a","subscribers":[],"unnamed":0}""", list.ToJsonString());
+
+        async Task<bool> IsListeningAsync()
+        {
+            try
+            {
+                return await StatusAsync(null, "GET", $"{url}/readyz") == 503;
+            }
+            catch (HttpRequestException)
+            {
+                return false;
+            }
+        }
+    }
+
+    [Fact]
     public async Task The_metrics_count_an_open_stream()
     {
         using var stream = new EventStream(await GetAsync("stream"));
@@ -175,6 +204,29 @@ public sealed class TicketAccessTests(GuardedServer server) : IAsyncLifetime
         Assert.Equal("", poll.Keys());
         Assert.Equal("ticket_expired", (string?)(await stream.NextAsync("expired"))["code"]);
         await early.NextAsync("expired");
+    }
+
+    [Fact]
+    public async Task The_next_ticket_continues_at_the_last_id_without_a_loss_or_a_repeat()
+    {
+        List<string?> keys = [];
+        string cursor = "0";
+        using HttpResponseMessage expiring = await BeforeExpiryAsync(Topic, $"stream&from={cursor}");
+        using var patience = new CancellationTokenSource(Waiting.Patience);
+        SseParser<string> events = SseParser.Create(await expiring.Content.ReadAsStreamAsync());
+        await foreach (SseItem<string> one in events.EnumerateAsync(patience.Token))
+        {
+            cursor = one.EventId ?? cursor;
+            if (one.EventType == "message")
+                keys.Add((string?)JsonNode.Parse(one.Data)!["key"]);
+        }
+        await PublishAsync("user/7/between", "user/7/last");
+
+        using var renewed = new EventStream(await GetAsync($"stream&from={cursor}"));
+        while (!keys.Contains("user/7/last"))
+            keys.Add(await renewed.NextKeyAsync());
+
+        Assert.Equal("all user/7/a * user/7/between user/7/last", string.Join(' ', keys));
     }
 
     [Fact]
