@@ -12,6 +12,13 @@ WebApplicationBuilder builder =
     WebApplication.CreateBuilder(new WebApplicationOptions { Args = args, ContentRootPath = AppContext.BaseDirectory });
 string keyring = builder.Configuration["keyring"] ?? "data/chat/app";
 string[] loggers = (builder.Configuration["loggers"] ?? "https://localhost:18500").Split(',');
+if (!Directory.Exists(keyring))
+{
+    Console.Error.WriteLine(
+        $"There is no folder {Path.GetFullPath(keyring)}. Name another one with --keyring, or start the cluster:\n"
+        + "    bin/Client cluster up -secure -origin http://localhost:5000 -dir data/chat");
+    return 1;
+}
 builder.Logging.AddFilter("Microsoft.AspNetCore", LogLevel.Warning);
 builder.Services
     .AddChorusClient(ChorusClientOptions.FromKeyring(keyring) with { Timeout = TimeSpan.FromSeconds(30) })
@@ -84,6 +91,7 @@ inRoom.MapDelete("/members/{name}", async (string room, string name, User user) 
 });
 
 await app.RunAsync();
+return 0;
 
 static IResult Forbidden() => Results.StatusCode(StatusCodes.Status403Forbidden);
 

@@ -10,6 +10,7 @@ const deleted = new Set();
 let owner;
 let earlier;
 let isConnected = false;
+let hasConnected = false;
 let sending = Promise.resolve();
 
 const byId = (id) => document.getElementById(id);
@@ -97,6 +98,9 @@ async function showEvent(event) {
 
 function noteConnection(isUp) {
   isConnected = isUp;
+  hasConnected ||= isUp;
+  // A browser does not tell a page whether a certificate, its origin or the network was the cause.
+  byId("advice").hidden = hasConnected;
   showState();
 }
 
@@ -129,8 +133,9 @@ byId("older").onclick = () => showOlder().catch(showError);
 byId("form").onsubmit = (event) => {
   event.preventDefault();
   const path = `${roomPath}/messages/${crypto.randomUUID()}`;
-  const text = byId("text").value.toWellFormed();
+  const text = byId("text").value.toWellFormed().trim();
   byId("text").value = "";
+  if (!text) return;
   // One at a time, so that they keep their order in an outage.
   sending = sending.then(() => request(path, "PUT", { text })).catch(showError);
 };
