@@ -9,7 +9,8 @@ import runner
 from replicas import Replicas
 from runner import Options, Result
 
-SHORT, LONG, OLD = "short tickets and listings", "long tickets", "long tickets, old version"
+# Renewals leave garbage in any version, so the old one gets short tickets too. It may not have the listing.
+SHORT, LONG, OLD = "short tickets and listings", "long tickets", "short tickets, old version"
 
 
 def measure(options: Options, place: str, variant: str) -> Result:
@@ -33,15 +34,24 @@ def measure(options: Options, place: str, variant: str) -> Result:
             cluster.observe(1, "-http", f":{port}", *flags)
         server = cluster.procs[-1].pid
         empty_kib = harness.memory_kib(server, "VmRSS")
-        numbers = cluster.door("-http"), port, options.subscribers, options.rate, options.warm, options.dur, int(variant == SHORT)
+        load = options.subscribers, options.rate, options.warm, options.dur
+        numbers = cluster.door("-http"), port, *load, int(variant != LONG), int(variant == SHORT)
         command = ["node", f"{replicas.ROOT}/bench/renewals.mjs", *map(str, numbers)]
-        with subprocess.Popen(command, cwd=cluster.dir, stdout=subprocess.PIPE, text=True) as client:
+        with subprocess.Popen(command, cwd=cluster.dir, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
             assert client.stdout
             client.stdout.readline()
-            added_kib, cpu = harness.memory_kib(server, "VmRSS") - empty_kib, harness.cpu(server)
-            figures = json.loads(client.stdout.readline())
-            figures["CPU, % of a core"] = 100 * (harness.cpu(server) - cpu) / options.dur
-        figures["KiB a subscriber"] = added_kib / options.subscribers
+            # The delays include the load's own, so they say little about the server if the load needs a whole core.
+            processes = {"server": server, "load": client.pid}
+            before = {name: harness.cpu(pid) for name, pid in processes.items()}
+            line = client.stdout.readline()
+            if not line:
+                raise RuntimeError(f"bench/renewals.mjs has ended with exit code {client.wait()}")
+            figures = json.loads(line)
+            for name, pid in processes.items():
+                figures[f"{name}'s CPU, % of a core"] = 100 * (harness.cpu(pid) - before[name]) / options.dur
+            figures["KiB a subscriber"] = (harness.memory_kib(server, "VmRSS") - empty_kib) / options.subscribers
+        for process in cluster.procs:  # a clean stop takes seconds, and the data is discarded
+            process.kill()
         return {f"at a {place}: {name}": value for name, value in figures.items()}
 
 
