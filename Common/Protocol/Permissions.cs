@@ -101,7 +101,7 @@ internal static class Permissions
         // The code of the console holds no data, and must run before it can ask for a token.
         ("GET" or "HEAD", "/console/{**file}") => Rights.None,
         ("GET" or "HEAD", "/" or "/events" or "/status" or "/metrics" or "/openapi.json" or "/access"
-            or "/trend") => Rights.Status,
+            or "/trend" or "/slots") => Rights.Status,
         ("GET" or "HEAD", "/key/{**key}" or "/keys" or "/watch") or ("POST", "/keys") => Rights.Read,
         ("PUT" or "DELETE", "/key/{**key}") or ("POST", "/key") => Rights.Write,
         ("GET" or "HEAD", "/topics" or "/topic/{topic}" or "/topic/{topic}/messages" or "/topic/{topic}/offsets"

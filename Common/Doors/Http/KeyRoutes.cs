@@ -56,6 +56,7 @@ public sealed class KeyRoutes
         routes.MapGetAndHead("/watch", guard.Wrap(own._watch.AnswerAsync));
         TopicRoutes.Map(routes, door, guard, replica);
         AccessRoute.Map(routes, guard, AccessRoute.Store, () => door.Pages.ServesHistory);
+        routes.MapGetAndHead("/slots", context => SlotsRoute.AnswerAsync(context, door));
         routes.MapGetAndHead("/openapi.json", OpenApi.AnswerAsync);
     }
 

@@ -2,9 +2,10 @@ import { printError, refuseUnknown } from "./errors.js";
 import { PendingWrites } from "./pending-writes.js";
 import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
+import { tagOf } from "./shards.js";
 import { follow } from "./stream.js";
 import { messagesOf } from "./subscription.js";
-import { Transaction } from "./transaction.js";
+import { firstNameIn, Transaction } from "./transaction.js";
 import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
 import { changesOf } from "./watch.js";
 import { work } from "./worker.js";
@@ -91,7 +92,8 @@ export class Chorus {
   async get(key, options) {
     const { signal, ...rest } = options ?? {};
     this.#warnOfUnknown("get", rest);
-    const { json } = await this.#servers.send({ path: `/keys?details&key=${encodeURIComponent(key)}`, signal });
+    const path = `/keys?details&key=${encodeURIComponent(key)}`;
+    const { json } = await this.#servers.send({ path, subject: key, signal });
     return json[0] ? new Entry({ key, ...json[0] }) : null;
   }
 
@@ -111,6 +113,7 @@ export class Chorus {
     for (let count = Math.min(left, PAGE_KEYS); start !== null && left > 0; count = PAGE_KEYS) {
       const page = await this.#servers.send({
         path: `/key?details&prefix=${encodeURIComponent(prefix)}&limit=${count}&after=${start}`,
+        subject: tagOf(prefix),
         signal,
       });
       for (const fields of page.json) {
@@ -217,7 +220,8 @@ export class Chorus {
       isBuilding = false;
       const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
       if (isEmpty) return { duplicate: false };
-      return writeOnce(this.#servers, { path: "/txn", body: JSON.stringify(steps), signal }, idempotencyKey);
+      const request = { path: "/txn", subject: firstNameIn(steps), body: JSON.stringify(steps), signal };
+      return writeOnce(this.#servers, request, idempotencyKey);
     });
     const { duplicate } = await this.#writes.track(write, () => isBuilding);
     // With a key that this call has made up, the first copy was its own.

@@ -1,12 +1,12 @@
 import { nowMs } from "./wait.js";
 
-/** @import { Pool } from "./pool.js" */
+/** @import { Queue } from "./pool.js" */
 
 // The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
 export const TIMEOUT_MS_MAX = 300_000;
 
 /**
- * The time that is left for a request. Waiting in a pool counts only while nothing ahead of it gets a response, so a
+ * The time that is left for a request. Waiting in a queue counts only while nothing ahead of it gets a response, so a
  * burst of any size succeeds, and yet all its calls fail together in an outage.
  */
 export class Deadline {
@@ -14,8 +14,8 @@ export class Deadline {
   #createdAt = nowMs();
   #firstSentAt = Infinity;
   #creditMs = 0;
-  /** @type {Pool | undefined} Present while the request waits there. */
-  #pool;
+  /** @type {Queue | undefined} Present while the request waits there. */
+  #queue;
   #queuedAt = 0;
   #start;
 
@@ -39,10 +39,10 @@ export class Deadline {
     return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - nowMs();
   }
 
-  /** @param {Pool | undefined} pool Where the request waits from now on. */
-  waitIn(pool) {
+  /** @param {Queue | undefined} queue Where the request waits from now on. */
+  waitIn(queue) {
     this.#creditMs = this.#totalCreditMs;
-    this.#pool = pool;
+    this.#queue = queue;
     this.#queuedAt = nowMs();
   }
 
@@ -51,6 +51,6 @@ export class Deadline {
   }
 
   get #totalCreditMs() {
-    return this.#creditMs + (this.#pool ? Math.max(0, this.#pool.advancedAt - this.#queuedAt) : 0);
+    return this.#creditMs + (this.#queue ? Math.max(0, this.#queue.advancedAt - this.#queuedAt) : 0);
   }
 }

@@ -1,80 +1,211 @@
-import { onAbort, onExpiry } from "./wait.js";
+import { ShardMap } from "./shards.js";
+import { nowMs, onAbort, onExpiry } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
+/** @import { Request, Servers } from "./servers.js" */
 
-/** @typedef {{admit?: (url: string) => void, next?: Waiter}} Waiter One without `admit` has left. */
+/** @typedef {{queue: Queue, url: string}} Turn The right to make one attempt at a server. */
+/** @typedef {{request: Request, isRetry: boolean, deadline: Deadline, admit: (turn: Turn) => void}} Waiter */
 
-const ATTEMPTS_PER_SERVER_MAX = 32;
+// Idle connections stay open for a while, so a client that goes from server to server has some to each.
+const ATTEMPTS_MAX = 512;
+const ATTEMPTS_PER_SERVER_MAX = 96;
+const ATTEMPTS_PER_QUEUE_MAX = 32;
 
-/** Limits the attempts, and so the connections, at each server. The others wait for whichever server is in use. */
+// A queue that has not advanced for this long may be held up by a shard that is down.
+const STALL_MS = 250;
+const MAP_INTERVAL_MS = 1_000;
+
+/**
+ * Limits the attempts, and so the connections, at each server. The others wait for whichever server is in use. Each
+ * kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit.
+ */
 export class Pool {
-  /** When a request that has passed it last had a clear outcome. */
-  advancedAt = -Infinity;
-  #currentUrl;
-  /** @type {Map<string, number>} */
-  #running = new Map();
-  /** @type {Waiter} The queue is a linked list, which begins after this one. */
-  #admitted = {};
-  #last = this.#admitted;
+  #servers;
+  #shards = new ShardMap();
+  /** @type {Map<string, Queue>} */
+  #queues = new Map();
+  /** @type {Set<Waiter>} Those of all queues that have not left, in their order. */
+  #waiters = new Set();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #stallTimer;
+  #mapDueAt = -Infinity;
 
-  /** @param {() => string} currentUrl After each change of its result, call `admitWaiting`. */
-  constructor(currentUrl) {
-    this.#currentUrl = currentUrl;
+  /** @param {Servers} servers After each change of the one in use, call `admitWaiting`. */
+  constructor(servers) {
+    this.#servers = servers;
   }
 
   /**
-   * Takes a slot, and returns its server. Returns undefined if the deadline or the signal comes first.
+   * Returns undefined if the deadline or the request's signal comes before its turn.
+   * @param {Request} request
+   * @param {boolean} isRetry
    * @param {Deadline} deadline
-   * @param {AbortSignal} [signal]
-   * @returns {string | Promise<string | undefined>}
+   * @returns {Turn | Promise<Turn | undefined>}
    */
-  acquire(deadline, signal) {
-    if (this.#hasRoom) return this.#occupy();
+  acquire(request, isRetry, deadline) {
+    const queue = this.#queueFor(request, isRetry);
+    if (!queue.hasWaiters && this.#hasRoomIn(queue)) return queue.begin(this.#servers.url);
     return new Promise((resolve) => {
-      const end = (/** @type {string | undefined} */ url = undefined) => {
-        waiter.admit = undefined;
+      const end = (/** @type {Turn | undefined} */ turn = undefined) => {
+        this.#waiters.delete(waiter);
+        if (this.#waiters.size === 0) clearTimeout(this.#stallTimer);
         stopTimer();
         stopListening();
         deadline.waitIn(undefined);
-        resolve(url);
+        resolve(turn);
       };
-      /** @type {Waiter} */
-      const waiter = { admit: end };
-      deadline.waitIn(this);
+      const waiter = { request, isRetry, deadline, admit: end };
       const stopTimer = onExpiry(() => deadline.leftMs(), end);
-      const stopListening = onAbort(signal, end);
-      this.#last.next = waiter;
-      this.#last = waiter;
+      const stopListening = onAbort(request.signal, end);
+      if (this.#waiters.size === 0) this.#watchForStalls();
+      this.#waiters.add(waiter);
+      queue.push(waiter);
     });
   }
 
-  /** @param {string} url */
-  release(url) {
-    this.#running.set(url, this.#countAt(url) - 1);
-    this.admitWaiting();
+  /**
+   * @param {Turn} turn
+   * @param {Request} request
+   * @param {boolean} hasOutcome
+   */
+  release({ queue, url }, request, hasOutcome) {
+    if (hasOutcome && this.#waiters.size > 0) {
+      queue.advancedAt = nowMs();
+      // The outcome of a retry is also progress for those that have waited behind its first attempt.
+      const first = this.#queues.get(this.#queueNameOf(request, false));
+      if (first) first.advancedAt = queue.advancedAt;
+    }
+    queue.end(url);
+    this.#admitFrom(queue);
   }
 
   admitWaiting() {
-    while (this.#hasRoom) {
-      const waiter = this.#admitted.next;
-      if (!waiter) return;
-      this.#admitted = waiter;
-      if (waiter.admit) waiter.admit(this.#occupy());
+    for (const queue of this.#queues.values()) this.#admitFrom(queue);
+  }
+
+  /** @param {Queue} queue */
+  #admitFrom(queue) {
+    while (queue.hasWaiters && this.#hasRoomIn(queue)) {
+      const waiter = queue.shift();
+      if (this.#waiters.has(waiter)) waiter.admit(queue.begin(this.#servers.url));
     }
+    if (queue.isIdle) this.#queues.delete(queue.name);
   }
 
-  get #hasRoom() {
-    return this.#countAt(this.#currentUrl()) < ATTEMPTS_PER_SERVER_MAX;
+  /** @param {Queue} queue */
+  #hasRoomIn(queue) {
+    const share = Math.min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / this.#servers.count) / this.#queues.size;
+    return queue.attemptsAt(this.#servers.url) < Math.min(share, ATTEMPTS_PER_QUEUE_MAX);
   }
 
-  #occupy() {
-    const url = this.#currentUrl();
-    this.#running.set(url, this.#countAt(url) + 1);
-    return url;
+  /**
+   * @param {Request} request
+   * @param {boolean} isRetry
+   */
+  #queueFor(request, isRetry) {
+    const name = this.#queueNameOf(request, isRetry);
+    const queue = this.#queues.get(name) ?? new Queue(name);
+    this.#queues.set(name, queue);
+    return queue;
+  }
+
+  /**
+   * @param {Request} request
+   * @param {boolean} isRetry
+   */
+  #queueNameOf(request, isRetry) {
+    const kind = kindOf(request, isRetry);
+    const shard = this.#shards.shardOf(request);
+    return shard === undefined ? kind : `${kind} ${shard}`;
+  }
+
+  #watchForStalls() {
+    this.#stallTimer = setTimeout(() => {
+      this.#watchForStalls();
+      const now = nowMs();
+      const isStalled = [...this.#queues.values()].some((one) => one.hasWaiters && now - one.advancedAt >= STALL_MS);
+      if (isStalled && now >= this.#mapDueAt) this.#sortByShard();
+    }, STALL_MS);
+  }
+
+  async #sortByShard() {
+    this.#mapDueAt = Infinity;
+    const { status, json } = await this.#servers.askForSlots();
+    this.#mapDueAt = nowMs() + MAP_INTERVAL_MS;
+    if (!this.#shards.learn(status, json)) return;
+    for (const queue of this.#queues.values()) queue.clear();
+    for (const waiter of this.#waiters) this.#queueFor(waiter.request, waiter.isRetry).push(waiter);
+    this.admitWaiting();
+  }
+}
+
+/**
+ * A burst of calls must not let a lease run out, hold up a lane, or delay a retry until its first copy is forgotten.
+ * @param {Request} request
+ * @param {boolean} isRetry
+ */
+function kindOf(request, isRetry) {
+  if (request.isForJob) return "jobs";
+  if (isRetry) return "retries";
+  return request.lane ? "batches" : "calls";
+}
+
+export class Queue {
+  /** When a request that has passed it last had a clear outcome. */
+  advancedAt = -Infinity;
+  /** @type {string[]} The server of each attempt that is under way. */
+  #attempts = [];
+  /** @type {Waiter[]} The oldest ones, in reverse, because `shift` would copy a long array. */
+  #front = [];
+  /** @type {Waiter[]} */
+  #back = [];
+
+  /** @param {string} name */
+  constructor(name) {
+    this.name = name;
+  }
+
+  get hasWaiters() {
+    return this.#front.length + this.#back.length > 0;
+  }
+
+  get isIdle() {
+    return this.#attempts.length === 0 && !this.hasWaiters;
+  }
+
+  /** @param {Waiter} waiter */
+  push(waiter) {
+    waiter.deadline.waitIn(this);
+    this.#back.push(waiter);
+  }
+
+  shift() {
+    if (this.#front.length === 0) this.#front = this.#back.splice(0).reverse();
+    return /** @type {Waiter} */ (this.#front.pop());
+  }
+
+  clear() {
+    this.#front = [];
+    this.#back = [];
   }
 
   /** @param {string} url */
-  #countAt(url) {
-    return this.#running.get(url) ?? 0;
+  attemptsAt(url) {
+    return this.#attempts.filter((one) => one === url).length;
+  }
+
+  /**
+   * @param {string} url
+   * @returns {Turn}
+   */
+  begin(url) {
+    this.#attempts.push(url);
+    return { queue: this, url };
+  }
+
+  /** @param {string} url */
+  end(url) {
+    this.#attempts.splice(this.#attempts.indexOf(url), 1);
   }
 }

@@ -32,6 +32,7 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @property {string} [body] Makes it a POST.
  * @property {() => string} [makeBody] In place of `body`; is called when the first attempt begins.
  * @property {string} [lane] Is added to the path if the servers know lanes.
+ * @property {string} [subject] The key or topic that decides its shard, unless the path begins with a topic.
  * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
@@ -52,13 +53,7 @@ export class Servers {
   #answeredAt = new Map();
   /** @type {ChorusError | undefined} Since the last success. */
   #lastOutage;
-  // They are separate so that no burst lets a lease run out, and calls that keep failing at one shard starve no others.
-  #pools = {
-    calls: new Pool(() => this.url),
-    batches: new Pool(() => this.url),
-    retries: new Pool(() => this.url),
-    jobs: new Pool(() => this.url),
-  };
+  #pool = new Pool(this);
 
   /**
    * @param {string | string[]} servers
@@ -132,7 +127,7 @@ export class Servers {
   }
 
   /**
-   * Makes one attempt. Unless it is for a job, it uses no pool, because a take waits at its server.
+   * Makes one attempt. Unless it is for a job, it bypasses the pool, because a take waits at its server.
    * @param {Request} request
    */
   async sendOnce(request, timeoutMs = ATTEMPT_MS) {
@@ -152,42 +147,57 @@ export class Servers {
     return Object.assign(new ChorusError(problem), { maybeApplied: wasSent });
   }
 
+  /**
+   * The status is 0 after a failure. This is no attempt: a server that is cut off responds too, and must still be left.
+   * @returns {Promise<{status: number, json?: unknown}>}
+   */
+  async askForSlots() {
+    const fetch = this.#fetch;
+    const end = new AbortController();
+    const timer = setTimeout(() => end.abort(), FIRST_ATTEMPT_MS);
+    // Without this header, the browser of a page that has only tickets would ask its user for a password.
+    const headers = { ...this.#headers, "X-Requested-With": "XMLHttpRequest" };
+    try {
+      const response = await fetch(`${this.url}/slots`, { headers, signal: end.signal, redirect: "error" });
+      if (response.ok) return { status: response.status, json: await response.json() };
+      response.body?.cancel?.().catch(() => {});
+      return { status: response.status };
+    } catch {
+      return { status: 0 };
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
   close() {
     /** @type {{[CLOSE]?: () => void}} */ (this.#fetch)[CLOSE]?.();
   }
 
   /**
-   * Makes an attempt once it has a slot. Returns undefined if the time is over before that.
+   * Makes an attempt once it has its turn. Returns undefined if the time is over before that.
    * @template T
    * @param {Request} request
    * @param {boolean} isRetry
    * @param {Deadline} deadline
    * @param {(url: string) => Promise<T>} attempt
    */
-  async #inPool({ isForJob, lane, signal }, isRetry, deadline, attempt) {
+  async #inPool(request, isRetry, deadline, attempt) {
+    const { signal } = request;
     signal?.throwIfAborted();
-    const { calls, batches, retries, jobs } = this.#pools;
-    let firstPool = lane ? batches : calls;
-    if (isForJob) firstPool = jobs;
-    const pool = isRetry && !isForJob ? retries : firstPool;
-    const url = await pool.acquire(deadline, signal);
+    const turn = await this.#pool.acquire(request, isRetry, deadline);
     let hasOutcome = false;
     try {
       signal?.throwIfAborted();
-      if (url === undefined || deadline.leftMs() <= 0) return undefined;
+      if (!turn || deadline.leftMs() <= 0) return undefined;
       deadline.noteAttempt();
-      const reply = await attempt(url);
+      const reply = await attempt(turn.url);
       hasOutcome = true;
       return reply;
     } catch (error) {
       hasOutcome = error instanceof ChorusError && !isOutage(error);
       throw error;
     } finally {
-      if (hasOutcome) {
-        pool.advancedAt = nowMs();
-        firstPool.advancedAt = pool.advancedAt;
-      }
-      if (url !== undefined) pool.release(url);
+      if (turn) this.#pool.release(turn, request, hasOutcome);
     }
   }
 
@@ -217,7 +227,7 @@ export class Servers {
       return { json: await response.json(), headers: response.headers };
     };
     try {
-      // A fetch that ignores its signal must not keep its slot and its lane for ever.
+      // A fetch that ignores its signal must not keep its turn and its lane for ever.
       const reply = await new Promise((resolve, reject) => {
         abort = (reason) => {
           reject(reason);
@@ -292,7 +302,7 @@ export class Servers {
   #leave(url) {
     if (url !== this.url) return;
     this.#current = (this.#current + 1) % this.count;
-    for (const pool of Object.values(this.#pools)) pool.admitWaiting();
+    this.#pool.admitWaiting();
   }
 }
 

@@ -142,3 +142,13 @@ export class Transaction {
     return this;
   }
 }
+
+/**
+ * One of the keys and topics in the body of a transaction. In a sharded store, all have the same slot.
+ * @param {Fields} body
+ * @returns {string | undefined}
+ */
+export function firstNameIn(body) {
+  const key = Object.keys(body.set)[0] ?? body.delete[0] ?? body.if[0]?.key;
+  return key ?? body.publish[0]?.topic ?? body.cancel[0]?.topic;
+}

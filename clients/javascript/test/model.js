@@ -97,6 +97,8 @@ export class World {
   answeredAt = 0;
   /** Responses in place of the usual ones, by the last part of the path. */
   routes = {};
+  /** Matches the address or body of the requests for a shard without a leader. */
+  leaderless;
   #timers = new Heap();
 
   constructor(seed, kinds = ["new", "new", "new"]) {
@@ -146,6 +148,7 @@ export class World {
     const request = {
       server,
       at: this.now,
+      isLeaderless: this.leaderless?.test(decodeURIComponent(address) + body),
       route: pathname.split("/").at(-1),
       lane: searchParams.get("lane"),
       number: Number(searchParams.get("number")),
@@ -160,12 +163,12 @@ export class World {
         this.#exchange(request).then(resolve, reject);
       });
       if (json instanceof Response) return json;
-      this.answeredAt = this.now;
+      if (request.route !== "slots") this.answeredAt = this.now;
       const fields = { "Content-Type": "application/json", "X-Chorus-Lanes": server.kind === "new" ? "1" : null };
       return {
         ok: !json.status,
         status: json.status ?? 200,
-        headers: { get: (name) => fields[name] },
+        headers: { get: (name) => fields[name] ?? null },
         json: () => json,
       };
     } finally {
@@ -185,6 +188,7 @@ export class World {
       setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
       return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
     }
+    if (request.isLeaderless) return sleep(10_000).then(() => ({ status: 503, code: "no_leader" }));
     if (request.lane && this.chance(this.faults.clone)) {
       const key = `clone ${this.now}`;
       const number = request.number + this.pick([0, 0, 3]);

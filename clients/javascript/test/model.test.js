@@ -128,7 +128,48 @@ scenario("messages without a key spread, share requests and take few entries", a
   assert.ok(world.cluster.table.size <= 25);
 });
 
-scenario("calls that keep failing at one shard starve no others", async (world, client) => {
+// The first shard has only the slots of "greeting", "a/ü" and "a/b", so a wrong hash leads to the one that is down.
+const SLOTS = {
+  "": times(1_024, (slot) => ([426, 193, 615].includes(slot) ? 1 : 2)),
+  ", at servers that name no slots": { status: 404 },
+};
+
+for (const [where, slots] of Object.entries(SLOTS)) {
+  scenario(`calls to a shard that is down hold up no others${where}`, async (world, client) => {
+    const callsFor = (name) => [
+      client.get(name),
+      client.set(name, 1),
+      client.delete(name),
+      client.list(name).next(),
+      client.publish(name, 1),
+      client.schedule(name, 1, { after: "1h" }),
+    ];
+    world.routes.slots = () => slots;
+    world.leaderless = /invoices/;
+    const failing = Promise.allSettled(times(300, (i) => callsFor(`${i}/{invoices}`)).flat());
+    while (world.now < 25_000) {
+      const start = world.now;
+      const healthy = times(20, (i) => callsFor(`${i}/{greeting}`)).flat();
+      await Promise.all([...healthy, client.get("a/ü"), client.createTopic("a/b")]);
+      assert.ok(world.now - start < 600, `${world.now - start} ms`);
+      await sleep(4_000);
+    }
+    assert.equal((await failing).filter(({ status }) => status !== "rejected").length, 0);
+    assert.ok(world.now <= TIMEOUT_MS + 2, `${world.now} ms`);
+  });
+}
+
+scenario("many shards that are down share the connections, and their calls outlast that", async (world, client) => {
+  world.routes.slots = () => times(1_024, (slot) => slot % 64);
+  world.leaderless = /key=/;
+  const calls = Promise.all(times(3_000, (i) => client.get(`${i}`)));
+  await sleep(15_000);
+  for (const { openMax } of world.servers) assert.ok(openMax <= 200, `${openMax} connections`);
+  world.leaderless = undefined;
+  await calls;
+});
+
+scenario("calls that keep failing starve no others", async (world, client) => {
   world.routes.keys = () => sleep(1_000).then(() => ({ status: 503, code: "no_leader" }));
   const failing = Promise.allSettled(times(300, () => client.get("k")));
   await client.publish("t", "a");

@@ -6,13 +6,14 @@ from numbers import Number
 from ._errors import check_type
 from ._runtime import Request
 from ._servers import Servers, encode
+from ._shards import tag_of
 from ._values import Duration, Entry, age_ms_of, escape, is_hidden_marker, segment_of
 
 PAGE_KEYS = 1000
 
 
 async def get(servers: Servers, key: str) -> Entry | None:
-    [fields] = (await servers.send(Request(f"/keys?details&key={escape('a key', key)}"))).json
+    [fields] = (await servers.send(Request(f"/keys?details&key={escape('a key', key)}", subject=key))).json
     return Entry(fields) if fields else None
 
 
@@ -41,7 +42,7 @@ class Listing:
 
     async def next_page(self) -> list[Entry]:
         path = f"/key?details&prefix={escape('prefix', self._prefix)}&limit={self._page_keys}&after={self._start}"
-        page = await self._servers.send(Request(path))
+        page = await self._servers.send(Request(path, subject=tag_of(self._prefix)))
         self._start = page.more
         # Further pages are full, because thousands of hidden markers may come before the next key.
         self._page_keys = PAGE_KEYS

@@ -2,21 +2,34 @@
 
 import math
 import threading
-from collections import Counter, deque
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ._clock import Deadline, now
-from ._runtime import Mailbox, Runtime
+from ._rotation import Rotation
+from ._runtime import Mailbox, Request, Runtime
+from ._shards import ShardMap
 
-ATTEMPTS_PER_SERVER_MAX = 32
+# Idle connections stay open for a while, so a client that goes from server to server has some to each.
+ATTEMPTS_MAX = 512
+ATTEMPTS_PER_SERVER_MAX = 96
+ATTEMPTS_PER_QUEUE_MAX = 32
+
+# A queue that has not advanced for this long may be held up by a shard that is down.
+STALL_SECONDS = 0.25
+MAP_INTERVAL_SECONDS = 1
+
+# Gets a timeout, and returns the status and content of GET /slots.
+AskForSlots = Callable[[float], Awaitable[tuple[int, object]]]
 
 # The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
 TIMEOUT_SECONDS_MAX = 300
 
 
 class RequestDeadline(Deadline):
-    """Waiting in a pool counts only while nothing ahead of the request gets a response.
+    """Waiting in a queue counts only while nothing ahead of the request gets a response.
 
     So a burst of any size succeeds, and yet all its calls fail together in an outage.
     """
@@ -25,8 +38,8 @@ class RequestDeadline(Deadline):
         super().__init__(seconds)
         self._created_at = self.start
         self._first_sent_at = math.inf
-        # The credit of earlier waits, the pool of the present one, and its start. Other threads read them together.
-        self._wait: tuple[float, Pool | None, float] = (0, None, 0)
+        # The credit of earlier waits, the queue of the present one, and its start. Other threads read them together.
+        self._wait: tuple[float, Queue | None, float] = (0, None, 0)
 
     def advanced_at(self) -> float:
         """No timeout of the request, or of a call behind it, counts from before this time."""
@@ -41,79 +54,154 @@ class RequestDeadline(Deadline):
     def restart(self) -> None:
         self.start = min(now(), self._first_sent_at + TIMEOUT_SECONDS_MAX - self.seconds)
 
-    def wait_in(self, pool: "Pool | None") -> None:
-        self._wait = (self._credit(), pool, now())
+    def wait_in(self, queue: "Queue | None") -> None:
+        self._wait = (self._credit(), queue, now())
 
     def note_attempt(self, start: float) -> None:
         self._first_sent_at = min(self._first_sent_at, start)
 
     def _credit(self) -> float:
-        credit, pool, queued_at = self._wait
-        return credit + max(0, pool.advanced_at - queued_at) if pool else credit
+        credit, queue, queued_at = self._wait
+        return credit + max(0, queue.advanced_at - queued_at) if queue else credit
+
+
+class Turn(NamedTuple):
+    """The right to make one attempt at a server."""
+
+    queue: "Queue"
+    url: str
+
+
+@dataclass(slots=True, eq=False)
+class Waiter:
+    request: Request
+    is_retry: bool
+    deadline: RequestDeadline
+    mailbox: Mailbox
+    queue: "Queue"
+    turn: Turn | None = None
 
 
 @dataclass(slots=True)
-class Waiter:
-    # None once it has left.
-    mailbox: Mailbox | None
-    url: str | None = None
+class Queue:
+    name: object
+    # When a request that has passed it last had a clear outcome.
+    advanced_at: float = -math.inf
+    # The server of each attempt that is under way.
+    attempts: list[str] = field(default_factory=list)
+    waiters: OrderedDict[Waiter, None] = field(default_factory=OrderedDict)
+
+    def push(self, waiter: Waiter) -> None:
+        waiter.queue = self
+        waiter.deadline.wait_in(self)
+        self.waiters[waiter] = None
+
+
+def kind_of(request: Request, is_retry: bool) -> str:
+    """A burst must not let a lease run out, hold up a lane, or delay a retry until its first copy is forgotten."""
+    if request.is_for_job:
+        return "jobs"
+    if is_retry:
+        return "retries"
+    return "batches" if request.make_body else "calls"
 
 
 class Pool:
-    """The attempts that have no slot wait for whichever server is in use. Thread-safe."""
+    """The attempts beyond the limit wait for whichever server is in use. Thread-safe.
 
-    def __init__(self, runtime: Runtime, lock: threading.RLock, current_url: Callable[[], str]) -> None:
-        # When a request that has passed it last had a clear outcome.
-        self.advanced_at = -math.inf
+    Each kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit.
+    """
+
+    def __init__(self, runtime: Runtime, lock: threading.RLock, rotation: Rotation) -> None:
         self._runtime = runtime
         self._lock = lock
-        self._current_url = current_url
-        self._running: Counter[str] = Counter()
-        self._waiting: deque[Waiter] = deque()
+        self._rotation = rotation
+        self._attempts_max = min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / len(rotation.urls))
+        self._shards = ShardMap()
+        self._queues: dict[object, Queue] = {}
+        self._map_due_at = -math.inf
 
-    async def acquire(self, deadline: RequestDeadline) -> str | None:
-        """Takes a slot, and returns its server, or None at the deadline."""
+    async def acquire(
+        self, request: Request, is_retry: bool, deadline: RequestDeadline, ask_for_slots: AskForSlots
+    ) -> Turn | None:
+        """Returns None if the deadline comes before the request's turn."""
         with self._lock:
-            if not self._waiting and (url := self._occupy()):
-                return url
-            mailbox = self._runtime.mailbox()
-            waiter = Waiter(mailbox)
-            self._waiting.append(waiter)
+            queue = self._queue_for(request, is_retry)
+            if not queue.waiters and (turn := self._begin(queue)):
+                return turn
+            waiter = Waiter(request, is_retry, deadline, self._runtime.mailbox(), queue)
+            queue.push(waiter)
             # The server in use may have changed.
-            self._admit_waiting()
+            self._admit_from(queue)
         try:
-            deadline.wait_in(self)
-            while not waiter.url and (left := deadline.left()):
-                await mailbox.get(left)
+            await self._wait(waiter, ask_for_slots)
         except BaseException:
-            if url := self._stop_waiting(waiter, deadline):
-                self.release(url)
+            if turn := self._stop_waiting(waiter):
+                self.release(turn, request, has_outcome=False)
             raise
-        return self._stop_waiting(waiter, deadline)
+        return self._stop_waiting(waiter)
 
-    def release(self, url: str) -> None:
+    def release(self, turn: Turn, request: Request, has_outcome: bool) -> None:
         with self._lock:
-            self._running[url] -= 1
-            self._admit_waiting()
+            if has_outcome:
+                # The outcome of a retry is also progress for those that have waited behind its first attempt.
+                first = self._queues.get(self._queue_name_of(request, is_retry=False), turn.queue)
+                first.advanced_at = turn.queue.advanced_at = now()
+            turn.queue.attempts.remove(turn.url)
+            self._admit_from(turn.queue)
 
-    def _stop_waiting(self, waiter: Waiter, deadline: RequestDeadline) -> str | None:
+    async def _wait(self, waiter: Waiter, ask_for_slots: AskForSlots) -> None:
+        """The blocking client has no thread of its own, so the last waiter of a queue watches for a stall."""
+        is_last = True
+        while not waiter.turn and (left := waiter.deadline.left()):
+            await waiter.mailbox.get(min(left, STALL_SECONDS) if is_last else left)
+            with self._lock:
+                is_last = next(reversed(waiter.queue.waiters), None) is waiter
+                is_stalled = not waiter.turn and now() - waiter.queue.advanced_at >= STALL_SECONDS
+                if not is_stalled or now() < self._map_due_at:
+                    continue
+                self._map_due_at = math.inf
+            try:
+                # A server that hangs must leave this caller time for its own request.
+                self._sort_by_shard(*await ask_for_slots(waiter.deadline.left() / 4))
+            finally:
+                self._map_due_at = now() + MAP_INTERVAL_SECONDS
+
+    def _sort_by_shard(self, status: int, content: object) -> None:
         with self._lock:
-            deadline.wait_in(None)
-            waiter.mailbox = None
-            return waiter.url
+            if not self._shards.learn(status, content):
+                return
+            for waiter in [waiter for queue in self._queues.values() for waiter in queue.waiters]:
+                del waiter.queue.waiters[waiter]
+                self._queue_for(waiter.request, waiter.is_retry).push(waiter)
+            for queue in list(self._queues.values()):
+                self._admit_from(queue)
 
-    def _occupy(self) -> str | None:
-        url = self._current_url()
-        if self._running[url] >= ATTEMPTS_PER_SERVER_MAX:
+    def _stop_waiting(self, waiter: Waiter) -> Turn | None:
+        with self._lock:
+            waiter.deadline.wait_in(None)
+            waiter.queue.waiters.pop(waiter, None)
+            return waiter.turn
+
+    def _queue_for(self, request: Request, is_retry: bool) -> Queue:
+        name = self._queue_name_of(request, is_retry)
+        return self._queues.get(name) or self._queues.setdefault(name, Queue(name))
+
+    def _queue_name_of(self, request: Request, is_retry: bool) -> object:
+        return kind_of(request, is_retry), self._shards.shard_of(request)
+
+    def _begin(self, queue: Queue) -> Turn | None:
+        url = self._rotation.url()
+        attempts = queue.attempts.count(url)
+        if attempts >= ATTEMPTS_PER_QUEUE_MAX or attempts * len(self._queues) >= self._attempts_max:
             return None
-        self._running[url] += 1
-        return url
+        queue.attempts.append(url)
+        return Turn(queue, url)
 
-    def _admit_waiting(self) -> None:
-        while self._waiting and (url := self._occupy()):
-            waiter = self._waiting.popleft()
-            if waiter.mailbox:
-                waiter.url = url
-                waiter.mailbox.put(url)
-            else:
-                self._running[url] -= 1
+    def _admit_from(self, queue: Queue) -> None:
+        while queue.waiters and (turn := self._begin(queue)):
+            waiter, _ = queue.waiters.popitem(last=False)
+            waiter.turn = turn
+            waiter.mailbox.put(turn)
+        if not queue.attempts:
+            self._queues.pop(queue.name, None)

@@ -30,6 +30,8 @@ class Request(NamedTuple):
     lane: str = ""
     # Whether it renews, acknowledges or releases jobs.
     is_for_job: bool = False
+    # The key or topic that decides its shard, unless the path begins with a topic.
+    subject: str | bytes | None = None
 
 
 class Stopped(Exception):
@@ -84,7 +86,7 @@ class Runtime(Protocol):
     async def sleep(self, seconds: float) -> None: ...
 
     def can_queue(self) -> bool:
-        """Whether this caller may use the lanes and pools that it would share with others."""
+        """Whether this caller may use the lanes and the pool that it would share with others."""
 
     def mailbox(self) -> Mailbox: ...
 

@@ -3,13 +3,14 @@
 import asyncio
 import os
 import threading
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable
 from typing import TypeVar
 
 from ._batches import Target
 from ._lane_names import LaneNames
 from ._pool import Pool
-from ._runtime import Mailbox, Request, Runtime
+from ._rotation import Rotation
+from ._runtime import Mailbox, Runtime
 
 T = TypeVar("T")
 
@@ -46,31 +47,23 @@ class PendingWrites:
 class Scope:
     """What the callers of one event loop share, or all threads of the blocking client."""
 
-    def __init__(self, runtime: Runtime, current_url: Callable[[], str], lane_names: LaneNames) -> None:
-        # Guards the pools and the lanes.
+    def __init__(self, runtime: Runtime, rotation: Rotation, lane_names: LaneNames) -> None:
+        # Guards the pool and the lanes.
         self.lock = threading.RLock()
-        # They are separate so that no burst lets a lease run out, and calls that fail at one shard starve no others.
-        self._pools = {kind: Pool(runtime, self.lock, current_url) for kind in ("calls", "batches", "retries", "jobs")}
+        self.pool = Pool(runtime, self.lock, rotation)
         self.targets: dict[object, Target] = {}
         self.threads_in_lanes: set[int] = set()
         self.lane_names = lane_names
         self.writes = PendingWrites(runtime)
 
-    def pool_for(self, request: Request, is_retry: bool) -> Pool:
-        if request.is_for_job:
-            return self._pools["jobs"]
-        if is_retry:
-            return self._pools["retries"]
-        return self._pools["batches" if request.make_body else "calls"]
-
 
 class Scopes:
     """The scopes of one client in one process."""
 
-    def __init__(self, runtime: Runtime, current_url: Callable[[], str]) -> None:
+    def __init__(self, runtime: Runtime, rotation: Rotation) -> None:
         self.process = os.getpid()
         self._runtime = runtime
-        self._current_url = current_url
+        self._rotation = rotation
         # They outlast a loop, because some programs make a new one for each call.
         self._lane_names = LaneNames()
         self._by_loop: dict[asyncio.AbstractEventLoop | None, Scope] = {}
@@ -82,4 +75,4 @@ class Scopes:
         for other in self._by_loop.copy():
             if other and other.is_closed():
                 self._by_loop.pop(other, None)
-        return self._by_loop.setdefault(loop, Scope(self._runtime, self._current_url, self._lane_names))
+        return self._by_loop.setdefault(loop, Scope(self._runtime, self._rotation, self._lane_names))

@@ -15,6 +15,7 @@ from ._clock import Deadline, now
 from ._errors import OUTAGES, ChorusError, check_type, is_outage
 from ._pool import TIMEOUT_SECONDS_MAX, RequestDeadline
 from ._retries import Retries
+from ._rotation import Rotation
 from ._runtime import Request, Response, Runtime, backoff
 from ._scope import Scope, Scopes
 
@@ -91,23 +92,6 @@ class AttemptDeadline(Deadline):
         return max(0, end - now())
 
 
-class Rotation:
-    """Which server is in use."""
-
-    def __init__(self, urls: list[str]) -> None:
-        self._urls = urls
-        self._current = random.randrange(len(urls))
-
-    def url(self) -> str:
-        return self._urls[self._current]
-
-    def leave(self, url: str) -> None:
-        number = self._urls.index(url)
-        # Another request may have left this server already.
-        if number == self._current:
-            self._current = (number + 1) % len(self._urls)
-
-
 class Servers:
     """Sends requests to one server of a cluster, and moves on to the next when that fails. Thread-safe."""
 
@@ -131,12 +115,12 @@ class Servers:
         self._answered_at: dict[str, float] = {}
         # The problem of the last outage, unless an attempt has succeeded since.
         self._last_outage: dict[str, Any] | None = None
-        self._scopes = Scopes(runtime, self._rotation.url)
+        self._scopes = Scopes(runtime, self._rotation)
 
     def scope(self) -> Scope:
         # A child process lacks the threads of its parent's calls, and must not use the names of its lanes.
         if self._scopes.process != os.getpid():
-            self._scopes = Scopes(self.runtime, self._rotation.url)
+            self._scopes = Scopes(self.runtime, self._rotation)
         return self._scopes.current()
 
     def url_except(self, excluded: set[str]) -> str:
@@ -168,7 +152,7 @@ class Servers:
         return reply
 
     async def send_once(self, request: Request, timeout: float = ATTEMPT_SECONDS) -> Reply:
-        """Makes one attempt. Unless it is for a job, it uses no pool, because a take waits at its server."""
+        """Makes one attempt. Unless it is for a job, it bypasses the pool, because a take waits at its server."""
         if not request.is_for_job:
             return await self.attempt(self._rotation.url(), request, AttemptDeadline(timeout))
         reply = await self._attempt_in_pool(request, RequestDeadline(timeout), None)
@@ -240,12 +224,13 @@ class Servers:
     async def _attempt_in_pool(
         self, request: Request, deadline: RequestDeadline, retries: Retries | None
     ) -> Reply | None:
-        """Returns None if the time is over before it has a slot."""
-        scope = self.scope()
-        pool = scope.pool_for(request, bool(retries and retries.failures)) if self.runtime.can_queue() else None
-        url = await pool.acquire(deadline) if pool else self._rotation.url()
-        if url is None:
-            return None
+        """Returns None if the time is over before it has its turn."""
+        pool, turn = self.scope().pool, None
+        if self.runtime.can_queue():
+            turn = await pool.acquire(request, bool(retries and retries.failures), deadline, self._ask_for_slots)
+            if not turn:
+                return None
+        url = turn.url if turn else self._rotation.url()
         has_outcome = False
         try:
             limit = AttemptDeadline(deadline.left())
@@ -266,10 +251,19 @@ class Servers:
                 retries.note_interruption()
             raise
         finally:
-            if pool:
-                if has_outcome:
-                    pool.advanced_at = scope.pool_for(request, is_retry=False).advanced_at = now()
-                pool.release(url)
+            if turn:
+                pool.release(turn, request, has_outcome)
+
+    async def _ask_for_slots(self, timeout: float) -> tuple[int, object]:
+        """The status is 0 after a failure. This is no attempt: a server that is cut off responds, and must be left."""
+        request = Request("/slots", headers=self._headers)
+        deadline = Deadline(min(timeout, FIRST_ATTEMPT_SECONDS))
+        try:
+            with closing(await self.runtime.open(self._rotation.url(), request, deadline)) as response:
+                body = await body_of(response)
+            return response.status, json.loads(body) if response.status == 200 else None
+        except (OSError, HTTPException, ValueError):
+            return 0, None
 
     def _shorten(self, limit: AttemptDeadline, url: str, is_first: bool) -> None:
         """One server that hangs must leave time for the others."""

@@ -26,7 +26,7 @@ class Session:
     """Connections of one event loop. Once it is retired, it closes with its last response."""
 
     def __init__(self, tls: ssl.SSLContext | None, is_for_streams: bool) -> None:
-        # The pools limit the connections. A limit here would let takes hold up all other calls.
+        # The pool limits the connections. A limit here would let takes hold up all other calls.
         connector = aiohttp.TCPConnector(limit=0, ssl=tls or True, force_close=is_for_streams)
         jar = aiohttp.DummyCookieJar()
         self._client = aiohttp.ClientSession(connector=connector, cookie_jar=jar, max_field_size=HEADER_BYTES_MAX)

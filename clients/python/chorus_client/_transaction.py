@@ -106,3 +106,12 @@ def finish(transaction: Transaction) -> Fields:
     """Lets a transaction take no more steps, and returns them as the body of a request."""
     transaction._has_ended = True
     return {name: steps for name, steps in transaction._body.items() if steps}
+
+
+def keys_in(body: Fields) -> list[str]:
+    return [*(one["key"] for one in body.get("if", [])), *body.get("set", []), *body.get("delete", [])]
+
+
+def messages_in(body: Fields) -> list[Fields]:
+    """Includes the cancels of timers."""
+    return [*body.get("cancel", []), *body.get("publish", [])]

@@ -12,7 +12,7 @@ from ._lanes import AGAIN, IN_HALVES, Carrier, Lanes
 from ._retries import Retries
 from ._runtime import Request
 from ._servers import Servers, encode
-from ._transaction import Transaction, finish
+from ._transaction import Transaction, finish, keys_in, messages_in
 from ._values import Fields, Place, escape, segment_of
 
 MESSAGES_MAX = 1000
@@ -23,7 +23,9 @@ STEPS_MAX = 127
 
 async def commit(servers: Servers, transaction: Transaction, idempotency_key: str | None) -> None:
     if steps := finish(transaction):
-        reply = await write_once(servers, "/txn", encode(steps), idempotency_key)
+        # In a sharded store, all its keys and topics have the same slot.
+        names = keys_in(steps) or [message["topic"] for message in messages_in(steps)]
+        reply = await write_once(servers, "/txn", names[0], encode(steps), idempotency_key)
         # With a key that this call has made up, the first copy was its own.
         transaction.duplicate = idempotency_key is not None and reply["duplicate"]
 
@@ -35,7 +37,7 @@ async def publish(servers: Servers, topic: str, message: Fields, idempotency_key
         lanes = Lanes(servers, KEYLESS_MESSAGES if key is None else KEYED_MESSAGES, path)
         place = await lanes.scope.writes.track(lanes.add(Item(encode(message), key)))
     else:
-        [place] = await write_once(servers, path, encode([message]), idempotency_key)
+        [place] = await write_once(servers, path, topic, encode([message]), idempotency_key)
     return Place(place["partition"], place["offset"])
 
 
@@ -53,8 +55,8 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
 
     So two jobs that use the same key or timer must not share one.
     """
-    keys = [*(one["key"] for one in effects.get("if", [])), *effects.get("set", []), *effects.get("delete", [])]
-    messages = [*effects.get("cancel", []), *effects.get("publish", [])]
+    keys = keys_in(effects)
+    messages = messages_in(effects)
     timers = [message["timer"] for message in messages if message.get("timer")]
     steps = max(1, len(keys) + len(messages))
     item = Item(encode({"receipts": [receipt], **effects}), steps=steps, names=frozenset(keys + timers))
@@ -64,9 +66,9 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
         await servers.send(Request(path, item.json, method="POST", is_for_job=True))
 
 
-async def write_once(servers: Servers, path: str, body: bytes, idempotency_key: str | None) -> Any:
+async def write_once(servers: Servers, path: str, subject: str, body: bytes, idempotency_key: str | None) -> Any:
     key = random_name() if idempotency_key is None else escape("idempotency_key", idempotency_key)
-    request = Request(path, body, {"Idempotency-Key": key}, "POST")
+    request = Request(path, body, {"Idempotency-Key": key}, "POST", subject=subject)
     return (await servers.scope().writes.track(servers.send(request))).json
 
 

@@ -116,6 +116,8 @@ class World(TaskRuntime):
         self.answered_at = 0.0
         # Responses in place of the usual ones, by the last part of the path.
         self.routes = {}
+        # Occurs in the path or body of the requests for a shard without a leader.
+        self.leaderless = None
 
     def strikes(self, fault):
         return self.random.random() < self.faults.get(fault, 0)
@@ -138,6 +140,7 @@ class World(TaskRuntime):
             "_scope.threading": threads,
             "_scope.os.getpid": lambda: self.process,
             "_runtime.random": self.random,
+            "_rotation.random": self.random,
             "_servers.random": self.random,
             "_tasks.TaskRuntime": lambda _: self,
         }
@@ -155,6 +158,7 @@ class World(TaskRuntime):
         sent = SimpleNamespace(
             server=server,
             at=self.now,
+            is_leaderless=self.leaderless and self.leaderless in f"{request.path} {request.body}",
             process=self.process,
             route=parts.path.split("/")[-1],
             lane=query.get("lane"),
@@ -175,7 +179,8 @@ class World(TaskRuntime):
             server.open -= 1
         if isinstance(content, OSError):
             raise content
-        self.answered_at = self.now
+        if sent.route != "slots":
+            self.answered_at = self.now
         return ModelResponse(content, server)
 
     def _serve(self, request, responses):
@@ -187,6 +192,8 @@ class World(TaskRuntime):
             asyncio.get_running_loop().call_later(delay, self._apply, request)
             if state != "hung":
                 responses.put(ConnectionResetError())
+        elif request.is_leaderless:
+            asyncio.get_running_loop().call_later(10, responses.put, {"status": 503, "code": "no_leader"})
         else:
             content = self._apply(request)
             responses.put(ConnectionResetError() if self.strikes("lost_response") else content)

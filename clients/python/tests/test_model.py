@@ -127,7 +127,8 @@ class AsyncioTests(unittest.TestCase):
         world.requests[0].server.state = "hung"
         await asyncio.gather(*(client.get("k") if i % 2 else client.publish("t", i) for i in range(300)))
         self.assertAlmostEqual(world.now, 3.25, delta=0.25)
-        self.assertEqual(world.requests[0].server.open_max, 33)
+        # Beside the calls, it has had one batch and the request for the slots.
+        self.assertEqual(world.requests[0].server.open_max, 34)
 
     @scenario()
     async def test_a_slow_request_stays_at_a_server_that_answers_others(self, world, client):
@@ -155,7 +156,43 @@ class AsyncioTests(unittest.TestCase):
         self.assertLessEqual(len(world.cluster.table), 25)
 
     @scenario()
-    async def test_calls_that_keep_failing_at_one_shard_starve_no_others(self, world, client):
+    async def test_calls_to_a_shard_that_is_down_hold_up_no_others(self, world, client):
+        # These are the slots of "greeting", "a/ü" and "a/b", so a wrong hash leads to the shard that is down.
+        await self.call_two_shards(world, client, [1 if slot in (426, 193, 615) else 2 for slot in range(1024)])
+
+    @scenario()
+    async def test_a_shard_that_is_down_holds_up_no_others_at_servers_that_name_no_slots(self, world, client):
+        await self.call_two_shards(world, client, {"status": 404})
+
+    async def call_two_shards(self, world, client, slots):
+        def calls_for(tag, count):
+            for number in range(count):
+                name = f"{number}/{tag}"
+                yield from (client.get(name), client.set(name, 1), client.delete(name), anext(client.list(name), None))
+                yield from (client.publish(name, 1), client.schedule(name, 1, after="1h"))
+
+        world.routes = {"slots": slots, "key": []}
+        world.leaderless = "invoices"
+        failing = asyncio.gather(*calls_for("{invoices}", 300), return_exceptions=True)
+        while (start := world.now) < 25:
+            await asyncio.gather(*calls_for("{greeting}", 20), client.get("a/ü"), client.create_topic("a/b"))
+            self.assertLess(world.now - start, 0.6)
+            await asyncio.sleep(4)
+        self.assertEqual(set(map(type, await failing)), {ChorusError})
+        self.assertLess(world.now, TIMEOUT + 0.1)
+
+    @scenario()
+    async def test_many_shards_that_are_down_share_the_connections_and_their_calls_outlast_that(self, world, client):
+        world.routes = {"slots": [slot % 64 for slot in range(1024)]}
+        world.leaderless = "key="
+        calls = asyncio.gather(*(client.get(str(i)) for i in range(3000)))
+        await asyncio.sleep(15)
+        self.assertLessEqual(max(server.open_max for server in world.servers.values()), 200)
+        world.leaderless = None
+        await calls
+
+    @scenario()
+    async def test_calls_that_keep_failing_starve_no_others(self, world, client):
         world.routes, world.latency = {"keys": {"status": 503, "code": "no_leader"}}, 1
         failing = asyncio.gather(*(client.get("k") for _ in range(300)), return_exceptions=True)
         await asyncio.sleep(0.01)

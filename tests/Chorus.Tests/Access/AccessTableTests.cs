@@ -123,6 +123,7 @@ public sealed class AccessTableTests(GuardedServer server)
         .. Http("GET HEAD", "/events", Trusted, Limit.Irrelevant),
         .. Http("GET HEAD", "/status", Trusted, Limit.Irrelevant),
         .. Http("GET HEAD", "/metrics", Trusted, Limit.Irrelevant),
+        .. Http("GET HEAD", "/slots", Trusted, Limit.Irrelevant),
         .. Http("GET HEAD", "/openapi.json", Trusted, Limit.Irrelevant),
         .. Http("GET HEAD", "/key/KEY", Readers, Limit.OwnKeys),
         .. Http("GET HEAD", "/key/own/k?key=KEY", Readers, Limit.OwnKeys),

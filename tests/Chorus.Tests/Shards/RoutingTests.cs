@@ -78,6 +78,22 @@ public sealed class RoutingTests : IDisposable
     }
 
     [Fact]
+    public async Task HTTP_names_the_shard_of_each_slot()
+    {
+        async Task<int[]> ReadSlotsAsync()
+        {
+            // Requests for data keep a replica's map current.
+            await SendAsync("a", "GET", $"key/{High}");
+            return [.. JsonNode.Parse(await _store.Home.Http.GetStringAsync("slots"))!.AsArray().GetValues<int>()];
+        }
+
+        Assert.Empty(await ReadSlotsAsync());
+        Shard();
+        int[] expected = [.. Enumerable.Repeat(1, 512), .. Enumerable.Repeat(2, 512)];
+        await Waiting.UntilAsync(async () => (await ReadSlotsAsync()).SequenceEqual(expected), "both shards are named");
+    }
+
+    [Fact]
     public async Task Commands_and_libraries_reach_every_group_and_name_one_that_is_down()
     {
         Shard();
