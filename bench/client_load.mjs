@@ -5,7 +5,9 @@ import { readFileSync } from "node:fs";
 const [clients, keyring, topic] = process.argv.slice(2);
 const [callers, callsEach, size] = process.argv.slice(5).map(Number);
 const { fromKeyring } = await import(`${clients}/javascript/src/node.js`);
-const chorus = fromKeyring(keyring);
+const { Chorus } = await import(`${clients}/javascript/src/index.js`);
+const { http } = JSON.parse(readFileSync(`${keyring}/addresses.json`, "utf8"));
+const chorus = process.env.GLOBAL_FETCH ? new Chorus(http) : fromKeyring(keyring);
 const value = "x".repeat(size);
 let failures = 0;
 

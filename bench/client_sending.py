@@ -16,8 +16,10 @@ from replicas import ROOT, Replicas
 from runner import Options, Result
 
 ONE_WAY_SECONDS = 0.02
+GLOBAL_FETCH = "Node with its global fetch"
 PROGRAMS = {
     "Node": ["node", f"{ROOT}/bench/client_load.mjs"],
+    GLOBAL_FETCH: ["env", "GLOBAL_FETCH=1", "NODE_EXTRA_CA_CERTS=ca.crt", "node", f"{ROOT}/bench/client_load.mjs"],
     "asyncio": [shutil.which(f"{ROOT}/artifacts/aiohttp/bin/python3") or "python3", "-B", f"{ROOT}/bench/client_load.py"],
 }
 
@@ -97,6 +99,9 @@ def compare(options: Options) -> None:
         parts = []
         for language in PROGRAMS:
             for title, load in LOADS.items():
+                # The requests of a burst are too few for the kind of fetch to matter.
+                if language == GLOBAL_FETCH and (load.calls_each == 1 or load.is_distant):
+                    continue
                 # A client before 0.10.0 would open a connection for each of so many calls.
                 versions = list(clusters)[:1] if load.callers > 10_000 else list(clusters)
                 parts.append(runner.repeat(options, versions, functools.partial(measure, language, title)))
