@@ -106,6 +106,23 @@ scenario("a lone call awaits no timer, and a hung server costs three seconds", a
   assert.ok(world.now > 3_000 && world.now < 3_500, `${world.now} ms`);
 });
 
+scenario("a write tries all servers, and then says that it may be applied", async (world, client) => {
+  world.latencyMs = 0;
+  world.routes.txn = () => new Response("<html>", { status: 502 });
+  await assert.rejects(client.set("k", 1), { status: 502, maybeApplied: true });
+  assert.equal(new Set(world.requests.map(({ server }) => server)).size, 3);
+});
+
+scenario("calls whose signals time out before an attempt does leave a hung server", async (world, client) => {
+  await client.get("k");
+  world.requests[0].server.state = "hung";
+  const stop = new AbortController();
+  setTimeout(() => stop.abort(), 200);
+  await assert.rejects(client.get("k", { signal: stop.signal }), { name: "AbortError" });
+  await client.get("k");
+  assert.ok(world.now < 300, `${world.now} ms`);
+});
+
 scenario("a slow request stays at a server that answers others", async (world, client) => {
   await client.get("k");
   world.routes.txn = () => sleep(8_000).then(() => ({}));

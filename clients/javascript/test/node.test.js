@@ -83,6 +83,8 @@ test("close leaves only streams open", { timeout: 60_000 }, async (t) => {
   const sockets = new Set();
   const held = new Map();
   const folder = await keyringFor(t, (request, response) => {
+    // The client asks for this if a busy machine stalls its calls.
+    if (request.url === "/slots") return response.destroy();
     const isStream = request.url.startsWith("/topic");
     if (!isStream) sockets.add(request.socket);
     if (isStream || request.url.endsWith("slow")) held.set(isStream ? "stream" : "get", response);
@@ -95,7 +97,7 @@ test("close leaves only streams open", { timeout: 60_000 }, async (t) => {
   while (held.size < 2);
   const open = [...sockets].filter((socket) => !socket.destroyed);
   const closed = Promise.all(open.map((socket) => once(socket, "close")));
-  assert.ok(open.length <= 32);
+  assert.ok(open.length <= 32, `${open.length} connections`);
   await client.close();
   held.get("get").end("[null]");
   assert.equal(await slow, null);

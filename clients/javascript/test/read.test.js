@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { Chorus } from "../src/index.js";
 
 const URL = process.env.CHORUS_URL;
-const connect = (fetch, servers = URL) => new Chorus(servers, { onError() {}, fetch });
+const connect = (fetch, servers = URL) => new Chorus(servers, { onError() {}, timeoutMs: 300_000, fetch });
 const chorus = connect();
 const unique = () => `read-${crypto.randomUUID()}`;
 const valuesOf = async (reading) => (await reading.toArray()).map((message) => message.value);

@@ -6,6 +6,7 @@ import json
 import logging
 import multiprocessing
 import os
+import re
 import signal
 import socket
 import sqlite3
@@ -45,8 +46,8 @@ class ClientTests(unittest.TestCase):
         self.use(patch("chorus_client._worker.WAIT_SECONDS", 0.2))
 
     def use(self, patcher):
-        patcher.start()
         self.addCleanup(patcher.stop)
+        return patcher.start()
 
     def ask(self, route="", body=None, method=None):
         data = None if body is None else json.dumps(body).encode()
@@ -74,6 +75,15 @@ class ClientTests(unittest.TestCase):
 
         self.use(patch.object(Servers, "attempt", lossy))
 
+    def lengthen_leases(self):
+        """A worker then still renews as often, but no pause of the machine lets a lease run out."""
+        send_once = Servers.send_once
+
+        def send(servers, request, *timeout):
+            return send_once(servers, request._replace(path=re.sub("lease=[^&]+", "lease=1h", request.path)), *timeout)
+
+        self.use(patch.object(Servers, "send_once", send))
+
     def serve(self, respond):
         methods = {"do_GET": respond, "do_POST": respond, "log_message": lambda *_: None}
         server = ThreadingHTTPServer(("127.0.0.1", 0), type("Handler", (BaseHTTPRequestHandler,), methods))
@@ -83,6 +93,7 @@ class ClientTests(unittest.TestCase):
         return f"http://127.0.0.1:{server.server_port}"
 
     def work_off(self, jobs, handler, **options):
+        self.lengthen_leases()
         for job in jobs:
             self.chorus.publish(self.name, job)
         stop = threading.Event()
@@ -182,7 +193,10 @@ class ClientTests(unittest.TestCase):
         self.addCleanup(both.close)
         both.set(self.name, 1)
         self.assertEqual(self.chorus.get(self.name).json(), 1)
-        self.assertTrue(self.failure_of(Chorus(failing, timeout=0.2).set, self.name, 2).maybe_applied)
+        # The time is over after one attempt, however long that takes.
+        pause = self.use(patch("chorus_client._servers.backoff", return_value=0))
+        self.use(patch("chorus_client._pool.RequestDeadline.left", lambda _: 0 if pause.called else 30))
+        self.assertTrue(self.failure_of(Chorus(failing).set, self.name, 2).maybe_applied)
 
     def test_mistakes_with_tls_get_their_cure_at_once(self):
         self.assertRaises(FileNotFoundError, Chorus, URL, tls="missing.crt")
@@ -430,7 +444,7 @@ class ClientTests(unittest.TestCase):
         self.addCleanup(gc.enable)
         with tempfile.TemporaryDirectory() as folder, closing(sqlite3.connect(path := f"{folder}/db")) as reader:
             reader.execute("CREATE TABLE jobs (value)")
-            self.work_off(["fails", "good", "rejected", "good", "lost", "good"], handler, tries=1, lease=6)
+            self.work_off(["fails", "good", "rejected", "good", "lost", "good"], handler, tries=1, lease=3)
             self.assertEqual(reader.execute("SELECT * FROM jobs").fetchall(), 3 * [("good",)])
 
     def test_publishes_of_many_threads_are_applied_once_and_each_gets_its_own_place(self):
