@@ -1,6 +1,8 @@
+using System.Diagnostics;
 using System.Text.RegularExpressions;
 using Chorus.Client.Cluster;
 using Chorus.Tests.House;
+using Chorus.Tests.Log;
 using k8s;
 using k8s.Models;
 
@@ -94,6 +96,30 @@ public sealed partial class ManifestTests
     [Fact]
     public void Systemd_does_not_manage_the_folder_that_a_logger_shares_with_replicas() =>
         Assert.Contains("\nStateDirectory=chorus/%i\n", Repository.Read("deploy/systemd/chorus-logger@.service"));
+
+    [LinuxTheory]
+    [InlineData("700")]
+    [InlineData("750")]
+    [System.Runtime.Versioning.SupportedOSPlatform("linux")]
+    public void The_shared_folder_gets_the_mode_that_the_operator_has_set_for_the_logger(string octal)
+    {
+        const string Setting = "ExecStartPre=+";
+        var mode = (UnixFileMode)Convert.ToInt32(octal, 8);
+        using var shared = new TemporaryDirectory();
+        Directory.CreateDirectory(Path.Combine(shared.Path, "log0")).UnixFileMode = mode;
+        File.SetUnixFileMode(shared.Path, mode | UnixFileMode.OtherExecute);
+
+        string[] lines = Repository.Read("deploy/systemd/chorus-logger@.service").Split('\n');
+        foreach (string line in lines.Where(line => line.StartsWith(Setting, StringComparison.Ordinal)))
+        {
+            string command = line[Setting.Length..].Replace("/var/lib/chorus", "\"$0\"").Replace("%i", "log0");
+            using Process shell = Process.Start("sh", ["-c", command, shared.Path]);
+            shell.WaitForExit();
+            Assert.Equal(0, shell.ExitCode);
+        }
+
+        Assert.Equal(mode, File.GetUnixFileMode(shared.Path));
+    }
 
     private static string Read(string manifest) => Repository.Read($"deploy/kubernetes/{manifest}");
 
