@@ -106,7 +106,7 @@ COMMANDS = {
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 200, "--reps 1", [JOBS]),
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
-    "fanout": Command("bench/fanout", 480, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
+    "fanout": Command("bench/fanout", 1100, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
     "keys": Command("bench/topics keys", 160, "--reps 1 --messages 20000", [KEY_READS]),
     "recovery": Command("bench/recovery", 40, "--repeats 1 --commands 20000", [MEASURED]),
     "cost": Command("bench/observers --cost", 50, "--reps 1 --warm 1 --dur 1", [Excerpt("observers")], takes_old=False),
