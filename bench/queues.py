@@ -1,28 +1,44 @@
-"""The part `queue` of bench/topics: a shared consumer beside a JetStream pull consumer."""
+"""The parts `queue` and `kitchen` of bench/topics: workers with and without effects, beside a JetStream pull consumer."""
+import functools
 import json
+import os
 import subprocess
+import sys
 import time
-from collections.abc import Callable
-from contextlib import AbstractContextManager
+from typing import NamedTuple
 
 import harness
+import peers
 import runner
-from replicas import Replicas, at_most
+from replicas import BIN, ROOT, Replicas, at_most
 from runner import Options, Result
 
 JOB_BYTES = 1024
 HANDLERS = 1, 16, 256
+NODE_HANDLERS = 32
 SMALL_MIB = 100
 IDLE_WORKERS = 1000
-PLAIN, KEYED, JETSTREAM = "Chorus", "Chorus, each job writes a key", "JetStream, sync_interval: always"
-OLD = {name: f"{name}, old version" for name in (PLAIN, KEYED)}
+CHORUS, OLD, JETSTREAM = "Chorus", "Chorus, old version", "JetStream, sync_interval: always"
+
+
+class Jobs(NamedTuple):
+    title: str
+    write_keys: bool = False
+    are_encrypted: bool = False
+
+
+JOBS = {
+    "plain": Jobs("no effects"),
+    "keys": Jobs("each job writes a key", write_keys=True),
+    "encrypted": Jobs("each job writes a key, encrypted", write_keys=True, are_encrypted=True),
+}
 
 
 class Generator:
-    """The program of bench/Topics, against one cluster."""
+    """The program of bench/Topics, against one cluster. `keys` is a keyring, or the certificate for NATS."""
 
-    def __init__(self, command: list[str], target: list[str], options: Options) -> None:
-        self.command = [*command, *target]
+    def __init__(self, command: list[str], target: list[str], options: Options, keys: str = "") -> None:
+        self.command = [*(["env", f"BENCH_KEYS={keys}"] if keys else []), *command, *target]
         self.seconds = options.dur
 
     def run(self, mode: str, *numbers: int) -> str:
@@ -31,12 +47,12 @@ class Generator:
     def fill(self, mib: int) -> None:
         self.run("fill", jobs_in(mib))
 
-    def work(self, handlers: int, mib: int) -> Result:
-        return json.loads(self.run("work", self.seconds, handlers, jobs_in(mib)))
+    def work(self, mib: int, *handlers: int) -> Result:
+        return json.loads(self.run("work", self.seconds, jobs_in(mib), *sorted(handlers, reverse=True)))
 
-    def measure(self) -> Result:
-        rates = {f"{handlers}": self.work(handlers, SMALL_MIB)["rate"] for handlers in HANDLERS}
-        return rates | json.loads(self.run("work-latency", self.seconds))
+    def measure(self, jobs: Jobs) -> Result:
+        rates = self.work(SMALL_MIB, *HANDLERS)
+        return rates if jobs.write_keys else rates | json.loads(self.run("work-latency", self.seconds))
 
 
 def jobs_in(mib: int) -> int:
@@ -44,39 +60,83 @@ def jobs_in(mib: int) -> int:
 
 
 def chorus(command: list[str], cluster: Replicas, options: Options, kind: str = "chorus") -> Generator:
-    return Generator(command, [kind, ",".join(cluster.addresses)], options)
+    return Generator(command, [kind, ",".join(cluster.addresses)], options, *cluster.keyring[1:])
 
 
-def compare(options: Options, command: list[str], jetstream: Callable[[], AbstractContextManager[list[str]]]) -> None:
-    def measure(name: str) -> Result:
-        if name == JETSTREAM:
-            with jetstream() as target:
-                generator = Generator(command, target, options)
-                generator.fill(SMALL_MIB)
-                return generator.measure()
-        with Replicas("topics", programs=versions["old version" if name in OLD.values() else "this version"]) as cluster:
-            generator = chorus(command, cluster.start(), options)
-            generator.fill(SMALL_MIB)
-            if name in (PLAIN, OLD[PLAIN]):
-                return generator.measure()
-            keyed = chorus(command, cluster, options, "keys")
-            return {f"{handlers}": keyed.work(handlers, SMALL_MIB)["rate"] for handlers in HANDLERS}
+def checkout_of(programs: str) -> str:
+    return ROOT if programs == BIN else os.path.dirname(programs)
 
-    def rates(variant: str, title: str) -> runner.Results:
-        return found[variant].renamed({f"{handlers}": f"{title}: jobs a second, {handlers} at a time" for handlers in HANDLERS})
+
+@functools.cache
+def old_generator(programs: str) -> list[str]:
+    """The generator with the client library of the checkout that has these programs."""
+    checkout = checkout_of(programs)
+    if not os.path.isdir(f"{checkout}/Common/Client"):
+        raise SystemExit(f"--old: {checkout} has no sources of a client; name the bin folder of a checkout")
+    folder = f"{checkout}/artifacts/generator"
+    subprocess.run(["dotnet", "build", f"{ROOT}/bench/Topics", "-c", "Release", "-v", "quiet", "--nologo", "--artifacts-path", folder,
+                    f"-p:ClientRoot={checkout}", "-p:DefaultItemExcludesInProjectFolder=obj/**"], check=True, stdout=sys.stderr)
+    return ["dotnet", f"{folder}/bin/TopicsBench/release/TopicsBench.dll"]
+
+
+def measure_chorus(command: list[str], programs: str, jobs: Jobs, options: Options) -> Result:
+    with Replicas("topics", programs=programs) as cluster:
+        if jobs.are_encrypted:
+            cluster.use_keys()
+        chorus(command, cluster.start("-init-newest"), options).fill(SMALL_MIB)
+        result = chorus(command, cluster, options, "keys" if jobs.write_keys else "chorus").measure(jobs)
+        return result | {"leader's memory": harness.rss_mb(cluster.leader)}
+
+
+def measure_jetstream(command: list[str], jobs: Jobs, options: Options) -> Result:
+    nats = peers.Nats(sync=True, program=options.nats, subjects="bench", encrypted=jobs.are_encrypted)
+    with nats.running():
+        servers = ",".join(peers.loopback(peers.CLIENT_PORT + number) for number in peers.SERVERS)
+        generator = Generator(command, ["nats-keys" if jobs.write_keys else "nats", servers], options, nats.certificate)
+        generator.fill(SMALL_MIB)
+        return generator.measure(jobs)
+
+
+def compare(options: Options, command: list[str]) -> None:
+    systems = {CHORUS: functools.partial(measure_chorus, command, BIN)}
+    if old := runner.versions(options.old).get("old version"):
+        systems[OLD] = functools.partial(measure_chorus, old_generator(old), old)
+    if options.nats:
+        systems[JETSTREAM] = functools.partial(measure_jetstream, command)
+    kinds = [JOBS[name] for name in options.jobs]
+    variants = {f"{system}: {jobs.title}": functools.partial(measure, jobs) for jobs in kinds for system, measure in systems.items()}
+    found = runner.repeat(options, variants, lambda name: variants[name](options))
+
+    def versions(jobs: Jobs) -> dict[str, runner.Results]:
+        titles = {f"{handlers}": f"jobs a second, {handlers} at a time" for handlers in HANDLERS}
+        titles[f"cpu {HANDLERS[-1]}"] = "the worker's CPU for a job, µs"
+        titles |= {field: f"the {field}, MiB" for field in ("worker's memory", "leader's memory")}
+        titles = {field: f"{jobs.title}: {title}" for field, title in titles.items()}
+        return {"this version": found[f"{CHORUS}: {jobs.title}"].renamed(titles),
+                "old version": found[f"{OLD}: {jobs.title}"].renamed(titles)}
+
+    runner.print_table(["jobs a second, by handlers", *(f"{handlers}:" for handlers in HANDLERS)], (
+        [name, *(own.spread(f"{handlers}") for handlers in HANDLERS)] for name, own in found.items()))
+    if "plain" in options.jobs:
+        runner.print_table(["publish to handler, µs", "p50:", "p99:"], (
+            [name, own.spread("p50"), own.spread("p99")] for name, own in found.items() if "p50" in own[0]))
+    if old:
+        runner.print_versions(*map(versions, kinds))
+
+
+def compare_kitchens(options: Options, command: list[str]) -> None:
+    """The README's worker, in .NET and in Node."""
+    def measure(programs: str) -> Result:
+        generator = command if programs == BIN else old_generator(programs)
+        with Replicas("topics", programs=programs) as cluster:
+            cluster.start("-init-newest", doors=["-http"])
+            rates = json.loads(subprocess.check_output([*generator, "kitchen", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
+            numbers = cluster.door("-http", cluster.settle()), NODE_HANDLERS, options.dur
+            node = subprocess.check_output(["node", f"{ROOT}/bench/kitchen.mjs", checkout_of(programs), *map(str, numbers)], timeout=1800)
+            return {**rates, f"shared, {NODE_HANDLERS} handlers in Node": float(node)}
 
     versions = runner.versions(options.old)
-    names = [PLAIN, KEYED, *(OLD.values() if options.old else []), *([JETSTREAM] if options.nats else [])]
-    found = runner.repeat(options, names, measure)
-    bases = [found[JETSTREAM]] if options.nats else []
-    titles = [f"{handlers}:" for handlers in HANDLERS]
-    runner.print_table(["jobs a second, by handlers", *titles, *(f"ratio to JetStream, {title}" for _ in bases for title in titles)], (
-        [name, *(own.spread(f"{handlers}") for handlers in HANDLERS),
-         *(own.ratio(base, f"{handlers}") for base in bases for handlers in HANDLERS)] for name, own in found.items()))
-    runner.print_table(["publish to handler, µs", "p50:", "p99:"], (
-        [name, own.spread("p50"), own.spread("p99")] for name, own in found.items() if "p50" in own[0]))
-    if options.old:
-        runner.print_versions(*({"this version": rates(name, name), "old version": rates(old, name)} for name, old in OLD.items()))
+    runner.print_versions(runner.repeat(options, versions, lambda name: measure(versions[name])))
 
 
 def backlogs(options: Options, command: list[str]) -> None:
@@ -86,10 +146,10 @@ def backlogs(options: Options, command: list[str]) -> None:
             generator.fill(mib)
             cluster.settle()
             before = cluster.status()["commit"]
-            few = generator.work(16, mib)
+            few = generator.work(mib, 16)
             records = cluster.status()["commit"] - before
-            many = generator.work(256, mib)
-            return {"16": few["rate"], "256": many["rate"], "records": records / few["jobs"], "mib": harness.rss_mb(cluster.leader)}
+            many = generator.work(mib, 256)
+            return {"16": few["16"], "256": many["256"], "records": records / few["jobs"], "mib": harness.rss_mb(cluster.leader)}
 
     found = runner.repeat(options, [SMALL_MIB, options.mib], measure)
     runner.print_table(["backlog, MiB:", "jobs a second, 16 handlers:", "256:", "records for each job at 16:", "resident at the leader, MiB:"], (
@@ -113,8 +173,10 @@ def idle(options: Options, command: list[str]) -> None:
     runner.print_table(["idle workers:", f"records in {3 * options.dur} s:"], [[f"{IDLE_WORKERS:,}", records]])
 
 
-def measure_all(options: Options, command: list[str], jetstream: Callable[[], AbstractContextManager[list[str]]]) -> None:
-    compare(options, command, jetstream)
+def measure_all(options: Options, command: list[str]) -> None:
+    compare(options, command)
+    if "plain" not in options.jobs:
+        return
     if options.mib != SMALL_MIB:
         backlogs(options, command)
     idle(options, command)

@@ -6,15 +6,15 @@ using Microsoft.Extensions.Hosting;
 namespace Chorus.Bench.Topics;
 
 /// <summary>A topic of Chorus; or its keys, for comparison.</summary>
-/// <param name="servers">Client addresses, separated by commas.</param>
+/// <param name="cluster">Its addresses and keys.</param>
 /// <param name="kind"><c>chorus</c>; <c>shared</c>: one store for all; <c>named</c> producers; <c>keys</c>.</param>
-internal sealed class ChorusBroker(string servers, string kind) : IQueueBroker
+internal sealed class ChorusBroker(ChorusClientOptions cluster, string kind) : IQueueBroker
 {
     private const string Topic = "bench";
 
     private static readonly string[] Keys = [.. Enumerable.Range(0, 10_000).Select(number => $"{number}")];
 
-    private readonly ChorusClient _client = new(new() { Servers = [servers], Timeout = TimeSpan.FromSeconds(30) });
+    private readonly ChorusClient _client = new(cluster with { Timeout = TimeSpan.FromSeconds(30) });
     private KeyValueStore? _shared;
 
     public async Task<IBroker> OpenAsync()
@@ -62,7 +62,7 @@ internal sealed class ChorusBroker(string servers, string kind) : IQueueBroker
     public async Task<IHost> StartWorkersAsync(int count, HostedConsumerOptions options, Action handle)
     {
         HostApplicationBuilder builder = Host.CreateEmptyApplicationBuilder(null);
-        builder.Services.AddChorusClient(servers).AddSingleton(new Handler(handle, writesKey: kind == "keys"));
+        builder.Services.AddChorusClient(cluster).AddSingleton(new Handler(handle, writesKey: kind == "keys"));
         string consumer = $"{Guid.NewGuid():N}";
         for (int i = 0; i < count; i++)
             builder.Services.AddChorusConsumer<byte[], Handler>(Topic, consumer, options with { Shared = true });

@@ -5,26 +5,42 @@ using NATS.Client.JetStream.Models;
 namespace Chorus.Bench.Topics;
 
 /// <summary>A stream of JetStream with three replicas in files, through a connection to its leader.</summary>
-internal sealed class NatsBroker(NatsConnection connection) : IQueueBroker
+internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : IQueueBroker
 {
     private const string Name = "bench";
+
+    private static readonly string[] Keys = [.. Enumerable.Range(0, 10_000).Select(number => $"$KV.jobs.{number}")];
+    private static readonly byte[] Done = "done"u8.ToArray();
+
+    // This is the stream behind a key-value bucket without history. A put is a publish to it.
+    private static readonly StreamConfig Bucket = new("KV_jobs", ["$KV.jobs.>"])
+    {
+        NumReplicas = 3,
+        MaxMsgsPerSubject = 1,
+        Discard = StreamConfigDiscard.New,
+        AllowDirect = true,
+    };
 
     private readonly NatsJSContext _jetStream = new(connection);
 
     /// <param name="servers">The addresses of the servers n0, n1 and n2, separated by commas.</param>
-    public static async Task<IBroker> OpenAsync(string servers)
+    /// <param name="certificate">For mutual TLS, the path of the files without .crt and .key; otherwise null.</param>
+    /// <param name="writesKeys">Whether each job writes a key before it is acknowledged.</param>
+    public static async Task<IBroker> OpenAsync(string servers, string? certificate, bool writesKeys)
     {
         string[] addresses = servers.Split(',');
         for (int attempt = 0; ; attempt++)
         {
             try
             {
-                await using NatsConnection first = Connect(addresses[0]);
+                await using NatsConnection first = Connect(addresses[0], certificate);
+                var jetStream = new NatsJSContext(first);
+                if (writesKeys)
+                    await jetStream.CreateStreamAsync(Bucket);
                 INatsJSStream stream =
-                    await new NatsJSContext(first)
-                        .CreateStreamAsync(new StreamConfig(Name, [Name]) { NumReplicas = 3 });
+                    await jetStream.CreateStreamAsync(new StreamConfig(Name, [Name]) { NumReplicas = 3 });
                 if (stream.Info.Cluster?.Leader is ['n', var digit])
-                    return new NatsBroker(Connect(addresses[digit - '0']));
+                    return new NatsBroker(Connect(addresses[digit - '0'], certificate), writesKeys);
             }
             catch (NatsException) when (attempt < 60)
             {
@@ -60,10 +76,13 @@ internal sealed class NatsBroker(NatsConnection connection) : IQueueBroker
         var parallel = new ParallelOptions { MaxDegreeOfParallelism = handlers, CancellationToken = stop };
         try
         {
-            await Parallel.ForEachAsync(consumer.ConsumeAsync<byte[]>(cancellationToken: stop), parallel, (job, _) =>
+            var jobs = consumer.ConsumeAsync<byte[]>(cancellationToken: stop);
+            await Parallel.ForEachAsync(jobs, parallel, async (job, _) =>
             {
                 handle();
-                return job.AckAsync(new AckOpts { DoubleAck = true }, CancellationToken.None);
+                if (writesKeys)
+                    await PutAsync(Keys[job.Metadata!.Value.Sequence.Stream % (ulong)Keys.Length]);
+                await job.AckAsync(new AckOpts { DoubleAck = true }, CancellationToken.None);
             });
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
@@ -75,11 +94,22 @@ internal sealed class NatsBroker(NatsConnection connection) : IQueueBroker
 
     public ValueTask DisposeAsync() => connection.DisposeAsync();
 
-    private static NatsConnection Connect(string address) => new(new NatsOpts
+    private static NatsConnection Connect(string address, string? certificate) => new(new NatsOpts
     {
         Url = $"nats://{address}",
         RequestTimeout = TimeSpan.FromSeconds(30),
         RequestReplyMode = NatsRequestReplyMode.Direct,
         SubPendingChannelFullMode = System.Threading.Channels.BoundedChannelFullMode.Wait,
+        TlsOpts = certificate is null ? NatsTlsOpts.Default : MutualTls(certificate),
     });
+
+    private static NatsTlsOpts MutualTls(string certificate) => new()
+    {
+        Mode = TlsMode.Implicit,
+        CaFile = $"{certificate}.crt",
+        CertFile = $"{certificate}.crt",
+        KeyFile = $"{certificate}.key",
+    };
+
+    private async ValueTask PutAsync(string key) => (await _jetStream.PublishAsync(key, Done)).EnsureSuccess();
 }

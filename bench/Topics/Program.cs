@@ -2,12 +2,16 @@
 // TopicsBench BROKER SERVERS publish|pipeline|latency|fill|replay|warm-replay|idle BYTES AMOUNT.
 // AMOUNT is a number of messages for fill and replays, of consumers for idle, and seconds otherwise.
 // It prints one number. Idle consumers then stay until standard input ends.
-// The modes for work queues print JSON: work BYTES SECONDS HANDLERS BACKLOG, and work-latency BYTES SECONDS.
+// The modes for work queues print JSON: work BYTES SECONDS BACKLOG HANDLERS..., and work-latency BYTES SECONDS.
 // idle-workers is as idle. timer-delay, timer-burst and timer-fill take a number of timers, and print JSON.
 // TopicsBench rebalance SERVERS TOPIC ROUNDS measures a Kafka group, and prints JSON.
+// TopicsBench kitchen SERVERS SECONDS measures the README's worker, and prints JSON.
+// To encrypt, BENCH_KEYS names a keyring, or for NATS a certificate and its key without their endings.
 using System.Diagnostics;
 using System.Globalization;
 using Chorus.Bench.Topics;
+using Chorus.Common.Client;
+using Chorus.Common.Messaging;
 
 const int Producers = 64;
 const int PipelineWindow = 2_000;
@@ -17,12 +21,20 @@ if (args is ["rebalance", var servers, var topic, var rounds])
     Console.WriteLine(await new GroupBench(servers, topic).RunAsync(int.Parse(rounds, CultureInfo.InvariantCulture)));
     return;
 }
+string? keys = Environment.GetEnvironmentVariable("BENCH_KEYS");
+if (args is ["kitchen", _, var seconds])
+{
+    TimeSpan time = TimeSpan.FromSeconds(int.Parse(seconds, CultureInfo.InvariantCulture));
+    Console.WriteLine(await new KitchenBench(Cluster(), time).RunAsync());
+    return;
+}
 await using IBroker broker = args[0] switch
 {
-    "nats" => await NatsBroker.OpenAsync(args[1]),
+    "nats" => await NatsBroker.OpenAsync(args[1], keys, writesKeys: false),
+    "nats-keys" => await NatsBroker.OpenAsync(args[1], keys, writesKeys: true),
     "kafka" => await new KafkaBroker(args[1], lingerMs: 0).OpenAsync(),
     "kafka-linger" => await new KafkaBroker(args[1], lingerMs: 5).OpenAsync(),
-    _ => await new ChorusBroker(args[1], kind: args[0]).OpenAsync(),
+    _ => await new ChorusBroker(Cluster(), kind: args[0]).OpenAsync(),
 };
 byte[] value = new byte[int.Parse(args[3], CultureInfo.InvariantCulture)];
 Random.Shared.NextBytes(value);
@@ -37,7 +49,7 @@ if (args[2] is "work" or "work-latency")
     var queue = new QueueBench((IQueueBroker)broker, TimeSpan.FromSeconds(amount));
     int[] sizes = [.. args[5..].Select(text => int.Parse(text, CultureInfo.InvariantCulture))];
     Console.WriteLine(await (args[2] == "work"
-        ? queue.MeasureRateAsync(handlers: sizes[0], backlog: sizes[1])
+        ? queue.MeasureRatesAsync(backlog: sizes[0], handlerCounts: sizes[1..])
         : queue.MeasureLatencyAsync(value)));
     return;
 }
@@ -62,6 +74,9 @@ double result = await (args[2] switch
     _ => ReplaySecondsAsync(),
 });
 Console.WriteLine(result.ToString(CultureInfo.InvariantCulture));
+
+ChorusClientOptions Cluster() =>
+    new() { Servers = [args[1]], Keys = keys is null ? null : Keyring.Open(keys, "client") };
 
 // As long again goes before the measurement, to warm up.
 async Task<double> PublishesPerSecondAsync()

@@ -14,17 +14,27 @@ internal interface IQueueBroker : IBroker
     Task WorkAsync(int handlers, bool fromStart, Action handle, CancellationToken stop);
 }
 
-/// <summary>The measurements of <c>bench/topics queue</c>. Each is preceded by a warm-up of the same length.</summary>
+/// <summary>The measurements of <c>bench/topics queue</c>.</summary>
 internal sealed class QueueBench(IQueueBroker broker, TimeSpan time)
 {
-    /// <summary>Works on the backlog until the time is over, or the backlog is.</summary>
-    public async Task<JsonObject> MeasureRateAsync(int handlers, long backlog)
+    /// <summary>The rate for each number of handlers. The first number also warms the worker up.</summary>
+    public async Task<JsonObject> MeasureRatesAsync(long backlog, int[] handlerCounts)
     {
-        long jobs = 0;
-        for (var clock = Stopwatch.StartNew(); clock.Elapsed < time;)
-            jobs += (await WorkAsync(handlers, backlog)).Jobs;
-        (long measured, double rate) = await WorkAsync(handlers, backlog);
-        return new() { ["rate"] = rate, ["jobs"] = jobs + measured };
+        long jobs = await LoadOf(handlerCounts[0]).WarmUpAsync();
+        JsonObject result = [];
+        foreach (int handlers in handlerCounts)
+        {
+            WorkerRound round = await LoadOf(handlers).RunAsync(time);
+            jobs += round.Jobs;
+            result[$"{handlers}"] = round.Rate;
+            result[$"cpu {handlers}"] = round.CpuMicros;
+        }
+        result["jobs"] = jobs;
+        result["worker's memory"] = Environment.WorkingSet >> 20;
+        return result;
+
+        WorkerLoad LoadOf(int handlers) =>
+            new((handle, stop) => broker.WorkAsync(handlers, fromStart: true, handle, stop), handlers, backlog);
     }
 
     /// <summary>The time from a publish to the handler of an idle worker.</summary>
@@ -50,28 +60,5 @@ internal sealed class QueueBench(IQueueBroker broker, TimeSpan time)
         await working;
         micros.Sort();
         return new() { ["p50"] = micros[micros.Count / 2], ["p99"] = micros[micros.Count * 99 / 100] };
-    }
-
-    // Timed from the first job on, so that the creation of the consumer does not count.
-    private async Task<(long Jobs, double Rate)> WorkAsync(int handlers, long backlog)
-    {
-        using var stop = new CancellationTokenSource();
-        var clock = new Stopwatch();
-        var end = new TaskCompletionSource<double>(TaskCreationOptions.RunContinuationsAsynchronously);
-        long jobs = 0;
-        Task working = broker.WorkAsync(handlers, fromStart: true, Handle, stop.Token);
-        await Task.WhenAny(working, end.Task);
-        await stop.CancelAsync();
-        await working;
-        return (jobs, await end.Task);
-
-        void Handle()
-        {
-            long count = Interlocked.Increment(ref jobs);
-            if (count == 1)
-                clock.Start();
-            if (count == backlog || clock.Elapsed >= time)
-                end.TrySetResult((count - handlers) / clock.Elapsed.TotalSeconds);
-        }
     }
 }
