@@ -5,13 +5,21 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 namespace Chorus.Common.Protocol;
 
 /// <summary>
-/// Gives the same steps as <see cref="StoreCommand.ReadTopicSteps"/>, but reads a lone PUBLISH or APPEND into
-/// objects and a buffer that it uses again. The generated parser would allocate them anew, with a copy of the messages,
-/// on every replica. Used by one thread at a time.
+/// Gives the same steps as <see cref="StoreCommand.ReadTopicSteps"/>, but reads the usual steps of producers and
+/// consumers into objects that it uses again. The generated parser would allocate them anew on every replica, with a
+/// copy of the messages. Used by one thread at a time.
 /// </summary>
+/// <remarks>
+/// Replicas of other releases read the same command with the generated parser, and must get the same steps. So this
+/// reader decides nothing about an unusual command: at any field that it does not expect, or that is malformed or not
+/// in its shortest form, it leaves the whole command to that parser.
+/// </remarks>
 internal sealed class TopicStepsReader
 {
-    private readonly TopicSteps _steps = new() { Steps = { new TopicStep() } };
+    private readonly TopicSteps _steps = new();
+    private readonly TopicStep?[] _spareSteps = new TopicStep?[TopicLimits.StepsMax];
+    private readonly List<JobReceipt> _spareReceipts = [];
+    private int _usedReceipts;
     private byte[] _messages = [];
 
     /// <summary>Reads the steps of a command; they are valid until the next call.</summary>
@@ -20,14 +28,15 @@ internal sealed class TopicStepsReader
     public TopicSteps? Read(scoped in StoreCommand command, out StepMessages messages)
     {
         messages = default;
+        Clear();
         var steps = new WireReader(command.TopicBody);
         bool isLoneStep = command.Operation == KvCommand.Types.Operation.TopicWrite
             && steps.Read() && steps is { Field: TopicSteps.StepsFieldNumber, IsDelimited: true }
             && WireWriter.FieldLength(steps.Bytes.Length) == command.TopicBody.Length;
-        TopicStep step = _steps.Steps[0];
         if (!isLoneStep)
-            return command.ReadTopicSteps();
-        if (!TryReadPublish(steps.Bytes, step, out ReadOnlySpan<byte> inPlace))
+            return command.ChangesTopics && TryReadAll(command.TopicBody) ? _steps : command.ReadTopicSteps();
+        TopicStep step = AddStep();
+        if (!TryReadStep(steps.Bytes, step, out ReadOnlySpan<byte> inPlace))
         {
             TopicSteps? parsed = command.ReadTopicSteps();
             inPlace = TopicCommand.FieldOf(steps.Bytes, TopicStep.MessagesFieldNumber);
@@ -36,29 +45,98 @@ internal sealed class TopicStepsReader
             return parsed;
         }
         // The conditions of a PUBLISH look for keys in its step.
-        step.Messages = step.Kind == Kind.Publish ? Copy(inPlace) : ByteString.Empty;
+        if (step.Kind == Kind.Publish)
+            step.Messages = Copy(inPlace);
         messages = new StepMessages(inPlace, command.Bytes);
         return _steps;
     }
 
     private static bool IsUsual(ulong kind) =>
         kind is (ulong)Kind.Publish or (ulong)Kind.Append or (ulong)Kind.AppendCompressed
-            or (ulong)Kind.Stage or (ulong)Kind.StageCompressed;
+            or (ulong)Kind.Stage or (ulong)Kind.StageCompressed
+            or (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.Commit;
+
+    // The spare steps keep their names, which must therefore be short.
+    private static bool IsName(ReadOnlySpan<byte> bytes) =>
+        bytes.Length <= TopicLimits.NameLengthMax && Ascii.IsValid(bytes);
 
     private static string TextOf(ReadOnlySpan<byte> ascii, string previous) =>
         Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
 
-    // False for all that a client does not usually send.
-    private static bool TryReadPublish(ReadOnlySpan<byte> bytes, TopicStep step, out ReadOnlySpan<byte> messages)
+    private static int ShortestLengthOf(in WireReader field)
     {
-        ReadOnlySpan<byte> topic = default, producer = default;
+        int tagBytes = field.Field < 16 ? 1 : 2;
+        return tagBytes + field.WireType switch
+        {
+            0 => WireWriter.VarintLength(field.Number),
+            1 => sizeof(ulong),
+            _ => WireWriter.VarintLength((ulong)field.Bytes.Length) + field.Bytes.Length,
+        };
+    }
+
+    // The names stay, because the next command mostly has the same ones.
+    private void Clear()
+    {
+        for (int i = 0; i < _steps.Steps.Count; i++)
+        {
+            TopicStep step = _steps.Steps[i];
+            step.Kind = Kind.Unknown;
+            step.TopicId = 0;
+            step.ClearPartition();
+            step.Messages = ByteString.Empty;
+            step.Sequences.Clear();
+            step.After = 0;
+            step.Lasting = false;
+            step.Batches.Clear();
+            step.Stage = null;
+            step.KnowsPartitioner = false;
+            step.ClearOffset();
+            step.From = 0;
+            step.Generation = 0;
+            step.Receipts.Clear();
+            step.Count = 0;
+            step.LeaseMs = 0;
+            step.TakesSuspect = false;
+        }
+        _steps.Steps.Clear();
+        _usedReceipts = 0;
+    }
+
+    private TopicStep AddStep()
+    {
+        TopicStep step = _spareSteps[_steps.Steps.Count] ??= new TopicStep();
+        _steps.Steps.Add(step);
+        return step;
+    }
+
+    private bool TryReadAll(ReadOnlySpan<byte> body)
+    {
+        int length = 0;
+        for (var steps = new WireReader(body); steps.Read();)
+        {
+            if (steps is not { Field: TopicSteps.StepsFieldNumber, IsDelimited: true }
+                || _steps.Steps.Count == _spareSteps.Length)
+                return false;
+            TopicStep step = AddStep();
+            bool isRead = TryReadStep(steps.Bytes, step, out ReadOnlySpan<byte> messages);
+            // These lists are invalid in a transaction, and each spare step would keep their memory.
+            if (!isRead || step.Sequences.Count > 0 || step.Batches.Count > 0)
+            {
+                _spareSteps[_steps.Steps.Count - 1] = null;
+                return false;
+            }
+            if (!messages.IsEmpty)
+                step.Messages = ByteString.CopyFrom(messages);
+            length += ShortestLengthOf(steps);
+        }
+        return length > 0 && length == body.Length;
+    }
+
+    // False for all that a client does not usually send.
+    private bool TryReadStep(ReadOnlySpan<byte> bytes, TopicStep step, out ReadOnlySpan<byte> messages)
+    {
+        ReadOnlySpan<byte> topic = default, producer = default, consumer = default;
         messages = default;
-        (step.Kind, step.TopicId, step.After, step.Lasting) = (Kind.Unknown, 0, 0, false);
-        step.ClearPartition();
-        step.Sequences.Clear();
-        step.Batches.Clear();
-        step.Stage = null;
-        step.KnowsPartitioner = false;
         int length = 0;
         for (var fields = new WireReader(bytes); fields.Read();)
         {
@@ -67,7 +145,7 @@ internal sealed class TopicStepsReader
                 case (TopicStep.KindFieldNumber, 0) when IsUsual(fields.Number):
                     step.Kind = (Kind)fields.Number;
                     break;
-                case (TopicStep.TopicFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
+                case (TopicStep.TopicFieldNumber, 2) when IsName(fields.Bytes):
                     topic = fields.Bytes;
                     break;
                 case (TopicStep.TopicIdFieldNumber, 0):
@@ -79,7 +157,7 @@ internal sealed class TopicStepsReader
                 case (TopicStep.MessagesFieldNumber, 2) when fields.Bytes.Length <= TopicLimits.AppendBytesMax:
                     messages = fields.Bytes;
                     break;
-                case (TopicStep.ProducerFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
+                case (TopicStep.ProducerFieldNumber, 2) when IsName(fields.Bytes):
                     producer = fields.Bytes;
                     break;
                 case (TopicStep.SequencesFieldNumber, 2) when TryAddSequences(fields.Bytes, step):
@@ -100,17 +178,78 @@ internal sealed class TopicStepsReader
                 case (TopicStep.KnowsPartitionerFieldNumber, 0):
                     step.KnowsPartitioner = fields.Number != 0;
                     break;
+                case (TopicStep.ConsumerFieldNumber, 2) when IsName(fields.Bytes):
+                    consumer = fields.Bytes;
+                    break;
+                case (TopicStep.OffsetFieldNumber, 0):
+                    step.Offset = fields.Number;
+                    break;
+                case (TopicStep.FromFieldNumber, 0):
+                    step.From = fields.Number;
+                    break;
+                case (TopicStep.GenerationFieldNumber, 0):
+                    step.Generation = fields.Number;
+                    break;
+                case (TopicStep.ReceiptsFieldNumber, 2) when TryAddAcknowledgement(fields.Bytes, step):
+                    break;
+                case (TopicStep.CountFieldNumber, 0) when fields.Number <= uint.MaxValue:
+                    step.Count = (uint)fields.Number;
+                    break;
+                case (TopicStep.LeaseMsFieldNumber, 0) when fields.Number <= uint.MaxValue:
+                    step.LeaseMs = (uint)fields.Number;
+                    break;
+                case (TopicStep.TakesSuspectFieldNumber, 0):
+                    step.TakesSuspect = fields.Number != 0;
+                    break;
                 default:
                     return false;
             }
-            ulong number = fields.IsDelimited ? (ulong)fields.Bytes.Length : fields.Number;
-            length += (fields.Field < 16 ? 1 : 2) + WireWriter.VarintLength(number) + fields.Bytes.Length;
+            length += ShortestLengthOf(fields);
         }
         // Shorter if a field is malformed or not in its shortest form.
         if (length != bytes.Length || step.Kind == Kind.Unknown)
             return false;
-        (step.Topic, step.Producer) = (TextOf(topic, step.Topic), TextOf(producer, step.Producer));
+        step.Topic = TextOf(topic, step.Topic);
+        step.Producer = TextOf(producer, step.Producer);
+        step.Consumer = TextOf(consumer, step.Consumer);
         return true;
+    }
+
+    private bool TryAddAcknowledgement(ReadOnlySpan<byte> bytes, TopicStep step)
+    {
+        if (_usedReceipts == JobRules.CountMax)
+            return false;
+        if (_usedReceipts == _spareReceipts.Count)
+            _spareReceipts.Add(new JobReceipt());
+        JobReceipt receipt = _spareReceipts[_usedReceipts++];
+        receipt.Partition = 0;
+        receipt.Offset = 0;
+        receipt.Epoch = 0;
+        receipt.Index = 0;
+        int length = 0;
+        for (var fields = new WireReader(bytes); fields.Read();)
+        {
+            switch (fields.Field, fields.WireType)
+            {
+                case (JobReceipt.PartitionFieldNumber, 0) when fields.Number <= uint.MaxValue:
+                    receipt.Partition = (uint)fields.Number;
+                    break;
+                case (JobReceipt.OffsetFieldNumber, 0):
+                    receipt.Offset = fields.Number;
+                    break;
+                case (JobReceipt.EpochFieldNumber, 1):
+                    receipt.Epoch = fields.Number;
+                    break;
+                case (JobReceipt.IndexFieldNumber, 0):
+                    receipt.Index = fields.Number;
+                    break;
+                default:
+                    return false;
+            }
+            length += ShortestLengthOf(fields);
+        }
+        step.Receipts.Add(receipt);
+        return length == bytes.Length;
     }
 
     private ByteString Copy(ReadOnlySpan<byte> messages)
