@@ -101,7 +101,8 @@ async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConn
       const wasStable = performance.now() - start > STABLE_MS;
       if (wasStable) failures = 1;
       // It is routine that a ticket expires, but not that a fresh one has.
-      if (!(needsTicket && wasStable)) onError(error);
+      if (needsTicket && wasStable) continue;
+      onError(error);
     }
     await pause(backoffMs(failures), signal);
   }

@@ -281,6 +281,27 @@ scenario(
   { timeoutMs: 1_000 },
 );
 
+scenario("a lease is renewed well before its end", async (world, client) => {
+  world.routes.take = () => ({ messages: [{ offset: 0, receipt: "r" }] });
+  const stop = new AbortController();
+  await client.work("t", "c", () => sleep(10_000).then(() => stop.abort()), { leaseMs: 3_000, signal: stop.signal });
+  const moments = world.requests.filter(({ route }) => /take|extend|ack/.test(route)).map(({ at }) => at);
+  assert.ok(moments.at(-1) >= 10_000);
+  assert.ok(moments.slice(1).every((at, i) => at - moments[i] < 1_500));
+});
+
+scenario("a ticket is renewed without a pause", async (world, client) => {
+  const expiry = 'event: expired\ndata: {"code":"ticket_expired","status":401}\n\n';
+  world.routes.messages = () => new Response(`id: 1\ndata: {"value":"a"}\n\n${expiry}`);
+  let expiredAt;
+  for await (const _ of client.subscribe("t", { ticket: () => "ticket" })) {
+    if (expiredAt) break;
+    await sleep(30_000);
+    expiredAt = world.now;
+  }
+  assert.equal(world.requests.at(-1).at, expiredAt);
+});
+
 scenario("a flush waits for a transaction's function, but not for ever if that awaits it", async (world, client) => {
   client.transaction((steps) => sleep(500).then(() => steps.set("k", 1)));
   await client.flush();

@@ -159,6 +159,7 @@ class Stream(ABC, Generic[T]):
         was_stable = time.monotonic() - self._start > STABLE_SECONDS
         self._failures = 1 if was_stable else self._failures + 1
         # It is routine that a ticket expires, but not that a fresh one has.
-        if not (needs_ticket and was_stable):
-            log.warning("a subscription connects again: %s", error)
+        if needs_ticket and was_stable:
+            return
+        log.warning("a subscription connects again: %s", error)
         await self._servers.runtime.sleep(backoff(self._failures))

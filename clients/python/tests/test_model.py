@@ -8,6 +8,7 @@ import unittest
 import uuid
 from contextlib import closing
 from http.client import HTTPConnection
+from itertools import pairwise
 from types import SimpleNamespace
 
 from chorus_client import ChorusError
@@ -292,6 +293,24 @@ class AsyncioTests(unittest.TestCase):
         self.assertLess(world.now, 1.5)
         self.assertIn("extend" if self.is_async else "ack", [request.route for request in world.requests])
         await burst
+
+
+class LeaseTests(unittest.TestCase):
+    is_async = True
+
+    @scenario()
+    async def test_a_lease_is_renewed_well_before_its_end(self, world, client):
+        async def handler(job, effects):
+            await asyncio.sleep(10)
+            stop.set()
+
+        job = {"partition": 0, "offset": 0, "time": "2030-01-01T00:00:00Z", "receipt": "r", "attempt": 1}
+        world.routes = {"take": {"messages": [job]}}
+        stop = asyncio.Event()
+        await client.work("t", "c", handler, lease=3, stop=stop)
+        moments = [request.at for request in world.requests if request.route in ("take", "extend", "ack")]
+        self.assertGreaterEqual(moments[-1], 10)
+        self.assertLess(max(later - earlier for earlier, later in pairwise(moments)), 1.5)
 
 
 class BusyLoopTests(unittest.TestCase):
