@@ -12,9 +12,16 @@ internal sealed class MemberHost(ICommandClient client) : IMemberHost
     public long NowMs => _context.Time.NowMs();
 
     /// <inheritdoc/>
-    public void After(long delayMs, Action action) =>
+    public void After(long delayMs, Action action)
+    {
+        if (delayMs == 0)
+        {
+            _context.Leases.Post(action);
+            return;
+        }
         _ = _context.Leases.CreateTimer(
             _ => action(), null, TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
+    }
 
     /// <inheritdoc/>
     public void Write(byte[] command, Action<ClientResult> done) => Send(command, isWrite: true, done);

@@ -26,6 +26,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         WaitMs = 200,
     };
 
+    private readonly HashSet<HeldJob> _inHand = [];
     private MemberProcess _process = null!;
     private JobWorker _worker = null!;
     private bool _isStopped;
@@ -59,10 +60,26 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
             return;
         var process = new MemberProcess(caller);
         _process = process;
+        _inHand.Clear();
         _worker = new JobWorker(
-            process, _options, jobs => Array.ForEach(jobs, job => Later(process, 500, () => Run(process, job))),
+            process, _options, jobs => Accept(process, jobs),
             status => Later(process, 100, () => Follow(process, status)));
         _worker.Start();
+    }
+
+    private void Accept(MemberProcess process, HeldJob[] jobs)
+    {
+        _inHand.UnionWith(jobs);
+        if (_inHand.Count > _options.Concurrency)
+            throw new Violation("a worker keeps to its concurrency", $"{caller.Name} runs {_inHand.Count} jobs");
+        foreach (HeldJob job in jobs)
+            Later(process, 500, () => Run(process, job));
+    }
+
+    private HeldJob LetGo(HeldJob job)
+    {
+        _inHand.Remove(job);
+        return job;
     }
 
     private void Disturb()
@@ -122,7 +139,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         else if (job.Attempt > _options.Tries)
             throw new Violation("a job has only its tries", $"{caller.Name} begins {job.Taken}");
         else if (!job.TryBegin())
-            job.Release(TimeSpan.Zero, usesAttempt: false);
+            LetGo(job).Release(TimeSpan.Zero, usesAttempt: false);
         else
             Later(process, IsFaulty(0.05) ? 500_000 : 500, () => Finish(process, job));
     }
@@ -137,7 +154,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         else if (offset % 3 == 0)
         {
             caller.Ledger.Jobs.Handled.Add((StreamOf(job), offset));
-            job.Acknowledge();
+            LetGo(job).Acknowledge();
         }
         else
             Commit(process, job, EffectsOf(job), deadLetters: "");
@@ -163,19 +180,22 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     private void Fail(MemberProcess process, HeldJob job)
     {
         string error = caller.SendsErrors ? $"{job.Attempt} at {job.Taken.Receipt.Offset} by {caller.Name}" : "";
+        TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0);
         if (job.IsLastTry)
             GiveUp(process, job);
         else
-            job.Release(_worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0), usesAttempt: true, error);
+            LetGo(job).Release(delay, usesAttempt: true, error);
     }
 
     private void GiveUp(MemberProcess process, HeldJob job) =>
         Commit(process, job, new CommitEffects(null, [EffectOf(StreamOf(job), job.Taken.Receipt, "dead")]), "dead");
 
     private void Commit(MemberProcess process, HeldJob job, CommitEffects effects, string deadLetters) =>
-        job.Commit(effects, deadLetters, result => Later(process, 100, () =>
+        job.Commit(effects, deadLetters, result =>
         {
             if (result.Error is not null || result.Outcome == CommitOutcome.ConditionFailed)
-                job.Release(_options.RetryDelay, usesAttempt: true);
-        }));
+                Later(process, 100, () => LetGo(job).Release(_options.RetryDelay, usesAttempt: true));
+            else
+                LetGo(job);
+        });
 }

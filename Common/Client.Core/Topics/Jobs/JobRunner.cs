@@ -170,7 +170,7 @@ internal sealed class JobRunner
         }
     }
 
-    // Jobs with effects are taken one by one. If they were read at the same time, each would fetch its own page.
+    // Jobs with effects come in small takes. If they were read at the same time, each would fetch its own page.
     private void OnTaken(HeldJob[] jobs)
     {
         TaskCompletionSource read = NewSignal();

@@ -62,7 +62,7 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     /// <param name="deadLetters">The topic to which they publish it as a dead letter; otherwise empty.</param>
     /// <param name="done">Called with the worker's lock.</param>
     public void Commit(CommitEffects effects, string deadLetters, Action<CommitResult> done) =>
-        worker.Handle(new JobCommit(worker, this, effects, deadLetters, done).Send);
+        worker.Handle(new JobCommit(worker, this, effects, deadLetters, done).Enqueue);
 
     internal JobReceipt ReceiptFor(JobAction action, TimeSpan after) => new(taken.Receipt)
     {

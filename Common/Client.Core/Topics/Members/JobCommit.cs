@@ -19,26 +19,33 @@ internal sealed class JobCommit(
     private bool _mayBeApplied;
     private int _failures;
 
-    public void Send()
+    /// <summary>Whether its command can hold another step.</summary>
+    public bool HasRoomForTake => 1 + effects.Publishes.Count < TopicLimits.StepsMax;
+
+    public void Enqueue()
     {
         job.BeganMs = null;
         if (job.Lost.IsCancellationRequested)
-        {
             End(new CommitResult(CommitOutcome.Fenced));
-            return;
-        }
+        else
+            worker.Commits.Add(this);
+    }
+
+    /// <summary>Sends the command once.</summary>
+    /// <param name="take">Its last step; null for none.</param>
+    /// <param name="answered">Gets the reply, after the place of a finished job is freed.</param>
+    public void Send(TopicStep? take, Action<TopicReply?> answered)
+    {
         TopicStep ack = worker.SettleStep([job.ReceiptFor(JobAction.Ack, TimeSpan.Zero)]);
         ack.DeadLetters = deadLetters;
         List<TopicStep> steps = [ack, .. effects.Publishes];
-        TopicStep? take = steps.Count < TopicLimits.StepsMax ? worker.BeginTake(freedPlaces: 1) : null;
         if (take is not null)
             steps.Add(take);
-        long sentMs = worker.Requests.NowMs;
         byte[] command = effects.Edit is { } edit ? TopicCommand.Write(edit, steps) : TopicCommand.Write(steps);
         worker.Requests.Write(command, (reply, error) =>
         {
             OnReply(reply, error);
-            worker.EndTake(take, sentMs, reply);
+            answered(reply);
         });
     }
 
@@ -81,7 +88,7 @@ internal sealed class JobCommit(
         }
         worker.CommitOutage = error;
         long firstMs = error is TopicException ? RefusedPauseMs : PauseMs;
-        worker.Requests.After(MemberRequests.PauseMsAfter(++_failures, firstMs), Send);
+        worker.Requests.After(MemberRequests.PauseMsAfter(++_failures, firstMs), Enqueue);
     }
 
     // Effects wait for a full topic, so that their handler does not run again. Other jobs do not need what a dead

@@ -62,6 +62,7 @@ internal sealed class JobWorker
         Options = options;
         Retries = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor);
         Requests = new MemberRequests(host, new(options.Topic, options.Consumer, options.Lease), member: "", Handle);
+        Commits = new JobCommitQueue(this);
         _taken = taken;
         _changed = changed;
         _renewals = new JobRenewals(this, _held);
@@ -73,6 +74,8 @@ internal sealed class JobWorker
     public RetrySchedule Retries { get; }
 
     internal MemberRequests Requests { get; }
+
+    internal JobCommitQueue Commits { get; }
 
     /// <summary>Whether it takes no more jobs.</summary>
     internal bool IsLeaving { get; private set; }
@@ -99,6 +102,7 @@ internal sealed class JobWorker
     {
         IsLeaving = true;
         IsAborted = true;
+        Commits.Flush();
         foreach (HeldJob job in _held.ToArray())
         {
             Settle(job, job.ReceiptFor(JobAction.Refund, TimeSpan.Zero));
@@ -150,7 +154,7 @@ internal sealed class JobWorker
     }
 
     /// <summary>Makes a TAKE for the free places, and keeps them until <see cref="EndTake"/>.</summary>
-    /// <param name="freedPlaces">Those that the steps before it will free.</param>
+    /// <param name="freedPlaces">Those that the commits before it will free.</param>
     /// <returns>Null if there are none.</returns>
     internal TopicStep? BeginTake(int freedPlaces = 0)
     {
@@ -183,15 +187,14 @@ internal sealed class JobWorker
         _hindrance = null;
         _seenIn = result.Jobs[0].Receipt.Epoch;
         HeldJob[] jobs = [.. result.Jobs.Select(job => new HeldJob(this, job, result, sentMs))];
+        // A commit that has failed keeps its place, although the take has counted on it.
+        int places = IsLeaving ? 0 : Math.Clamp(Options.Concurrency - _held.Count, 0, jobs.Length);
         _held.UnionWith(jobs);
         _renewals.Start();
-        if (!IsLeaving)
-        {
-            _taken(jobs);
-            return;
-        }
-        foreach (HeldJob job in jobs)
+        foreach (HeldJob job in jobs.AsSpan(places))
             Settle(job, job.ReceiptFor(JobAction.Refund, TimeSpan.Zero));
+        if (places > 0)
+            _taken(jobs[..places]);
     }
 
     private void Settle(HeldJob job, JobReceipt receipt)

@@ -146,6 +146,8 @@ internal static class TopicMutants
         JobStepsInOldVersion = false,
         // A worker without jobs keeps taking.
         IdleWorkersTake = false,
+        // A worker runs all jobs of a shared take, although a commit has failed and kept its place.
+        SurplusJobsRun = false,
         // A queue at its limit of open jobs says that it has more.
         FullQueuesOffer = false,
         // Retries are always handed out before new jobs.
