@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
 
 namespace Chorus.Common.Protocol;
@@ -7,7 +8,7 @@ namespace Chorus.Common.Protocol;
 /// One step of an EDIT, read in place: what it does to its key, and under which conditions. Key and values are parts of
 /// the bytes that were given.
 /// </summary>
-internal readonly ref struct KvEditView
+internal ref struct KvEditView
 {
     /// <summary>Most steps of one command.</summary>
     public const int StepsMax = 128;
@@ -23,39 +24,39 @@ internal readonly ref struct KvEditView
     private const ulong TimeMsMax = 253_402_300_799_000;
 
     /// <summary>What it does.</summary>
-    public KvEdit Edit { get; private init; }
+    public KvEdit Edit { get; private set; }
 
     /// <summary>The key; never empty.</summary>
-    public ReadOnlySpan<byte> Key { get; private init; }
+    public ReadOnlySpan<byte> Key { get; private set; }
 
     /// <summary>The value, or a part of one.</summary>
-    public ReadOnlySpan<byte> Value { get; private init; }
+    public ReadOnlySpan<byte> Value { get; private set; }
 
     /// <summary>Whether the key must exist.</summary>
-    public KvPresence Presence { get; private init; }
+    public KvPresence Presence { get; private set; }
 
     /// <summary>The value that must stand there, where <see cref="ExpectsValue"/>.</summary>
-    public ReadOnlySpan<byte> Expected { get; private init; }
+    public ReadOnlySpan<byte> Expected { get; private set; }
 
     /// <summary>Whether a certain value must stand there.</summary>
-    public bool ExpectsValue { get; private init; }
+    public bool ExpectsValue { get; private set; }
 
     /// <summary>The version that the value must have; null: any.</summary>
-    public ulong? Version { get; private init; }
+    public ulong? Version { get; private set; }
 
     /// <summary>What a client stores beside the value.</summary>
-    public uint Flags { get; private init; }
+    public uint Flags { get; private set; }
 
     /// <summary>What is added or subtracted.</summary>
-    public ulong Delta { get; private init; }
+    public ulong Delta { get; private set; }
 
-    private long LifetimeMs { get; init; }
+    private long LifetimeMs { get; set; }
 
-    private ulong ExpiresMs { get; init; }
+    private ulong ExpiresMs { get; set; }
 
     /// <summary>When the value expires, as Unix time in milliseconds; 0: never.</summary>
     /// <param name="timeMicros">Time of the command's record.</param>
-    public long ExpiryAt(long timeMicros)
+    public readonly long ExpiryAt(long timeMicros)
     {
         if (LifetimeMs == 0)
             return (long)Math.Min(ExpiresMs, TimeMsMax);
@@ -64,7 +65,7 @@ internal readonly ref struct KvEditView
     }
 
     /// <summary>This step as a command of its own, without its conditions.</summary>
-    public KvCommand ToCommand() => new()
+    public readonly KvCommand ToCommand() => new()
     {
         Operation = KvCommand.Types.Operation.Edit,
         Edit = Edit,
@@ -106,6 +107,26 @@ internal readonly ref struct KvEditView
         return expiries == 0 || (expiries == steps && steps <= ExpiriesMax);
     }
 
+    /// <summary>
+    /// Whether a field of a command fits an edit of only PUT, DELETE and CHECK steps. If all do, and the edit has a key
+    /// and not too many steps, it is sound. That spares the usual edit the walks of <see cref="IsSound"/>.
+    /// </summary>
+    public static bool IsUsual(in WireReader field)
+    {
+        if (field.Field != KvCommand.AlsoFieldNumber)
+            return IsUsualInStep(field);
+        bool hasKey = false;
+        var step = new WireReader(field.Bytes);
+        while (step.Read())
+        {
+            if (step.Field == KvCommand.KeyFieldNumber)
+                hasKey = !step.Bytes.IsEmpty;
+            else if (!IsUsualInStep(step))
+                return false;
+        }
+        return hasKey && !step.IsMalformed;
+    }
+
     /// <summary>Reads an unsigned number in decimal; false for anything else.</summary>
     public static bool TryParse(ReadOnlySpan<byte> text, out ulong number) =>
         Utf8Parser.TryParse(text, out number, out int length) && length == text.Length && text[0] != (byte)'+';
@@ -114,68 +135,53 @@ internal readonly ref struct KvEditView
     internal static bool TryRead(ReadOnlySpan<byte> bytes, out KvEditView view)
     {
         var reader = new WireReader(bytes);
-        ReadOnlySpan<byte> key = default;
-        ReadOnlySpan<byte> value = default;
-        ReadOnlySpan<byte> expected = default;
-        bool expectsValue = false;
-        ulong delta = 0;
-        ulong lifetime = 0;
-        ulong expires = 0;
-        ulong? version = null;
-        (int edit, int presence, uint flags) = (0, 0, 0);
+        view = default;
         while (reader.Read())
         {
             switch (reader.Field, reader.WireType)
             {
                 case (KvCommand.KeyFieldNumber, 2):
-                    key = reader.Bytes;
+                    view.Key = reader.Bytes;
                     break;
                 case (KvCommand.ValueFieldNumber, 2):
-                    value = reader.Bytes;
+                    view.Value = reader.Bytes;
                     break;
                 case (KvCommand.ExpectedFieldNumber, 2):
-                    expected = reader.Bytes;
-                    expectsValue = true;
+                    view.Expected = reader.Bytes;
+                    view.ExpectsValue = true;
                     break;
                 case (KvCommand.DeltaFieldNumber, 0):
-                    delta = reader.Number;
+                    view.Delta = ZigZag(reader.Number);
                     break;
                 case (KvCommand.EditFieldNumber, 0):
-                    edit = (int)(uint)reader.Number;
+                    view.Edit = (KvEdit)(int)(uint)reader.Number;
                     break;
                 case (KvCommand.PresenceFieldNumber, 0):
-                    presence = (int)(uint)reader.Number;
+                    view.Presence = (KvPresence)(int)(uint)reader.Number;
                     break;
                 case (KvCommand.VersionFieldNumber, 0):
-                    version = reader.Number;
+                    view.Version = reader.Number;
                     break;
                 case (KvCommand.FlagsFieldNumber, 0):
-                    flags = (uint)reader.Number;
+                    view.Flags = (uint)reader.Number;
                     break;
                 case (KvCommand.LifetimeMsFieldNumber, 0):
-                    lifetime = reader.Number;
+                    view.LifetimeMs = (long)ZigZag(reader.Number);
                     break;
                 case (KvCommand.ExpiresMsFieldNumber, 0):
-                    expires = reader.Number;
+                    view.ExpiresMs = reader.Number;
                     break;
             }
         }
-        view = new KvEditView
-        {
-            Edit = (KvEdit)edit,
-            Key = key,
-            Value = value,
-            Presence = (KvPresence)presence,
-            Expected = expected,
-            ExpectsValue = expectsValue,
-            Version = version,
-            Flags = flags,
-            Delta = ZigZag(delta),
-            LifetimeMs = (long)ZigZag(lifetime),
-            ExpiresMs = expires,
-        };
         return !reader.IsMalformed;
     }
+
+    private static bool IsUsualInStep(in WireReader field) => field.Field switch
+    {
+        KvCommand.EditFieldNumber => field.Number is (ulong)KvEdit.Put or (ulong)KvEdit.Delete or (ulong)KvEdit.Check,
+        KvCommand.PresenceFieldNumber => field.Number <= 2,
+        _ => true,
+    };
 
     private static ulong ZigZag(ulong number) => (number >> 1) ^ (0 - (number & 1));
 }
@@ -186,10 +192,12 @@ internal ref struct KvEditReader(ReadOnlySpan<byte> command)
 {
     private readonly ReadOnlySpan<byte> _command = command;
     private WireReader _fields = new(command);
+    private KvEditView _step;
     private bool _isBegun;
 
     /// <summary>The current step.</summary>
-    public KvEditView Step { get; private set; }
+    [UnscopedRef]
+    public readonly ref readonly KvEditView Step => ref _step;
 
     /// <summary>Number of the current step, from 0.</summary>
     public int Number { get; private set; }
@@ -230,8 +238,7 @@ internal ref struct KvEditReader(ReadOnlySpan<byte> command)
 
     private bool Take(ReadOnlySpan<byte> bytes)
     {
-        bool isRead = KvEditView.TryRead(bytes, out KvEditView step);
-        Step = step;
+        bool isRead = KvEditView.TryRead(bytes, out _step);
         IsMalformed |= !isRead;
         return isRead;
     }

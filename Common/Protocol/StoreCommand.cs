@@ -57,6 +57,8 @@ internal readonly ref struct StoreCommand
         (bool expectsValue, bool isConditional) = (false, false);
         (ulong delta, ulong group, ulong epoch, ulong offset) = (0, 0, 0, 0);
         Operation operation = Operation.Get;
+        bool isUsualEdit = true;
+        int editSteps = 1;
         var fields = new WireReader(bytes);
         while (fields.Read())
         {
@@ -92,6 +94,9 @@ internal readonly ref struct StoreCommand
                     break;
                 default:
                     isConditional |= KvEditView.IsCondition(fields.Field);
+                    if (fields.Field == KvCommand.AlsoFieldNumber)
+                        editSteps++;
+                    isUsualEdit = isUsualEdit && editSteps <= KvEditView.StepsMax && KvEditView.IsUsual(fields);
                     break;
             }
         }
@@ -103,7 +108,7 @@ internal readonly ref struct StoreCommand
         {
             Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
                 or Operation.Read or Operation.ReadMany when !key.IsEmpty => StorePart.Keys,
-            Operation.Edit when !key.IsEmpty && KvEditView.IsSound(bytes) => StorePart.Keys,
+            Operation.Edit when !key.IsEmpty && (isUsualEdit || KvEditView.IsSound(bytes)) => StorePart.Keys,
             Operation.Scan or Operation.List when !fields.IsMalformed => StorePart.Keys,
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,

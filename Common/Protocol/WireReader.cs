@@ -127,6 +127,11 @@ public ref struct WireReader(ReadOnlySpan<byte> bytes)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     internal static bool TryReadVarint(ReadOnlySpan<byte> bytes, ref int position, out ulong value)
     {
+        if ((uint)position < (uint)bytes.Length && bytes[position] < 0x80)
+        {
+            value = bytes[position++];
+            return true;
+        }
         value = 0;
         for (int shift = 0; shift < 64 && (uint)position < (uint)bytes.Length; shift += 7)
         {

@@ -40,7 +40,7 @@ internal static class JobRules
         Kind.Reopen when step.TopicId == 0 || !step.HasOffset => "a REOPEN needs the id of its topic, and an offset",
         Kind.Mark when step.Member.Length > 0 => TopicRules.CheckName("member", step.Member),
         Kind.Settle when step.Receipts.Count is 0 or > CountMax => $"a SETTLE must have 1 to {CountMax} receipts",
-        Kind.Settle => step.Receipts.Select(Check).FirstOrDefault(error => error is not null),
+        Kind.Settle => CheckReceipts(step),
         _ => null,
     };
 
@@ -66,10 +66,9 @@ internal static class JobRules
                 return "a SKIP must be the first step, and only publishes can follow it";
             if (step.Kind != Kind.Settle)
                 continue;
-            if (HasEffects(steps, isEdit) && step.Receipts.Any(receipt => receipt.Action != Action.Ack))
+            if (!OnlyAcknowledges(step) && HasEffects(steps, isEdit))
                 return "only acknowledgements can have effects";
-            if (step.DeadLetters.Length > 0
-                && !steps.Steps.Any(other => other.Kind.IsPublish() && other.Topic == step.DeadLetters))
+            if (step.DeadLetters.Length > 0 && !PublishesTo(step.DeadLetters, steps))
                 return "dead_letters must name a topic to which the command publishes";
         }
         return null;
@@ -122,6 +121,30 @@ internal static class JobRules
     /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
     public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(
         jobs.OldestMicros == 0 ? 0 : Math.Max(0, now.ToUnixTimeMilliseconds() - (jobs.OldestMicros / 1_000)));
+
+    private static bool PublishesTo(string topic, TopicSteps steps) =>
+        steps.Steps.Any(step => step.Kind.IsPublish() && step.Topic == topic);
+
+    // These two run for every job on every replica, so they avoid the allocations of LINQ.
+    private static bool OnlyAcknowledges(TopicStep step)
+    {
+        for (int i = 0; i < step.Receipts.Count; i++)
+        {
+            if (step.Receipts[i].Action != Action.Ack)
+                return false;
+        }
+        return true;
+    }
+
+    private static string? CheckReceipts(TopicStep step)
+    {
+        for (int i = 0; i < step.Receipts.Count; i++)
+        {
+            if (Check(step.Receipts[i]) is { } error)
+                return error;
+        }
+        return null;
+    }
 
     private static string? Check(JobReceipt receipt) => receipt.Action switch
     {

@@ -111,17 +111,18 @@ internal static class TopicRules
 
     private static string? CheckTransaction(TopicSteps steps)
     {
-        HashSet<(string, string, uint)> commits = [];
-        HashSet<string> published = [];
-        foreach (TopicStep step in steps.Steps)
+        HashSet<(string, string, uint)>? commits = null;
+        HashSet<string>? published = null;
+        for (int i = 0; i < steps.Steps.Count; i++)
         {
+            TopicStep step = steps.Steps[i];
             if (step.Kind.Row()!.Company == StepCompany.Alone || step.Producer.Length > 0)
                 return "a transaction can only commit, settle and take jobs, and publish without a producer";
             if (step is { Kind: Kind.Cancel, Timer.Prefix: true })
                 return "a transaction can cancel timers only by their whole names";
-            if (step.Kind == Kind.Commit && !commits.Add((step.Topic, step.Consumer, step.Partition)))
+            if (step.Kind == Kind.Commit && !(commits ??= []).Add((step.Topic, step.Consumer, step.Partition)))
                 return "a transaction can commit each partition of a consumer only once";
-            if (step.Kind.IsPublish() && !published.Add(step.Topic) && step.HasOffset)
+            if (step.Kind.IsPublish() && !(published ??= []).Add(step.Topic) && step.HasOffset)
                 return "only the first publish to a topic in a transaction can expect an offset";
         }
         return null;

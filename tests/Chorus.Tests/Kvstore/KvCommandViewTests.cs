@@ -64,6 +64,38 @@ public sealed class KvCommandViewTests
     }
 
     [Fact]
+    public void The_shortcut_for_usual_edits_agrees_with_the_full_check()
+    {
+        var random = new Random(7);
+        KvCommand Step() => new()
+        {
+            Key = ByteString.CopyFromUtf8(random.Next(20) == 0 ? "" : "key"),
+            Edit = (KvEdit)random.Next(random.Next(10) == 0 ? 12 : 3),
+            Presence = (KvPresence)random.Next(random.Next(10) == 0 ? 5 : 3),
+        };
+        int[] verdicts = new int[2];
+        for (int i = 0; i < 20_000; i++)
+        {
+            KvCommand edit = Step();
+            edit.Operation = Operation.Edit;
+            for (int more = random.Next(3); more > 0; more--)
+                edit.Also.Add(Step().ToByteString());
+            if (i % 20 == 0)
+                edit.Also.Add(Enumerable.Repeat(Step().ToByteString(), KvEditView.StepsMax - 2));
+            byte[] bytes = edit.ToByteArray();
+            for (int changes = random.Next(3); changes > 0; changes--)
+                bytes[random.Next(bytes.Length)] = (byte)random.Next(random.Next(2) == 0 ? 32 : 256);
+            var command = new StoreCommand(bytes);
+            if (command.Operation != Operation.Edit)
+                continue;
+            bool isSound = KvEditView.IsSound(bytes);
+            Assert.True(isSound == (command.Part == StorePart.Keys), Convert.ToHexString(bytes));
+            verdicts[isSound ? 1 : 0]++;
+        }
+        Assert.All(verdicts, count => Assert.True(count > 2_000));
+    }
+
+    [Fact]
     public void Passes_over_fields_of_later_versions()
     {
         byte[] later = Convert.FromHexString("1201412005290102030405060708" + "35010203043a02090943080144");

@@ -19,25 +19,25 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <inheritdoc/>
     public bool Admits(in ReplyTarget target, ReadOnlySpan<byte> command, byte version, int recordBytes)
     {
-        if (!ChangesTopics(command, version))
+        if (!ChangesTopics(command, version, out StoreCommand read))
             return true;
-        if (TopicCommand.HasStepOf(new StoreCommand(command), StepSender.Leader))
+        if (TopicCommand.HasStepOf(read, StepSender.Leader))
         {
             // Such a step is alone in its command.
-            string kind = TopicCommand.KindOf(new StoreCommand(command)).ToString().ToUpperInvariant();
+            string kind = TopicCommand.KindOf(read).ToString().ToUpperInvariant();
             replica.Responder.Fail(target, Code.BadRequest, $"only the leader writes a {kind}", "Leave that to it");
             return false;
         }
         if (!service.Admits(target, command))
             return false;
         lock (state.Lock)
-            return _sizes.Admits(target, new StoreCommand(command));
+            return _sizes.Admits(target, read);
     }
 
     /// <inheritdoc/>
     public void NoteAppend(LogIndex index, ReadOnlySpan<byte> command, byte version)
     {
-        if (ChangesTopics(command, version))
+        if (ChangesTopics(command, version, out _))
             _pending.Add(replica.Node.Term, index, command);
     }
 
@@ -57,7 +57,7 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <returns>False if the command is refused.</returns>
     public bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command, byte version)
     {
-        RulesNeed need = ChangesTopics(command, version) ? NeedOf(new StoreCommand(command)) : RulesNeed.None;
+        RulesNeed need = ChangesTopics(command, version, out StoreCommand read) ? NeedOf(read) : RulesNeed.None;
         if (need == RulesNeed.None || (need == RulesNeed.Useful && !port.AdoptsRulesEarly))
             return true;
         // The rules would lock out a member of 0.3.0 that is down, although nobody has asked for a new feature.
@@ -80,8 +80,11 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     }
 
     // The version spares most commands another parse.
-    private static bool ChangesTopics(ReadOnlySpan<byte> command, byte version) =>
-        version >= CommandVersions.Topics && new StoreCommand(command).ChangesTopics;
+    private static bool ChangesTopics(ReadOnlySpan<byte> command, byte version, out StoreCommand read)
+    {
+        read = version >= CommandVersions.Topics ? new StoreCommand(command) : default;
+        return read.ChangesTopics;
+    }
 
     private RulesNeed NeedOf(in StoreCommand command)
     {

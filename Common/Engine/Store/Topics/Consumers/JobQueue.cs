@@ -1,6 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Raft;
 using Google.Protobuf;
+using Google.Protobuf.Collections;
 using Action = Chorus.Common.Protocol.JobReceipt.Types.Action;
 using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 
@@ -62,7 +63,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     public bool IsPaused => consumer.Info.Paused;
 
-    private IList<ConsumerPosition> Positions => consumer.Info.Positions;
+    private RepeatedField<ConsumerPosition> Positions => consumer.Info.Positions;
 
     // How many new jobs may be opened.
     private int Room => Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount);
@@ -97,6 +98,17 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             return JobOutcome.Settled;
         bool isValid = job.Info.Receipt != 0 && job.Info.Receipt == receipt.Index;
         return isValid ? JobOutcome.Ok : JobOutcome.LeaseLost;
+    }
+
+    /// <summary>Whether all receipts of a SETTLE are valid.</summary>
+    public bool Accepts(TopicStep step)
+    {
+        for (int i = 0; i < step.Receipts.Count; i++)
+        {
+            if (Judge(step.Receipts[i]) != JobOutcome.Ok)
+                return false;
+        }
+        return true;
     }
 
     /// <summary>Carries out a TAKE.</summary>
@@ -167,7 +179,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     /// <summary>Finds an open job.</summary>
     public Job? Find(uint partition, ulong offset) =>
-        _byPartition.GetValueOrDefault(partition)?.GetValueOrDefault(offset);
+        _byPartition.TryGetValue(partition, out var jobs) && jobs.TryGetValue(offset, out Job? job) ? job : null;
 
     /// <summary>The open jobs for a query, without their errors, which would make the response too long.</summary>
     public IEnumerable<TopicRecord.Types.Job> List() => Jobs.Select(job => Listed(job, ByteString.Empty));
@@ -179,15 +191,17 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Carries out a SETTLE.</summary>
     public void Settle(TopicStep step, long timeMicros, TopicResult result)
     {
-        foreach (JobReceipt receipt in step.Receipts)
+        for (int i = 0; i < step.Receipts.Count; i++)
         {
+            JobReceipt receipt = step.Receipts[i];
             JobOutcome outcome = Judge(receipt);
             result.Outcomes.Add(outcome);
             if (outcome == JobOutcome.Ok)
                 Settle(Find(receipt)!, receipt, timeMicros);
         }
-        foreach (JobReceipt receipt in step.Receipts)
+        for (int i = 0; i < step.Receipts.Count; i++)
         {
+            JobReceipt receipt = step.Receipts[i];
             if (receipt.Partition < Positions.Count && Positions[(int)receipt.Partition] is var position
                 && position.Offset == receipt.Offset)
                 UpdateFloor(position);

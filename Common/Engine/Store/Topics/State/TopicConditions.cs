@@ -304,9 +304,9 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private TopicReply? CheckReceipts(TopicStep step)
     {
         JobQueue queue = state.Find(step.Topic)!.Consumers[step.Consumer].Queue!;
-        JobOutcome[] outcomes = [.. step.Receipts.Select(queue.Judge)];
-        if (outcomes.All(outcome => outcome == JobOutcome.Ok))
+        if (queue.Accepts(step))
             return null;
+        JobOutcome[] outcomes = [.. step.Receipts.Select(queue.Judge)];
         TopicReply stale = Fail(Failure.StaleReceipt, "a job is finished already, or its lease is lost");
         stale.Results.Add(new TopicResult { Outcomes = { outcomes } });
         return stale;
