@@ -59,8 +59,8 @@ public sealed record SourceChoice
             }
             throw new ChorusException(
                 ExitCodes.Unreachable, "unreachable", $"no source answers at {addresses}",
-                "Check that a replica or a logger is running, and that this machine reaches its -hrecov address (of a "
-                    + "replica: -raft port + 2000). Name a forwarded port with -recov");
+                "Check that a replica or a logger is running, and that this machine reaches its -hrecov address (by "
+                    + "default its -raft port + 2000). Name a forwarded port with -recov");
         }
         if (answered.FirstOrDefault(source => source.ClusterId != answered[0].ClusterId) is { } other)
         {

@@ -124,8 +124,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
         ({ Mechanism: Mechanism.Curve, IsLasting: true }, { } keys) => new KeyFault(
             $"{server} closed the connection during the handshake: its CURVE key differs from the one in {keys.Folder}"
                 + (context.Library == ZmqLibrary.Managed ? $", or it does not trust the key of {keys.Name}" : ""),
-            $"Use the keyring of its cluster, or copy that cluster's {Keyring.ServerName}{KeyFile.PublicEnd} there",
-            IsFinal: false),
+            Keyring.OtherKeyCure, IsFinal: false),
         _ => null,
     };
 

@@ -27,6 +27,11 @@ public sealed class Keyring
     /// <summary>The folder, inside of that of the keys, with those that may connect.</summary>
     public const string TrustFolder = "trusted";
 
+    /// <summary>The address comes first, because another cluster's key would make the keyring useless.</summary>
+    internal const string OtherKeyCure =
+        "Check that the address and the keyring are of the same cluster; a Logger has other ports for each of its "
+        + $"clusters. If they are, copy the cluster's current {ServerName}{KeyFile.PublicEnd} into the keyring";
+
     private static (string? Folder, string? Name) _chosen;
 
     private volatile Held _held;
@@ -140,7 +145,7 @@ public sealed class Keyring
         SocketEventKind.HandshakeFailedProtocol => (
             $"{endpoint} closed the connection during the handshake: its CURVE key differs from the one in {Folder}, "
                 + "or it uses none",
-            $"Copy the public CURVE key of its cluster there, as {ServerName}{KeyFile.PublicEnd}"),
+            OtherKeyCure),
         _ => null,
     };
 
