@@ -14,9 +14,7 @@ internal static class StartCheck
     /// <summary>Also compares flags such as <c>-slots</c> with the identity file of the data directory.</summary>
     public static int OfReplica(ReplicaHostOptions host, TlsFiles? tls)
     {
-        var file = new FileInfo(Path.Combine(host.DataDirectory, NodeDirectory.IdentityName));
-        if (!host.InMemory && file is { Exists: true, Length: <= NodeDirectory.IdentityBytesMax }
-            && NodeIdentity.TryDecode(File.ReadAllText(file.FullName), out NodeIdentity? identity, out _))
+        if (!host.InMemory && IdentityIn(host.DataDirectory) is { } identity)
             ReplicaHost.CheckStateBase(host, identity.ClusterId, identity.StateBase);
         return Run([host.Keys ?? Keyring.OfProcess(host.Id)], [tls]);
     }
@@ -36,5 +34,22 @@ internal static class StartCheck
         foreach (TlsFiles files in certificates.OfType<TlsFiles>())
             _ = files.Parse(files.Read());
         return ExitCodes.Ok;
+    }
+
+    private static NodeIdentity? IdentityIn(string directory)
+    {
+        var file = new FileInfo(Path.Combine(directory, NodeDirectory.IdentityName));
+        if (file is not { Exists: true, Length: <= NodeDirectory.IdentityBytesMax })
+            return null;
+        try
+        {
+            string text = File.ReadAllText(file.FullName);
+            return NodeIdentity.TryDecode(text, out NodeIdentity? identity, out _) ? identity : null;
+        }
+        catch (UnauthorizedAccessException)
+        {
+            // systemd gives the files to the service's user only when it starts the service.
+            return null;
+        }
     }
 }
