@@ -20,9 +20,6 @@ internal enum StopKind
 /// <summary>Servers that shell scripts control, and whose ports this machine reaches.</summary>
 internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
 {
-    protected const string FoundsAnew =
-        "no node has data, so they found a new, empty cluster. If their volumes are only missing, run shutdown now";
-
     protected static readonly TimeSpan RestoreTimeMax = TimeSpan.FromDays(7);
 
     private static readonly TimeSpan StopTimeMax = TimeSpan.FromMinutes(3);
@@ -37,6 +34,8 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
 
     /// <summary>How many calls a machine takes at once.</summary>
     protected abstract int CallsMax { get; }
+
+    private VolumeGuard Volumes => new(context, this);
 
     /// <summary>A suffix for data that is moved aside.</summary>
     public static string SuffixOf(string reason) =>
@@ -73,6 +72,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         ClusterPlan plan = rollout.Plan;
         Validate(plan);
         await CheckFolderAsync(rollout).ConfigureAwait(false);
+        await Volumes.CheckAsync(rollout).ConfigureAwait(false);
         ClusterPlan starting = plan.Where(server => rollout.Servers.Contains(server.Process));
         foreach (Observation seen in await FindAsync(starting).ConfigureAwait(false))
             await PortCheck.RunAsync(rollout, seen, context.Stop).ConfigureAwait(false);
@@ -116,17 +116,13 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         ClusterPlan contacts = plan.Where(one => !one.Process.IsLogger && one.Standing != ServerStanding.Outside
             && rollout.Servers.Any(server => server.Group == one.Process.Group));
         IReadOnlyList<Observation> seen = await FindAsync(contacts).ConfigureAwait(false);
-        // Only services have -founded, so plain processes get no more than this warning.
-        bool isWiped = seen.All(one => one is { State: ProcessState.Stopped, HasData: false });
-        if (isWiped && !IsSupervised && rollout is { Kind: RolloutKind.Boot, Before.HasFormed: true }
-            && !FlagList.IsOn(plan.Flags, "inmem"))
-            context.Warn(FoundsAnew);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
         foreach (ServerProcess process in rollout.Servers)
         {
             ServerProcess contact = contacts.NodesOf(process.Group).OrderBy(node => node == process)
                 .ThenByDescending(running.Contains).FirstOrDefault(plan.NodesOf(process.Group).First());
+            await Volumes.NoteAsync(plan, process, isNew: rollout.Before?.Find(process) is null).ConfigureAwait(false);
             await CallAsync(plan, process, "start_server", SettingsOf(plan, process, contact)).ConfigureAwait(false);
             running.Add(process);
         }
@@ -176,6 +172,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
             try
             {
                 await StopAsync(plan, process, StopKind.ForGood).ConfigureAwait(false);
+                await Volumes.NoteAsync(plan, process, isNew: false).ConfigureAwait(false);
                 if (process.IsLogger && plan.HasFormed)
                     await WarnOfUnfinishedUploadAsync(plan, process).ConfigureAwait(false);
             }
@@ -269,7 +266,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
     protected string DataOf(ServerProcess process) => PathsOf(process).Data;
 
     /// <summary>Calls a function whose first argument is a server's data directory.</summary>
-    protected Task<string[]> CallAsync(ClusterPlan plan, ServerProcess server, string function, params string[] more) =>
+    public Task<string[]> CallAsync(ClusterPlan plan, ServerProcess server, string function, params string[] more) =>
         ShellOf(plan, plan.HostOf(server)).CallAsync([function, DataOf(server), .. more]);
 
     protected async Task<Observation[]> ProbeAsync(ClusterPlan plan, ClusterHost? host, ServerProcess[] processes)

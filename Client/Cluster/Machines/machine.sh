@@ -83,6 +83,17 @@ files_in() {
   [ ! -d "$directory" ] || find "$directory/" -mindepth 1 -maxdepth 1 ! -name lost+found "$@"
 }
 
+# look_at_data DATA VOLUME: says the result of probe; then "member" if the directory belongs to a cluster, or else the
+# result of look_at_empty; and then its mount point. VOLUME is the mount point that it had before, if that is known.
+look_at_data() {
+  probe "$1"
+  # A node that has started without its volume has left an identity, in which the cluster's id is all zeros.
+  if grep -qs '^cluster .*[1-9a-f]' "$1/node"; then say member; else look_at_empty "$@"; fi
+  nearest=$1
+  until [ -e "$nearest" ] || [ "$nearest" = . ]; do nearest=$(dirname "$nearest"); done
+  say "$(df -P "$nearest/" 2>/dev/null | sed -n '2s|^.*[%-]  */|/|p')"
+}
+
 # set_aside DATA SUFFIX: says "yes" if there was data. It moves the contents, because DATA may be a mount point.
 set_aside() {
   [ -n "$(own_files "$1" -print)" ] || return 0

@@ -33,6 +33,9 @@ probe() {
   done
 }
 
+# look_at_empty DATA VOLUME: says "crashed" if the process has ended without stop_server, and otherwise "empty".
+look_at_empty() { if [ -e "$1.pid" ] && ! mine "$1"; then say crashed; else say empty; fi; }
+
 # as_server DATA VARIABLES COMMAND...: replaces the subshell that calls it.
 as_server() {
   for variable in $2; do export "${variable?}"; done
@@ -58,7 +61,10 @@ has_threads() { set -- "/proc/$1/task/"*; [ $# -gt 1 ]; }
 
 # stop_server DATA Kill|ForRestart|ForGood: waits for its end, and says "yes" if it ran.
 stop_server() {
-  mine "$1" || return 0
+  if ! mine "$1"; then
+    [ "$2" != ForGood ] || rm -f "$1.pid"
+    return 0
+  fi
   target=$pid left=$patience signal=TERM
   [ "$2" != Kill ] || signal=KILL
   kill -$signal "$target" || ! mine "$1" || exit 1

@@ -149,6 +149,10 @@ internal sealed record ClusterPlan
 
     public IEnumerable<ServerProcess> Loggers => Processes.Where(process => process.IsLogger);
 
+    /// <summary>The nodes that begin their group together if all of them are empty.</summary>
+    public IEnumerable<ServerProcess> Founders =>
+        WithoutOutsiders().Nodes.Where(node => node.Number < Groups[node.Group].Founders);
+
     /// <summary>The other machines on which a server runs.</summary>
     public IEnumerable<ClusterHost> Machines => Servers.Select(server => server.Host).OfType<ClusterHost>().Distinct();
 
@@ -169,9 +173,10 @@ internal sealed record ClusterPlan
     /// <summary>This plan with only some of its servers.</summary>
     public ClusterPlan Where(Func<PlannedServer, bool> keeps) => this with { Servers = [.. Servers.Where(keeps)] };
 
+    public ClusterPlan WithoutOutsiders() => Where(server => server.Standing != ServerStanding.Outside);
+
     /// <summary>This plan with only the servers that the cluster relies on.</summary>
-    public ClusterPlan InService() =>
-        Where(server => server.Standing != ServerStanding.Outside && server.Process.Group <= JoinedGroups);
+    public ClusterPlan InService() => WithoutOutsiders().Where(server => server.Process.Group <= JoinedGroups);
 
     /// <summary>This plan with a further server, or with another entry for one that it has.</summary>
     public ClusterPlan With(PlannedServer server) => this with

@@ -59,9 +59,8 @@ internal static class ServerFlags
         else
         {
             Add("-join", JoinOf(contact), guest => guest.Join);
-            int founders = process.IsLogger ? 0 : plan.Groups[process.Group].Founders;
-            ClusterPlan members = plan.Where(server => server.Standing != ServerStanding.Outside);
-            foreach (ServerProcess founder in members.NodesOf(process.Group).Where(node => node.Number < founders))
+            IEnumerable<ServerProcess> founders = process.IsLogger ? [] : plan.Founders;
+            foreach (ServerProcess founder in founders.Where(node => node.Group == process.Group))
                 line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, plan.PortsOf(founder).Raft)}");
         }
         Listen("-raft", one => one.Raft);

@@ -150,6 +150,6 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
             return;
         await CountAsync("allow_founding").ConfigureAwait(false);
         if (plan.HasFormed && !isPending && plan.Groups[group].Founders > 0)
-            Context.Warn(FoundsAnew);
+            Context.Warn(VolumeGuard.FoundsAnew);
     }
 }

@@ -44,6 +44,12 @@ probe() {
   done
 }
 
+# Says "guarded" if the server itself refuses to found a cluster, or if systemd mounts its volume before it starts.
+look_at_empty() {
+  if [ -e "${founded:?}/${1##*/}" ] || findmnt --fstab --mountpoint "$2" >/dev/null 2>&1; then say guarded
+  else say empty; fi
+}
+
 # configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT
 #
 # The drop-in names the folder to which the link "current" leads now, and is written only while the server is stopped.

@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Chorus.Client.Cluster;
+using Chorus.Common.Log;
 
 namespace Chorus.Tests.ClientProgram;
 
@@ -14,7 +15,7 @@ public sealed class SshLaunchTests : IDisposable
         while [ "$1" != alpha ]; do shift; done
         shift
         printf 'Welcome'
-        CHORUS_LIBZMQ=unused exec sh -c "$*"
+        PATH=$PWD:$PATH CHORUS_LIBZMQ=unused exec sh -c "$*"
         """;
 
     private const string Kvstore = """
@@ -95,6 +96,73 @@ public sealed class SshLaunchTests : IDisposable
         Assert.Contains("out of date", _program.Error);
     }
 
+    [Theory]
+    [InlineData("boot 2")]
+    [InlineData("launch 0")]
+    [InlineData("upgrade")]
+    public void Founders_do_not_start_without_their_volumes(string command)
+    {
+        ShutDownOnVolume("node0", "node1");
+        Wipe("node0", "node1");
+        Mount("/");
+        // An earlier start without the volume has left this, and a further shutdown must not forget the volume.
+        StoreIdentity("node1", Guid.Empty);
+        Assert.Equal(0, Run("shutdown"));
+
+        Assert.Equal(1, Run(command));
+        Assert.Contains("node0 on alpha had its data on /mnt/my data", _program.Error);
+        Assert.Empty(Directory.GetFiles(PathOf("chorus-launch"), "*.log"));
+
+        Directory.Delete(_folder.PathOf("volumes"), recursive: true);
+        AssertStarts(command, foundsAnew: true);
+    }
+
+    [Fact]
+    public void Empty_founders_start_after_a_crash_only_once_they_were_shut_down()
+    {
+        Directory.CreateDirectory(PathOf("chorus-launch"));
+        File.WriteAllText(PathOf("chorus-launch/node1.pid"), "");
+
+        Assert.Equal(1, Run("boot 2"));
+        Assert.Contains("node1 on alpha was not shut down", _program.Error);
+
+        Assert.Equal(0, Run("shutdown"));
+        AssertStarts("boot 2", foundsAnew: true);
+    }
+
+    [Fact]
+    public void A_cluster_that_was_shut_down_and_wiped_begins_anew()
+    {
+        ShutDownOnVolume("node0", "node1");
+        Directory.Delete(PathOf("chorus-launch"), recursive: true);
+
+        AssertStarts("boot 2", foundsAnew: true);
+    }
+
+    [Fact]
+    public void One_founder_with_data_is_enough_even_on_another_volume()
+    {
+        ShutDownOnVolume("node0", "node1");
+        Wipe("node0");
+        Mount("/");
+
+        AssertStarts("boot 2", foundsAnew: false);
+    }
+
+    [Theory]
+    [InlineData("node2")]
+    [InlineData("g1-node0")]
+    public void The_data_of_a_later_node_or_group_does_not_stand_for_that_of_the_founders(string other)
+    {
+        _folder.Write(_plan.With(ServerProcess.Node(2)).WithNewGroup(1, []) with { JoinedGroups = 1 });
+        ShutDownOnVolume("node0", "node1", other);
+        Wipe("node0", "node1");
+        Mount("/");
+
+        Assert.Equal(1, Run("boot 3"));
+        Assert.Contains("had its data on", _program.Error);
+    }
+
     [Fact]
     public void Half_a_key_of_a_bucket_is_refused()
     {
@@ -102,6 +170,37 @@ public sealed class SshLaunchTests : IDisposable
 
         Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
         Assert.Contains("AWS_SECRET_ACCESS_KEY is empty", _program.Error);
+    }
+
+    private void AssertStarts(string command, bool foundsAnew)
+    {
+        // The stand-in for Kvstore exits at once.
+        Assert.Equal(1, Run(command));
+        Assert.Contains("has ended", _program.Error);
+        Assert.Equal(foundsAnew, _program.Error.Contains("so they found a new", StringComparison.Ordinal));
+    }
+
+    private void ShutDownOnVolume(params string[] nodes)
+    {
+        Mount("/mnt/my data");
+        foreach (string node in nodes)
+            StoreIdentity(node, Guid.AllBitsSet);
+        Assert.Equal(0, Run("shutdown"));
+    }
+
+    private void Mount(string point) => WriteScript("df", $"echo Filesystem; echo '/dev/vdb 10 1 9 10% {point}'");
+
+    private void StoreIdentity(string node, Guid cluster)
+    {
+        var identity = new NodeIdentity(node, 1, cluster, "", IsFounder: true, DateTime.UnixEpoch);
+        Directory.CreateDirectory(PathOf($"chorus-launch/{node}"));
+        File.WriteAllText(PathOf($"chorus-launch/{node}/node"), identity.Encode());
+    }
+
+    private void Wipe(params string[] nodes)
+    {
+        foreach (string node in nodes)
+            Directory.Delete(PathOf($"chorus-launch/{node}"), recursive: true);
     }
 
     private int Run(string line) => _program.Run(["cluster", "-dir", "prod", .. line.Split(' ')]);
