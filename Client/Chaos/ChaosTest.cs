@@ -63,7 +63,7 @@ internal sealed class ChaosTest(CommandContext commands, LaunchContext context, 
         }
         finally
         {
-            await using IClusterTarget target = (context with { Stop = default }).TargetOf(plan);
+            await using ClusterTarget target = (context with { Stop = default }).TargetOf(plan);
             await Task.WhenAll(plan.Nodes.Select(node => target.KillAsync(plan, node))).ConfigureAwait(false);
         }
     }

@@ -8,7 +8,7 @@ namespace Chorus.Client.Cluster;
 /// Sends commands of <c>Client</c> to one group. They run through the target, because the names of pods are reachable
 /// only from a pod.
 /// </summary>
-internal sealed class GroupClient(IClusterTarget target, ClusterPlan plan, int group)
+internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int group)
 {
     private const int AttemptsMax = 3;
     private const string StatusSeconds = "5";
@@ -17,7 +17,7 @@ internal sealed class GroupClient(IClusterTarget target, ClusterPlan plan, int g
     /// <summary>The client addresses of the group, as a list for -servers.</summary>
     public string Servers => string.Join(
         ',',
-        plan.Where(server => server.Standing != ServerStanding.Outside).NodesOf(group)
+        plan.WithoutOutsiders().NodesOf(group)
             .DefaultIfEmpty(plan.NodesOf(group).First()).Select(node => target.AddressOf(plan, node)));
 
     public async Task<GroupStatus> StatusAsync()

@@ -27,7 +27,7 @@ internal sealed record LaunchContext(
 
     public string? SearchPath => Variable("PATH");
 
-    public IClusterTarget TargetOf(ClusterPlan plan) => plan.Target switch
+    public ClusterTarget TargetOf(ClusterPlan plan) => plan.Target switch
     {
         TargetKind.Local => new LocalTarget(this),
         TargetKind.Ssh => new SshTarget(this),

@@ -12,7 +12,7 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
 
     public ClusterPlan Plan { get; private set; } = plan;
 
-    public IClusterTarget Target { get; } = context.TargetOf(plan);
+    public ClusterTarget Target { get; } = context.TargetOf(plan);
 
     public LaunchContext Context => context;
 

@@ -1,3 +1,4 @@
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
@@ -49,4 +50,11 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
 
     public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
         seen.Any(one => one.ShowsLeader && one.Process.Group == group);
+
+    /// <summary>Refuses a change that needs a leader.</summary>
+    public static void RequireLeader(IEnumerable<Observation> seen, int group, string message)
+    {
+        if (!HasLeader(seen, group))
+            throw new ChorusException(ExitCodes.Unreachable, "no_leader", message, "Start the stopped nodes first");
+    }
 }

@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
 
@@ -12,6 +13,13 @@ internal sealed class Waiter(LaunchContext context, TimeSpan interval)
 
     /// <summary>The time since the wait began, for messages.</summary>
     public string Passed => $"{Stopwatch.GetElapsedTime(_start).TotalSeconds:0} s";
+
+    /// <summary>Pauses before the next look. If the time is up, fails with that code and cure.</summary>
+    public async Task PauseOrFailAsync(string missing, string code, string cure)
+    {
+        if (!await PauseAsync(missing).ConfigureAwait(false))
+            throw ChorusException.Failed(code, $"after {Passed}, {missing}", cure);
+    }
 
     /// <summary>Pauses before the next look. Returns false at once if the time is up.</summary>
     public async Task<bool> PauseAsync(string missing)

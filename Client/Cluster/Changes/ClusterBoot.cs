@@ -37,7 +37,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
     {
         if (Folder.Read() is not { } stored)
             return null;
-        await using IClusterTarget target = context.TargetOf(stored);
+        await using ClusterTarget target = context.TargetOf(stored);
         stored = await target.ResolveAsync(stored).ConfigureAwait(false);
         await using var launcher = new Launcher(context, stored) { IsLockedByCaller = true };
         IReadOnlyList<Observation> seen = await launcher.TryLookAsync().ConfigureAwait(false);
@@ -66,11 +66,11 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         return plan;
     }
 
-    private async Task DiscardAsync(IClusterTarget target, ClusterPlan failed)
+    private async Task DiscardAsync(ClusterTarget target, ClusterPlan failed)
     {
         // Wrong options must be refused before anything is stopped.
         ClusterPlan wanted = request.NewPlan();
-        await using (IClusterTarget next = context.TargetOf(wanted))
+        await using (ClusterTarget next = context.TargetOf(wanted))
             next.Validate(wanted);
         IReadOnlyList<Observation> seen = await target.FindAsync(failed).ConfigureAwait(false);
         if (seen.Any(one => one.HasData || one.State != ProcessState.Stopped))
@@ -85,7 +85,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
     private async Task<Rollout> StartAsync(ClusterPlan? kept)
     {
         ClusterPlan plan = kept ?? request.NewPlan();
-        await using IClusterTarget target = context.TargetOf(plan);
+        await using ClusterTarget target = context.TargetOf(plan);
         if (kept is null)
             plan = await LookAtPlaceAsync(target, plan).ConfigureAwait(false);
         ClusterPlan starting = (JoinsGroups(plan) ? plan with { JoinedGroups = plan.Groups.Count } : plan).InService();
@@ -118,7 +118,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
     }
 
     // Machines and namespaces have one place for a cluster, whichever folder its plan is in.
-    private async Task<ClusterPlan> LookAtPlaceAsync(IClusterTarget target, ClusterPlan plan)
+    private async Task<ClusterPlan> LookAtPlaceAsync(ClusterTarget target, ClusterPlan plan)
     {
         target.Validate(plan);
         plan = await target.ResolveAsync(plan).ConfigureAwait(false);

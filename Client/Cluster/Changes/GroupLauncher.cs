@@ -15,7 +15,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     /// <summary>Whether <see cref="AddAsync"/> ends after its checks.</summary>
     public bool IsDryRun { get; init; }
 
-    private IClusterTarget Target => launcher.Target;
+    private ClusterTarget Target => launcher.Target;
 
     private ClusterPlan Plan => launcher.Plan;
 
@@ -38,12 +38,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         ClusterPlan Wanted() => continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts);
 
         Target.Validate(Wanted().WithLoggersApart());
-        if (!Observation.HasLeader(await launcher.LookAsync().ConfigureAwait(false), 0))
-        {
-            throw new ChorusException(
-                ExitCodes.Unreachable, "no_leader", "the first group has no leader that could add another one",
-                "Start the stopped nodes first");
-        }
+        IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
+        Observation.RequireLeader(seen, 0, "the first group has no leader that could add another one");
         JsonArray? map = await MapAsync().ConfigureAwait(false);
         if (Lists(map, group) && (replaces || !continues))
         {

@@ -14,7 +14,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
         + "upgrading to the previous programs, image or flags";
 
-    private IClusterTarget Target => launcher.Target;
+    private ClusterTarget Target => launcher.Target;
 
     private ClusterPlan Plan => launcher.Plan.InService();
 
@@ -199,10 +199,6 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     private string NotReady(Observation seen) =>
         $"{Target.NameOf(seen.Process)} is not ready{(seen.Reason.Length > 0 ? $" ({seen.Reason})" : "")}";
 
-    private static async Task PauseAsync(Waiter waiter, string[] problems)
-    {
-        string state = string.Join("; ", problems);
-        if (!await waiter.PauseAsync(state).ConfigureAwait(false))
-            throw ChorusException.Failed("not_healthy", $"after {waiter.Passed}, {state}", Cure);
-    }
+    private static Task PauseAsync(Waiter waiter, string[] problems) =>
+        waiter.PauseOrFailAsync(string.Join("; ", problems), "not_healthy", Cure);
 }

@@ -8,7 +8,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
 {
     private ClusterPlan Plan => launcher.Plan;
 
-    private IClusterTarget Target => launcher.Target;
+    private ClusterTarget Target => launcher.Target;
 
     /// <summary>
     /// Restarts, adds or moves a server. Then gives up the exclusive access, and waits until the server responds.
@@ -94,7 +94,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
     {
         ClusterPlan smaller = Plan.Without(server);
         FlagChecks.Require(
-            smaller.Where(other => other.Standing != ServerStanding.Outside).NodesOf(server.Group).Any(),
+            smaller.WithoutOutsiders().NodesOf(server.Group).Any(),
             $"{Target.NameOf(server)} is the only node",
             server.Group > Plan.JoinedGroups
                 ? $"Give up its group with remove {GroupPlan.NameOf(server.Group)}"
@@ -129,12 +129,8 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
     {
         RequireNoGuests(server);
         ClusterPlan plan = await Target.PlaceAsync(Plan, server, host).ConfigureAwait(false);
-        if (!Observation.HasLeader(seen, server.Group))
-        {
-            throw new ChorusException(
-                ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {Target.NameOf(server)}",
-                "Start the stopped nodes first");
-        }
+        Observation.RequireLeader(
+            seen, server.Group, $"the cluster has no leader that could add {Target.NameOf(server)}");
         if (Plan.Find(server) is not null)
             RequireVacancy(server, Observation.LeaderOf(seen, server.Group)!);
         return plan;

@@ -71,9 +71,6 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                     ? HostFile.Parse(line.ReplaceLineEndings(" "), host.Name, context.Warn)[0]
                     : null;
                 string? source = ExplicitFlags.FullPath(parsed.Given(programs), terminal.Folder);
-                FlagChecks.Require(
-                    machine is null || launcher.Plan.Target == TargetKind.Systemd,
-                    "-host applies only to -on systemd:FILE");
                 FlagChecks.Require(source is null || launcher.Plan.UsesSsh, "-programs applies only to other machines");
                 bool started =
                     await new ServerChanges(context, launcher).LaunchAsync(node, machine, source).ConfigureAwait(false);

@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
@@ -69,8 +68,7 @@ internal sealed class KubernetesKeys(LaunchContext context, Kubectl kubectl)
                 .ConfigureAwait(false) is { IsOk: false } result)
             {
                 string state = $"{pod} has not received the new Secret {TrustedSecret} ({result.Reason})";
-                if (!await waiter.PauseAsync(state).ConfigureAwait(false))
-                    throw ChorusException.Failed("not_ready", $"after {waiter.Passed}, {state}", "Repeat the command");
+                await waiter.PauseOrFailAsync(state, "not_ready", "Repeat the command").ConfigureAwait(false);
             }
         }
     }

@@ -20,7 +20,7 @@ internal sealed class KubernetesRestore(LaunchContext context, ClusterPlan plan)
 
     private readonly Kubectl _kubectl = new(context, plan);
 
-    /// <summary>See <see cref="IClusterTarget.RestoreAsync"/>.</summary>
+    /// <summary>See <see cref="ClusterTarget.RestoreAsync"/>.</summary>
     public async Task<ProgramResult> RunAsync(string overlay, IReadOnlyList<string> arguments, TimeSpan pollInterval)
     {
         await RefuseOldVolumesAsync().ConfigureAwait(false);

@@ -4,7 +4,7 @@ using Chorus.Common.Hosting;
 namespace Chorus.Client.Cluster;
 
 /// <summary>Servers as pods, controlled with kubectl: a StatefulSet for each group, and one for the Loggers.</summary>
-internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
+internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
 {
     public const string Everything = "app.kubernetes.io/name=chorus";
 
@@ -14,18 +14,19 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
     private static readonly string[] LastingFailures =
         ["ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "CreateContainerConfigError"];
 
-    public TimeSpan PollInterval => TimeSpan.FromSeconds(1);
+    public override TimeSpan PollInterval => TimeSpan.FromSeconds(1);
 
-    public bool IsSupervised => true;
+    public override bool IsSupervised => true;
 
-    public string NameOf(ServerProcess process) => $"{SetOf(process)}-{process.Number}";
+    public override string NameOf(ServerProcess process) => $"{SetOf(process)}-{process.Number}";
 
-    public string AddressOf(ClusterPlan plan, ServerProcess process) =>
+    public override string AddressOf(ClusterPlan plan, ServerProcess process) =>
         $"{NameOf(process)}.{SetOf(process)}:{(process.IsLogger ? 14000 : ClusterPlan.PortDefault)}";
 
-    public string DataPlace(ClusterPlan plan) => $"the volumes of namespace {plan.Namespace} in context {plan.Context}";
+    public override string DataPlace(ClusterPlan plan) =>
+        $"the volumes of namespace {plan.Namespace} in context {plan.Context}";
 
-    public async Task<ClusterPlan> ResolveAsync(ClusterPlan plan)
+    public override async Task<ClusterPlan> ResolveAsync(ClusterPlan plan)
     {
         if (plan.Context.Length == 0)
         {
@@ -64,9 +65,9 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
                 "Name its place with -context and -namespace");
     }
 
-    public void Validate(ClusterPlan plan)
+    public override void Validate(ClusterPlan plan)
     {
-        PlanRules.Check(plan);
+        base.Validate(plan);
         FlagChecks.Require(
             plan.Kafka is 0 or ClusterPlan.KafkaPortDefault,
             $"-kafka must be {ClusterPlan.KafkaPortDefault} on Kubernetes, where every pod has its own address");
@@ -84,16 +85,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         }
     }
 
-    public void Confirm(string effect)
-    {
-    }
-
-    public Task RequireOwnAsync(ClusterPlan plan) => Task.CompletedTask;
-
-    public Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host) =>
-        Task.FromResult(plan.With(server));
-
-    public async Task CheckAsync(Rollout rollout)
+    public override async Task CheckAsync(Rollout rollout)
     {
         ClusterPlan plan = rollout.Plan;
         Validate(plan);
@@ -107,7 +99,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             await TryFlagsAsync(rollout, server, pods[NameOf(server)]).ConfigureAwait(false);
     }
 
-    public async Task InstallAsync(Rollout rollout)
+    public override async Task InstallAsync(Rollout rollout)
     {
         var manifests = new KubernetesManifests(rollout.Plan);
         foreach (int group in rollout.Plan.GroupNumbers)
@@ -121,12 +113,10 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         await SettledSetsAsync(rollout.Plan).ConfigureAwait(false);
     }
 
-    public Task PublishAsync(ClusterPlan plan) => Task.CompletedTask;
-
-    public Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore) =>
+    public override Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore) =>
         new KubernetesRestore(context, plan).RunAsync(FolderOf(0), restore.Arguments(plan), PollInterval);
 
-    public async Task StartAsync(Rollout rollout)
+    public override async Task StartAsync(Rollout rollout)
     {
         ClusterPlan plan = rollout.Plan;
         // A new pod runs what its peers run, even if the manifests have changed since.
@@ -141,12 +131,10 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
     }
 
     // kubectl returns when the pod is gone. Its StatefulSet makes the next one.
-    public Task RestartAsync(ClusterPlan plan, ServerProcess process) =>
+    public override Task RestartAsync(ClusterPlan plan, ServerProcess process) =>
         Of(plan).RunAsync("delete", "pod", NameOf(process), "--ignore-not-found=true");
 
-    public Task EndUpgradeAsync(ClusterPlan plan) => Task.CompletedTask;
-
-    public async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
         if (ReplicasOf(sets, SetOf(server)) > server.Number)
@@ -154,7 +142,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         await WaitUntilGoneAsync(plan, (name, _) => name == NameOf(server)).ConfigureAwait(false);
     }
 
-    public async Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments)
+    public override async Task<ProgramResult> RunClientAsync(
+        ClusterPlan plan, int group, IReadOnlyList<string> arguments)
     {
         Dictionary<string, JsonNode> pods = await PodsAsync(plan).ConfigureAwait(false);
         ServerProcess[] running =
@@ -169,9 +158,9 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             : new ProgramResult(-1, "", $"no pod of {KubernetesManifests.SetOf(group)} is running");
     }
 
-    public Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan) => FindAsync(plan);
+    public override Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan) => FindAsync(plan);
 
-    public async Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan)
+    public override async Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan)
     {
         Dictionary<string, JsonNode> pods = await PodsAsync(plan).ConfigureAwait(false);
         Dictionary<string, JsonNode> sets = plan.Processes.All(process => pods.ContainsKey(NameOf(process)))
@@ -187,11 +176,11 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         ];
     }
 
-    public async Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => await Of(plan)
+    public override async Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => await Of(plan)
         .RunAsync("delete", "pod", NameOf(process), "--grace-period=0", "--force=true", "--ignore-not-found=true")
         .ConfigureAwait(false) is not "";
 
-    public async Task StopAllAsync(ClusterPlan plan)
+    public override async Task StopAllAsync(ClusterPlan plan)
     {
         Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
         string[] own = [KubernetesManifests.LoggerSet, .. plan.GroupNumbers.Select(KubernetesManifests.SetOf)];
@@ -200,25 +189,25 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
         await WaitUntilGoneAsync(plan, (_, set) => own.Contains(set)).ConfigureAwait(false);
     }
 
-    public Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
+    public override Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
     {
         context.Warn($"{DataPlace(plan)} keep what the failed boot stored");
         return Task.CompletedTask;
     }
 
-    public async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
+    public override async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
     {
         ProgramResult result = await Of(plan).TryAsync(["logs", NameOf(process), "--tail=5"]).ConfigureAwait(false);
         return result.IsOk ? ProgramResult.LastLines(result.Output) : "";
     }
 
-    public string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen) => null;
+    public override string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen) => null;
 
-    public async Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
+    public override async Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
         await Of(plan).RunAsync("get", "pods", $"--selector={Everything}", "--output=wide").ConfigureAwait(false)
             is { Length: > 0 } table ? table : $"no pods in namespace {plan.Namespace} of {plan.Context}";
 
-    public ValueTask DisposeAsync() => default;
+    public override ValueTask DisposeAsync() => default;
 
     private static string SetOf(ServerProcess process) =>
         process.IsLogger ? KubernetesManifests.LoggerSet : KubernetesManifests.SetOf(process.Group);
@@ -322,8 +311,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
                 (long?)set["status"]?["observedGeneration"] == (long?)set["metadata"]?["generation"]))
                 return sets;
             const string State = "the controller of Kubernetes has not seen the changed StatefulSets";
-            if (!await waiter.PauseAsync(State).ConfigureAwait(false))
-                throw ChorusException.Failed("not_ready", $"after {waiter.Passed}, {State}", "No node was stopped");
+            await waiter.PauseOrFailAsync(State, "not_ready", "No node was stopped").ConfigureAwait(false);
         }
     }
 
@@ -335,12 +323,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : IClusterTarget
             .Where(pod => isMeant(pod, pod[..Math.Max(0, pod.LastIndexOf('-'))])).ToArray() is { Length: > 0 } left)
         {
             string state = $"{string.Join(", ", left)} may still run";
-            if (!await waiter.PauseAsync(state).ConfigureAwait(false))
-            {
-                throw ChorusException.Failed(
-                    "not_stopped", $"{state} after {waiter.Passed}",
-                    "See kubectl describe pod, or wait longer with -wait");
-            }
+            await waiter.PauseOrFailAsync(state, "not_stopped", "See kubectl describe pod, or wait longer with -wait")
+                .ConfigureAwait(false);
         }
     }
 }

@@ -18,7 +18,7 @@ internal enum StopKind
 }
 
 /// <summary>Servers that shell scripts control, and whose ports this machine reaches.</summary>
-internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
+internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 {
     protected static readonly TimeSpan RestoreTimeMax = TimeSpan.FromDays(7);
 
@@ -26,9 +26,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
 
     public ServerQueries Queries { get; } = new(context);
 
-    public abstract TimeSpan PollInterval { get; }
-
-    public virtual bool IsSupervised => false;
+    public override bool IsSupervised => false;
 
     protected LaunchContext Context => context;
 
@@ -41,33 +39,22 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
     public static string SuffixOf(string reason) =>
         string.Create(CultureInfo.InvariantCulture, $".{reason}-{DateTime.UtcNow:yyyyMMdd-HHmmss.fff}");
 
-    public string NameOf(ServerProcess process) => process.Name;
+    public override string NameOf(ServerProcess process) => process.Name;
 
-    public string AddressOf(ClusterPlan plan, ServerProcess process) => ServerQueries.AddressOf(plan, process);
+    public override string AddressOf(ClusterPlan plan, ServerProcess process) => ServerQueries.AddressOf(plan, process);
 
-    public abstract string DataPlace(ClusterPlan plan);
-
-    public virtual Task<ClusterPlan> ResolveAsync(ClusterPlan plan) => OperatingSystem.IsWindows()
+    public override Task<ClusterPlan> ResolveAsync(ClusterPlan plan) => OperatingSystem.IsWindows()
         ? throw ChorusException.Failed(
             "unsupported_platform", "starting servers on this machine or by ssh needs Linux or macOS, not Windows")
         : Task.FromResult(plan);
 
-    public virtual void Validate(ClusterPlan plan)
+    public override void Validate(ClusterPlan plan)
     {
-        PlanRules.Check(plan);
+        base.Validate(plan);
         PlanRules.RequireTlsForKafka(plan, "Add -tls-cert and -tls-key after --");
     }
 
-    public virtual void Confirm(string effect)
-    {
-    }
-
-    public virtual Task RequireOwnAsync(ClusterPlan plan) => Task.CompletedTask;
-
-    public virtual Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host) =>
-        Task.FromResult(plan.With(server));
-
-    public async Task CheckAsync(Rollout rollout)
+    public override async Task CheckAsync(Rollout rollout)
     {
         ClusterPlan plan = rollout.Plan;
         Validate(plan);
@@ -83,9 +70,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
             Queries.Open(plan);
     }
 
-    public abstract Task InstallAsync(Rollout rollout);
-
-    public Task PublishAsync(ClusterPlan plan) =>
+    public override Task PublishAsync(ClusterPlan plan) =>
         plan.IsSecure ? new CredentialCopier(context, this, plan).UpdateAsync(needed: []) : Task.CompletedTask;
 
     /// <summary>Refuses keys that are not this folder's to replace. Returns the machines that did not say.</summary>
@@ -96,7 +81,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
     public virtual Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
         ClusterPlan plan, IEnumerable<ClusterHost> except) => Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
-    public virtual async Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore)
+    public override async Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore)
     {
         ServerProcess first = plan.Nodes.First();
         string[] call =
@@ -110,7 +95,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         return new ProgramResult(lines is [.., "0"] ? 0 : 1, string.Join('\n', lines.SkipLast(1)), "");
     }
 
-    public async Task StartAsync(Rollout rollout)
+    public override async Task StartAsync(Rollout rollout)
     {
         ClusterPlan plan = rollout.Plan;
         ClusterPlan contacts = plan.Where(one => !one.Process.IsLogger && one.Standing != ServerStanding.Outside
@@ -128,24 +113,22 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         }
     }
 
-    public async Task RestartAsync(ClusterPlan plan, ServerProcess process)
+    public override async Task RestartAsync(ClusterPlan plan, ServerProcess process)
     {
         await StopAsync(plan, process, StopKind.ForRestart).ConfigureAwait(false);
         await StartAsync(new Rollout(RolloutKind.Launch, plan, plan, [process])).ConfigureAwait(false);
     }
 
-    public virtual Task EndUpgradeAsync(ClusterPlan plan) => Task.CompletedTask;
-
-    public virtual async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         if (await StopAsync(plan, server, StopKind.ForGood).ConfigureAwait(false) && server.IsLogger)
             await WarnOfUnfinishedUploadAsync(plan, server).ConfigureAwait(false);
     }
 
-    public Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments) =>
+    public override Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments) =>
         Queries.RunClientAsync(plan, arguments);
 
-    public async Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan)
+    public override async Task<IReadOnlyList<Observation>> FindAsync(ClusterPlan plan)
     {
         Observation[][] machines = await Task.WhenAll(
             plan.Processes.GroupBy(plan.HostOf).Select(machine => ProbeAsync(plan, machine.Key, [.. machine])))
@@ -154,10 +137,11 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         return [.. plan.Processes.Select(process => seen[process])];
     }
 
-    public async Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan) =>
+    public override async Task<IReadOnlyList<Observation>> ObserveAsync(ClusterPlan plan) =>
         await Queries.CompleteAsync(plan, await FindAsync(plan).ConfigureAwait(false)).ConfigureAwait(false);
 
-    public Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) => StopAsync(plan, process, StopKind.Kill);
+    public override Task<bool> KillAsync(ClusterPlan plan, ServerProcess process) =>
+        StopAsync(plan, process, StopKind.Kill);
 
     /// <summary>Ends a server, and waits for that. Returns false if it did not run.</summary>
     public async Task<bool> StopAsync(ClusterPlan plan, ServerProcess process, StopKind kind) =>
@@ -165,7 +149,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
             .ConfigureAwait(false) is not [];
 
     // All at once, so that no node waits to hand the leadership to one that is stopping too.
-    public async Task StopAllAsync(ClusterPlan plan)
+    public override async Task StopAllAsync(ClusterPlan plan)
     {
         async Task<(string Name, string? Failure)> TryStopAsync(ServerProcess process)
         {
@@ -199,7 +183,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
             throw ChorusException.Failed("not_stopped", string.Join("; ", failures), "Fix that and repeat the command");
     }
 
-    public async Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
+    public override async Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
     {
         string suffix = SuffixOf("failed");
         foreach (ServerProcess process in processes)
@@ -209,7 +193,7 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         }
     }
 
-    public async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
+    public override async Task<string> LastOutputAsync(ClusterPlan plan, ServerProcess process)
     {
         string[] lines = await CallAsync(plan, process, "last_error").ConfigureAwait(false);
         if (lines.Length == 0)
@@ -217,12 +201,12 @@ internal abstract class MachineTarget(LaunchContext context) : IClusterTarget
         return ProgramResult.LastLines(string.Join('\n', lines));
     }
 
-    public string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen) => ServerTable.PageOf(plan, seen);
+    public override string? PageOf(ClusterPlan plan, IReadOnlyList<Observation> seen) => ServerTable.PageOf(plan, seen);
 
-    public Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
+    public override Task<string> TableAsync(ClusterPlan plan, IReadOnlyList<Observation> seen) =>
         Task.FromResult(ServerTable.Of(plan, seen, Queries.KeyringOf(plan)));
 
-    public ValueTask DisposeAsync() => Queries.DisposeAsync();
+    public override ValueTask DisposeAsync() => Queries.DisposeAsync();
 
     protected static string ProgramOf(ClusterPlan plan, ServerProcess process) =>
         process.IsLogger ? ClusterPlan.Logger : plan.Program;

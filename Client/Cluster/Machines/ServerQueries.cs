@@ -15,7 +15,7 @@ internal sealed class ServerQueries(LaunchContext context) : IAsyncDisposable
 
     private readonly Dictionary<int, ChorusClient> _clients = [];
 
-    /// <inheritdoc cref="IClusterTarget.AddressOf"/>
+    /// <inheritdoc cref="ClusterTarget.AddressOf"/>
     public static string AddressOf(ClusterPlan plan, ServerProcess process) =>
         plan.EndpointOf(process, plan.PortsOf(process).Client ?? plan.PortsOf(process).Transfer);
 

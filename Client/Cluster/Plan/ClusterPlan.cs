@@ -12,7 +12,7 @@ internal enum TargetKind
 }
 
 /// <summary>One consensus group.</summary>
-/// <param name="Founders">The nodes below this number begin the group together.</param>
+/// <param name="Founders">The nodes below this number begin the group together; on Kubernetes, three at most.</param>
 /// <param name="Hosts">The machines that new servers take in turn; empty unless they are started by ssh.</param>
 internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 {
@@ -25,7 +25,6 @@ internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 internal sealed record ClusterPlan
 {
     public const string Local = "local";
-    public const string SshPrefix = "ssh:";
     public const string SystemdPrefix = "systemd:";
     public const string Kubernetes = "k8s";
     public const string Kvstore = "Kvstore";
@@ -227,8 +226,7 @@ internal sealed record ClusterPlan
             int next = Servers.Count(server => first.Contains(server.Host)) % first.Count;
             hosts = [.. first.Skip(next), .. first.Take(next)];
         }
-        int founders = Target == TargetKind.Kubernetes ? Math.Min(count, KubernetesManifests.Founders) : count;
-        ClusterPlan plan = this with { Groups = [.. Groups, new GroupPlan(founders, hosts)] };
+        ClusterPlan plan = this with { Groups = [.. Groups, new GroupPlan(count, hosts)] };
         return plan.WithFirst(count, ServerProcess.Node(0, Groups.Count));
     }
 

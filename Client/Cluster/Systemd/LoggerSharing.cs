@@ -59,9 +59,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         Require(
             owner.Plan.InService().Loggers.Contains(logger), $"the cluster of {OwnerPath} has no Logger {logger.Name}",
             $"Add it with launch {logger.Name} -dir {OwnerPath}");
-        Status leader = Observation.LeaderOf(seen, 0) ?? throw new ChorusException(
-            ExitCodes.Unreachable, "no_leader", $"the cluster of {GuestPath} has no leader that could add the Logger",
-            "Start its nodes first");
+        Observation.RequireLeader(seen, 0, $"the cluster of {GuestPath} has no leader that could add the Logger");
+        Status leader = Observation.LeaderOf(seen, 0)!;
         GuestRecording recording = Describe(logger, name, seen.First(one => one.Status?.Id == leader.Id).Process);
         CheckName(recording, leader);
         ClusterPlan ofGuest = guest.Plan with
@@ -245,8 +244,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             string state = isHeard
                 ? $"{recording.Name} does not respond at {address}"
                 : $"{recording.Name} has not joined at {recording.Join}. The journal of {recording.Host.Host} says why";
-            if (!await waiter.PauseAsync(state).ConfigureAwait(false))
-                throw ChorusException.Failed("not_ready", $"after {waiter.Passed}, {state}", cure);
+            await waiter.PauseOrFailAsync(state, "not_ready", cure).ConfigureAwait(false);
         }
     }
 }

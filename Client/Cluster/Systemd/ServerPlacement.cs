@@ -8,7 +8,7 @@ internal static class ServerPlacement
     /// <summary>Refuses services that would lose two votes with one machine.</summary>
     public static void Check(ClusterPlan plan)
     {
-        ClusterPlan members = plan.Where(server => server.Standing != ServerStanding.Outside);
+        ClusterPlan members = plan.WithoutOutsiders();
         foreach (ServerProcess node in members.Nodes)
         {
             ClusterHost host = plan.HostOf(node)!;

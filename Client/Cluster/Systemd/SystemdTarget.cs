@@ -134,21 +134,16 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     private async Task AllowFoundingAsync(Rollout rollout, int group)
     {
         ClusterPlan plan = rollout.Plan;
-        ServerProcess[] nodes = [.. plan.Where(server => server.Standing != ServerStanding.Outside).NodesOf(group)];
-        async Task<int> CountAsync(string function)
-        {
-            string[][] results = await Task.WhenAll(
-                nodes.Select(node => ShellOf(plan, plan.HostOf(node)).CallAsync([function, node.Name])))
-                .ConfigureAwait(false);
-            return results.Count(result => result.Length > 0);
-        }
+        ServerProcess[] nodes = [.. plan.WithoutOutsiders().NodesOf(group)];
+        Task<string[][]> CallAllAsync(string function) =>
+            Task.WhenAll(nodes.Select(node => CallAsync(plan, node, function)));
         bool isPending = group > plan.JoinedGroups;
         if (nodes.Except(rollout.Servers).Any() || (rollout.Kind == RolloutKind.Launch && !isPending))
             return;
         bool isNew = rollout.Before?.NodesOf(group).Any() != true;
-        if (!isNew && await CountAsync("say_if_wiped").ConfigureAwait(false) < nodes.Length)
+        if (!isNew && (await CallAllAsync("say_if_wiped").ConfigureAwait(false)).Any(result => result is []))
             return;
-        await CountAsync("allow_founding").ConfigureAwait(false);
+        await CallAllAsync("allow_founding").ConfigureAwait(false);
         if (plan.HasFormed && !isPending && plan.Groups[group].Founders > 0)
             Context.Warn(VolumeGuard.FoundsAnew);
     }

@@ -117,9 +117,9 @@ fill_with() {
   fill "$@"
 }
 
-# say_if_wiped NAME, allow_founding NAME
-say_if_wiped() { ! was_wiped "$1" || say yes; }
-allow_founding() { rm -f "${founded:?}/$1"; }
+# say_if_wiped DATA, allow_founding DATA
+say_if_wiped() { ! was_wiped "${1##*/}" || say yes; }
+allow_founding() { rm -f "$founded/${1##*/}"; }
 
 # A service runs as another user, and must find whole files after a power failure.
 settle_programs() { chmod a+rx,go-w . programs && chmod -R a+rX,go-w "$1" && find "$1" -exec sync {} +; }
