@@ -62,7 +62,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         string name = Target.NameOf(server);
         bool endsBackup = FlagList.Has(Plan.Flags, "bucket") && Plan.Loggers.SequenceEqual([server]);
         CheckRemoval(server);
-        Target.Confirm($"removes {name}{(endsBackup ? ", which ends the backup" : "")}");
+        Target.Confirm($"removes {name}{(endsBackup ? ", which ends its backup" : "")}");
         await Target.RequireOwnAsync(Plan).ConfigureAwait(false);
         await launcher.LookAsync().ConfigureAwait(false);
         CheckRemoval(server);
@@ -86,7 +86,9 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         // The plan is stored last, so that the command can be repeated until the server's key is revoked everywhere.
         await Target.PublishAsync(Plan.Without(server)).ConfigureAwait(false);
         launcher.Store(Plan.Without(server));
-        if (endsBackup)
+        if (endsBackup && Plan.Attachments is [var attached, ..])
+            context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
+        else if (endsBackup)
             context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
     }
 
