@@ -1,6 +1,7 @@
 # Tests of the clusters kv and disk of docs/production.md, which share log0 on host0. They run with real systemd in
 # scripts/checks/test-systemd, and with its stand-in in scripts/test-machines.
 # shellcheck shell=bash
+# shellcheck disable=SC2029 # commands for ssh expand here
 
 # recovers PORT KEYRING KEYS [FLAG...]: Recovery finds that many keys at the Logger.
 recovers() { timeout 60 Recovery -recov "host0:$1" -keyring "$2" "${@:4}" </dev/null 2>&1 | grep -E "^keys +$3\$"; }
@@ -49,10 +50,24 @@ restore_from_backup() {
     Client cluster attach log0 -of kv -dir disk -yes; } || fail "cannot restore $1"
 }
 
+# interrupt_attach: once the owner's plan has the guest, any start of the Logger opens the recording under that name.
+interrupt_attach() {
+  local recording=/var/lib/chorus/log0/disk-log0
+  ssh host0 "mv $recording $recording.own && mv $recording.replaced-* $recording" || fail "no recording of another cluster"
+  cp sbin/systemctl sbin/working
+  # shellcheck disable=SC2016 # that script expands them
+  printf '#!/bin/sh\n[ "$1" != stop ] && exec working "$@"\n' >sbin/systemctl
+  refused 1 'a command failed' Client cluster attach log0 -of kv -dir disk -yes
+  cp sbin/working sbin/systemctl
+  { grep -q ^guest= kv/plan && ssh host0 test ! -e $recording; } || fail "the guest's keys would open another cluster's recording"
+  ssh host0 mv $recording.own $recording
+}
+
 test_changes_with_guest() {
   step "each cluster changes by itself"
   local pid
   pid=$(logger_pid)
+  refused 3 'a Logger has other ports' Recovery -recov host0:14500 -keyring disk/keys
   refused 1 'First run remove disk-log0' Client cluster remove log0 -dir kv -yes
   refused 1 'would not start' Client cluster upgrade -dir disk -set slots=1000
   refused 2 'while a Logger is shared' Client cluster upgrade -dir kv -set tls-client-ca=ca.pem
@@ -76,9 +91,35 @@ test_changes_with_guest() {
   step "the guest leaves, returns and leaves in two steps, and the Logger goes"
   guide 'remove disk-log0'
   { wait_for 60 recovers 14500 kv/keys 2 && ssh host0 'test ! -e /etc/chorus-guests/disk-log0'; } || fail "the guest has not left"
+  interrupt_attach
   Client cluster attach log0 -of kv -dir disk -yes || fail "the guest cannot return"
   both_recover 2 3
   { Client cluster remove disk-log0 -dir kv -yes && Client cluster remove disk-log0 -dir disk -yes &&
     Client cluster remove log0 -dir kv -yes && Client cluster upgrade -dir kv; } || fail "cannot remove the Logger"
   ! { Client members list -keyring kv/keys; Client members list -keyring disk/keys; } | grep log0 || fail "it is still a member"
 }
+
+# test_guest_from_bucket: after start_minio, on host3 and host4. The guest is a Kvstore, so that it has a history too.
+test_guest_from_bucket() {
+  step "a guest is restored from its owner's bucket"
+  local id bucket=s3://chorus/shared
+  local attach=(Client cluster attach log0 -of owner -dir guest -yes) boot=(Client cluster boot 1 -on systemd:guest.txt -dir guest)
+  echo root@host3 >owner.txt
+  echo root@host4 >guest.txt
+  { Client cluster boot 1 -on systemd:owner.txt -dir owner -loggers 1 -logger-env bucket.env -- -bucket $bucket -bucket-every 200ms &&
+    "${boot[@]}" -- -init-newest && "${attach[@]}"; } || fail "no shared Logger"
+  local -x CHORUS_KEYRING=guest/keys CHORUS_SERVERS=host4:11000
+  { Client set greeting hello && seq 100 | Client publish orders && wait_for 60 is_uploaded host4:11000 &&
+    Client topic trim orders -before end && wait_for 60 is_uploaded host4:11000; } || fail "the guest has no backup"
+  id=$(recorded_cluster)
+  { Client cluster shutdown -dir guest -yes && ssh host4 rm -r /var/lib/chorus/node0 && mv guest/plan{,.old} &&
+    "${boot[@]}" -loggers 1 -logger-env bucket.env -from $bucket -cluster "$id" && "${attach[@]}"; } || fail "cannot restore the guest"
+  refused 0 'guest-log0 continues the backup' Client cluster remove log0 -dir guest -yes
+  [ "$(Client get greeting)" = hello ] || fail "the restored guest lacks a key"
+  [ "$(Client subscribe orders -from 0 -stop-at-end)" = "$(seq 100)" ] || fail "the shared Logger lacks the guest's history"
+  { Client set after yes && wait_for 60 is_uploaded host4:11000 &&
+    Client restore $bucket -bucket-insecure -cluster "$(recorded_cluster)" -id drill -data drill -o json | grep '"keys":2'; } ||
+    fail "the guest's backup does not go on"
+  CHORUS_KEYRING=owner/keys wait_for 60 is_uploaded host3:11000 || fail "the owner's backup does not go on"
+}
+recorded_cluster() { ssh host3 cat /var/lib/chorus/log0/guest-log0/node | sed -n 's/^cluster //p'; }
