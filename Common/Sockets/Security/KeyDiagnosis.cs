@@ -123,6 +123,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
             IsFinal: true),
         ({ Mechanism: Mechanism.Curve, IsLasting: true }, { } keys) => new KeyFault(
             $"{server} closed the connection during the handshake: its CURVE key differs from the one in {keys.Folder}"
+                + ", or that port has another purpose"
                 + (context.Library == ZmqLibrary.Managed ? $", or it does not trust the key of {keys.Name}" : ""),
             Keyring.OtherKeyCure, IsFinal: false),
         _ => null,

@@ -29,8 +29,8 @@ public sealed class Keyring
 
     /// <summary>The address comes first, because another cluster's key would make the keyring useless.</summary>
     internal const string OtherKeyCure =
-        "Check that the address and the keyring are of the same cluster; a Logger has other ports for each of its "
-        + $"clusters. If they are, copy the cluster's current {ServerName}{KeyFile.PublicEnd} into the keyring";
+        "Check the address first; a Logger has other ports for each of its clusters. If it is right, use the keyring "
+        + $"of its cluster, with the current {ServerName}{KeyFile.PublicEnd}";
 
     private static (string? Folder, string? Name) _chosen;
 
