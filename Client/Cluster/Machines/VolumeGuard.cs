@@ -64,15 +64,13 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             string noted = NotedVolumeOf(node);
             if (noted.Length > 0 && noted != seen.Volume)
                 signs.Add($"{node.Name} on {host.Host} had its data on {noted}");
-            else if (seen.State == "crashed")
-                signs.Add($"{node.Name} on {host.Host} was not shut down");
         }
         if (signs.Count > 0)
         {
             throw ChorusException.Failed(
                 "data_missing", $"nodes without data would found a new, empty cluster: {string.Join("; ", signs)}",
                 "Nothing was started. Mount their volumes, launch the nodes that have data, or restore a backup. To "
-                    + $"begin an empty cluster instead, run shutdown, delete {Folder} if it exists, and boot");
+                    + $"begin an empty cluster instead, delete {Folder} and repeat the command");
         }
         // Services get this warning when their files of -founded are deleted.
         if (!target.IsSupervised)

@@ -33,8 +33,8 @@ probe() {
   done
 }
 
-# look_at_empty DATA VOLUME: says "crashed" if the process has ended without stop_server, and otherwise "empty".
-look_at_empty() { if [ -e "$1.pid" ] && ! mine "$1"; then say crashed; else say empty; fi; }
+# look_at_empty DATA VOLUME: nothing on the machine keeps a plain process from founding a cluster.
+look_at_empty() { say empty; }
 
 # as_server DATA VARIABLES COMMAND...: replaces the subshell that calls it.
 as_server() {
@@ -61,10 +61,7 @@ has_threads() { set -- "/proc/$1/task/"*; [ $# -gt 1 ]; }
 
 # stop_server DATA Kill|ForRestart|ForGood: waits for its end, and says "yes" if it ran.
 stop_server() {
-  if ! mine "$1"; then
-    [ "$2" != ForGood ] || rm -f "$1.pid"
-    return 0
-  fi
+  mine "$1" || return 0
   target=$pid left=$patience signal=TERM
   [ "$2" != Kill ] || signal=KILL
   kill -$signal "$target" || ! mine "$1" || exit 1

@@ -118,15 +118,12 @@ public sealed class SshLaunchTests : IDisposable
     }
 
     [Fact]
-    public void Empty_founders_start_after_a_crash_only_once_they_were_shut_down()
+    public void A_cluster_that_was_killed_and_wiped_begins_anew()
     {
-        Directory.CreateDirectory(PathOf("chorus-launch"));
+        ShutDownOnVolume("node0", "node1");
         File.WriteAllText(PathOf("chorus-launch/node1.pid"), "");
+        Wipe("node0", "node1");
 
-        Assert.Equal(1, Run("boot 2"));
-        Assert.Contains("node1 on alpha was not shut down", _program.Error);
-
-        Assert.Equal(0, Run("shutdown"));
         AssertStarts("boot 2", foundsAnew: true);
     }
 
