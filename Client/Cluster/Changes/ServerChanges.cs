@@ -8,7 +8,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
 {
     private ClusterPlan Plan => launcher.Plan;
 
-    private IClusterTarget Target => launcher.Target;
+    private ClusterTarget Target => launcher.Target;
 
     /// <summary>
     /// Restarts, adds or moves a server. Then gives up the exclusive access, and waits until the server responds.
@@ -62,7 +62,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         string name = Target.NameOf(server);
         bool endsBackup = FlagList.Has(Plan.Flags, "bucket") && Plan.Loggers.SequenceEqual([server]);
         CheckRemoval(server);
-        Target.Confirm($"removes {name}{(endsBackup ? ", which ends the backup" : "")}");
+        Target.Confirm($"removes {name}{(endsBackup ? ", which ends its backup" : "")}");
         await Target.RequireOwnAsync(Plan).ConfigureAwait(false);
         await launcher.LookAsync().ConfigureAwait(false);
         CheckRemoval(server);
@@ -86,7 +86,9 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         // The plan is stored last, so that the command can be repeated until the server's key is revoked everywhere.
         await Target.PublishAsync(Plan.Without(server)).ConfigureAwait(false);
         launcher.Store(Plan.Without(server));
-        if (endsBackup)
+        if (endsBackup && Plan.Attachments is [var attached, ..])
+            context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
+        else if (endsBackup)
             context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
     }
 
@@ -94,7 +96,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
     {
         ClusterPlan smaller = Plan.Without(server);
         FlagChecks.Require(
-            smaller.Where(other => other.Standing != ServerStanding.Outside).NodesOf(server.Group).Any(),
+            smaller.WithoutOutsiders().NodesOf(server.Group).Any(),
             $"{Target.NameOf(server)} is the only node",
             server.Group > Plan.JoinedGroups
                 ? $"Give up its group with remove {GroupPlan.NameOf(server.Group)}"
@@ -129,12 +131,8 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
     {
         RequireNoGuests(server);
         ClusterPlan plan = await Target.PlaceAsync(Plan, server, host).ConfigureAwait(false);
-        if (!Observation.HasLeader(seen, server.Group))
-        {
-            throw new ChorusException(
-                ExitCodes.Unreachable, "no_leader", $"the cluster has no leader that could add {Target.NameOf(server)}",
-                "Start the stopped nodes first");
-        }
+        Observation.RequireLeader(
+            seen, server.Group, $"the cluster has no leader that could add {Target.NameOf(server)}");
         if (Plan.Find(server) is not null)
             RequireVacancy(server, Observation.LeaderOf(seen, server.Group)!);
         return plan;

@@ -33,6 +33,9 @@ probe() {
   done
 }
 
+# look_at_empty DATA VOLUME: nothing on the machine keeps a plain process from founding a cluster.
+look_at_empty() { say empty; }
+
 # as_server DATA VARIABLES COMMAND...: replaces the subshell that calls it.
 as_server() {
   for variable in $2; do export "${variable?}"; done

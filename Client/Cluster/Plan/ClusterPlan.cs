@@ -12,7 +12,7 @@ internal enum TargetKind
 }
 
 /// <summary>One consensus group.</summary>
-/// <param name="Founders">The nodes below this number begin the group together.</param>
+/// <param name="Founders">The nodes below this number begin the group together; on Kubernetes, three at most.</param>
 /// <param name="Hosts">The machines that new servers take in turn; empty unless they are started by ssh.</param>
 internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 {
@@ -25,7 +25,6 @@ internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 internal sealed record ClusterPlan
 {
     public const string Local = "local";
-    public const string SshPrefix = "ssh:";
     public const string SystemdPrefix = "systemd:";
     public const string Kubernetes = "k8s";
     public const string Kvstore = "Kvstore";
@@ -149,6 +148,10 @@ internal sealed record ClusterPlan
 
     public IEnumerable<ServerProcess> Loggers => Processes.Where(process => process.IsLogger);
 
+    /// <summary>The nodes that begin their group together if all of them are empty.</summary>
+    public IEnumerable<ServerProcess> Founders =>
+        WithoutOutsiders().Nodes.Where(node => node.Number < Groups[node.Group].Founders);
+
     /// <summary>The other machines on which a server runs.</summary>
     public IEnumerable<ClusterHost> Machines => Servers.Select(server => server.Host).OfType<ClusterHost>().Distinct();
 
@@ -169,9 +172,10 @@ internal sealed record ClusterPlan
     /// <summary>This plan with only some of its servers.</summary>
     public ClusterPlan Where(Func<PlannedServer, bool> keeps) => this with { Servers = [.. Servers.Where(keeps)] };
 
+    public ClusterPlan WithoutOutsiders() => Where(server => server.Standing != ServerStanding.Outside);
+
     /// <summary>This plan with only the servers that the cluster relies on.</summary>
-    public ClusterPlan InService() =>
-        Where(server => server.Standing != ServerStanding.Outside && server.Process.Group <= JoinedGroups);
+    public ClusterPlan InService() => WithoutOutsiders().Where(server => server.Process.Group <= JoinedGroups);
 
     /// <summary>This plan with a further server, or with another entry for one that it has.</summary>
     public ClusterPlan With(PlannedServer server) => this with
@@ -222,8 +226,7 @@ internal sealed record ClusterPlan
             int next = Servers.Count(server => first.Contains(server.Host)) % first.Count;
             hosts = [.. first.Skip(next), .. first.Take(next)];
         }
-        int founders = Target == TargetKind.Kubernetes ? Math.Min(count, KubernetesManifests.Founders) : count;
-        ClusterPlan plan = this with { Groups = [.. Groups, new GroupPlan(founders, hosts)] };
+        ClusterPlan plan = this with { Groups = [.. Groups, new GroupPlan(count, hosts)] };
         return plan.WithFirst(count, ServerProcess.Node(0, Groups.Count));
     }
 

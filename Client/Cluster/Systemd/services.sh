@@ -44,6 +44,12 @@ probe() {
   done
 }
 
+# Says "guarded" if the server itself refuses to found a cluster, or if systemd mounts its volume before it starts.
+look_at_empty() {
+  if [ -e "${founded:?}/${1##*/}" ] || findmnt --fstab --mountpoint "$2" >/dev/null 2>&1; then say guarded
+  else say empty; fi
+}
+
 # configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT
 #
 # The drop-in names the folder to which the link "current" leads now, and is written only while the server is stopped.
@@ -111,9 +117,9 @@ fill_with() {
   fill "$@"
 }
 
-# say_if_wiped NAME, allow_founding NAME
-say_if_wiped() { ! was_wiped "$1" || say yes; }
-allow_founding() { rm -f "${founded:?}/$1"; }
+# say_if_wiped DATA, allow_founding DATA
+say_if_wiped() { ! was_wiped "${1##*/}" || say yes; }
+allow_founding() { rm -f "$founded/${1##*/}"; }
 
 # A service runs as another user, and must find whole files after a power failure.
 settle_programs() { chmod a+rx,go-w . programs && chmod -R a+rX,go-w "$1" && find "$1" -exec sync {} +; }
