@@ -2,7 +2,9 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+import faraway
 import performance
+import queues
 from performance import (
     CHORUS,
     FLUSHING_JETSTREAM,
@@ -32,44 +34,36 @@ def median(cell: str) -> float:
     return float(cell.split()[0].replace(",", ""))
 
 
-def plain_writes(summary: Table) -> Iterator[Comparison]:
-    peers = {
-        "own client, to the best durable peer": "the best of five other durable systems",
-        "own client, to a peer that does not flush": UNFLUSHED_NATS,
-    }
-    for comparison, callers, ratio, _ in summary[1:]:
-        if comparison in peers and callers in WRITES:
-            yield Comparison(WRITES[callers], peers[comparison], ratio)
-
-
 def encrypted_writes(table: Table) -> Iterator[Comparison]:
     for callers, load in WRITES.items():
         durable = [figure(table, callers, column) for column in ("etcd", FLUSHING_JETSTREAM)]
         best = MISSING if MISSING in durable else max(durable, key=median)
         yield Comparison(load, "the better of etcd and NATS that flushes", figure(table, callers, CHORUS), best, is_encrypted=True)
-    for callers, load in WRITES.items():
-        unflushed = figure(table, callers, UNFLUSHED_JETSTREAM)
-        yield Comparison(load, UNFLUSHED_NATS, figure(table, callers, CHORUS), unflushed, is_encrypted=True)
+    unflushed = figure(table, "1", UNFLUSHED_JETSTREAM)
+    yield Comparison(WRITES["1"], UNFLUSHED_NATS, figure(table, "1", CHORUS), unflushed, is_encrypted=True)
 
 
 def streams(table: Table) -> Iterator[Comparison]:
     for load, peer, row, column in (
         ("publishing one long stream", "Kafka that flushes, as Chorus does", performance.PUBLISH, performance.FLUSHING_KAFKA),
-        ("publishing one long stream", "Kafka's default, which does not flush", performance.PUBLISH, performance.DEFAULT_KAFKA),
         ("replaying it from memory", "Kafka's default", performance.REPLAY, performance.DEFAULT_KAFKA),
     ):
         yield Comparison(load, peer, figure(table, row, CHORUS), figure(table, row, column))
 
 
-def subscribers(table: Table) -> Iterator[Comparison]:
-    own_delay = figure(table, "5,000 at a follower", "p50, ms")
-    other_delay = figure(table, "5,000 at JetStream, no flush", "p50, ms")
-    yield Comparison("median delivery to one of 5,000 subscribers", UNFLUSHED_NATS, other_delay, own_delay)
+def jobs(table: Table) -> Iterator[Comparison]:
+    own, other = (figure(table, f"{system}: {queues.JOBS['encrypted'].title}", "256") for system in (CHORUS, "JetStream"))
+    yield Comparison("jobs that write a key, 256 handlers", "NATS that flushes", own, other, is_encrypted=True)
+
+
+def distant_logger(table: Table) -> Iterator[Comparison]:
+    direct, own = (figure(table, place, faraway.P50) for place in (faraway.VOTER, faraway.LOGGER))
+    yield Comparison("delivery through a Logger 40 ms away", "reading from Chorus' one voter across that link", direct, own, is_encrypted=True)
 
 
 def key_reads(table: Table) -> Iterator[Comparison]:
-    for load, row in ("reading one key among a million messages", "one key: ms"), ("reading a prefix of keys there", "a prefix: ms"):
-        yield Comparison(load, UNFLUSHED_NATS, figure(table, row, UNFLUSHED_JETSTREAM), figure(table, row, CHORUS))
+    other, own = (figure(table, "one key: ms", system) for system in (UNFLUSHED_JETSTREAM, CHORUS))
+    yield Comparison("reading one key among a million messages", UNFLUSHED_NATS, other, own)
 
 
 def verdict(ratio: float) -> str:
@@ -81,7 +75,7 @@ def verdict(ratio: float) -> str:
 
 def speed_table(tables: dict[str, list[Table]]) -> Table:
     """What was not measured is left out."""
-    sources = {"compare": plain_writes, "encrypted": encrypted_writes, "stream": streams, "fanout": subscribers, "keys": key_reads}
+    sources = {"encrypted": encrypted_writes, "queue": jobs, "faraway": distant_logger, "stream": streams, "keys": key_reads}
     rows = [["load", "encrypted", "against", "ratio", "Chorus is"]]
     for command, comparisons in sources.items():
         for one in comparisons(tables[command][0]):
