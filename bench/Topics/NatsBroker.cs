@@ -5,7 +5,9 @@ using NATS.Client.JetStream.Models;
 namespace Chorus.Bench.Topics;
 
 /// <summary>A stream of JetStream with three replicas in files, through a connection to its leader.</summary>
-internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : IQueueBroker
+/// <param name="connection">That connection.</param>
+/// <param name="bucketConnection">One to the leader of the bucket; null unless jobs write keys.</param>
+internal sealed class NatsBroker(NatsConnection connection, NatsConnection? bucketConnection) : IQueueBroker
 {
     private const string Name = "bench";
 
@@ -22,6 +24,7 @@ internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : I
     };
 
     private readonly NatsJSContext _jetStream = new(connection);
+    private readonly NatsJSContext _bucket = new(bucketConnection ?? connection);
 
     /// <param name="servers">The addresses of the servers n0, n1 and n2, separated by commas.</param>
     /// <param name="certificate">For mutual TLS, the path of the files without .crt and .key; otherwise null.</param>
@@ -29,18 +32,22 @@ internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : I
     public static async Task<IBroker> OpenAsync(string servers, string? certificate, bool writesKeys)
     {
         string[] addresses = servers.Split(',');
+
+        // A connection opens at its first use.
+        NatsConnection? LeaderOf(INatsJSStream stream) =>
+            stream.Info.Cluster?.Leader is ['n', var digit] ? Connect(addresses[digit - '0'], certificate) : null;
+
         for (int attempt = 0; ; attempt++)
         {
             try
             {
                 await using NatsConnection first = Connect(addresses[0], certificate);
                 var jetStream = new NatsJSContext(first);
-                if (writesKeys)
-                    await jetStream.CreateStreamAsync(Bucket);
                 INatsJSStream stream =
                     await jetStream.CreateStreamAsync(new StreamConfig(Name, [Name]) { NumReplicas = 3 });
-                if (stream.Info.Cluster?.Leader is ['n', var digit])
-                    return new NatsBroker(Connect(addresses[digit - '0'], certificate), writesKeys);
+                INatsJSStream bucket = writesKeys ? await jetStream.CreateStreamAsync(Bucket) : stream;
+                if (LeaderOf(stream) is { } leader && LeaderOf(bucket) is { } bucketLeader)
+                    return new NatsBroker(leader, writesKeys ? bucketLeader : null);
             }
             catch (NatsException) when (attempt < 60)
             {
@@ -80,7 +87,7 @@ internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : I
             await Parallel.ForEachAsync(jobs, parallel, async (job, _) =>
             {
                 handle();
-                if (writesKeys)
+                if (bucketConnection is not null)
                     await PutAsync(Keys[job.Metadata!.Value.Sequence.Stream % (ulong)Keys.Length]);
                 await job.AckAsync(new AckOpts { DoubleAck = true }, CancellationToken.None);
             });
@@ -92,7 +99,12 @@ internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : I
         await _jetStream.DeleteConsumerAsync(Name, config.Name!, CancellationToken.None);
     }
 
-    public ValueTask DisposeAsync() => connection.DisposeAsync();
+    public async ValueTask DisposeAsync()
+    {
+        await connection.DisposeAsync();
+        if (bucketConnection is not null)
+            await bucketConnection.DisposeAsync();
+    }
 
     private static NatsConnection Connect(string address, string? certificate) => new(new NatsOpts
     {
@@ -111,5 +123,5 @@ internal sealed class NatsBroker(NatsConnection connection, bool writesKeys) : I
         KeyFile = $"{certificate}.key",
     };
 
-    private async ValueTask PutAsync(string key) => (await _jetStream.PublishAsync(key, Done)).EnsureSuccess();
+    private async ValueTask PutAsync(string key) => (await _bucket.PublishAsync(key, Done)).EnsureSuccess();
 }
