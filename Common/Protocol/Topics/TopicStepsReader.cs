@@ -51,14 +51,17 @@ internal sealed class TopicStepsReader
         return _steps;
     }
 
-    private static bool IsUsual(ulong kind) =>
+    private static bool IsOfProducer(ulong kind) =>
         kind is (ulong)Kind.Publish or (ulong)Kind.Append or (ulong)Kind.AppendCompressed
-            or (ulong)Kind.Stage or (ulong)Kind.StageCompressed
-            or (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.Commit;
+            or (ulong)Kind.Stage or (ulong)Kind.StageCompressed;
 
-    // The spare steps keep their names, which must therefore be short.
-    private static bool IsName(ReadOnlySpan<byte> bytes) =>
-        bytes.Length <= TopicLimits.NameLengthMax && Ascii.IsValid(bytes);
+    // These parts are parsed on their own, so they may nest deeper than the generated parser allows within a command.
+    // Released replicas do that only for the lone step of a producer, and all replicas must accept the same commands.
+    private static bool HasKafkaParts(TopicStep step) => step.Batches.Count > 0 || step.Stage is not null;
+
+    // No client sends such a step in a transaction, and each spare step would keep its memory.
+    private static bool IsBulky(TopicStep step) => step.Sequences.Count > 0
+        || step.Topic.Length + step.Producer.Length + step.Consumer.Length > 3 * TopicLimits.NameLengthMax;
 
     private static string TextOf(ReadOnlySpan<byte> ascii, string previous) =>
         Ascii.Equals(ascii, previous) ? previous : Encoding.ASCII.GetString(ascii);
@@ -119,8 +122,7 @@ internal sealed class TopicStepsReader
                 return false;
             TopicStep step = AddStep();
             bool isRead = TryReadStep(steps.Bytes, step, out ReadOnlySpan<byte> messages);
-            // These lists are invalid in a transaction, and each spare step would keep their memory.
-            if (!isRead || step.Sequences.Count > 0 || step.Batches.Count > 0)
+            if (!isRead || HasKafkaParts(step) || IsBulky(step))
             {
                 _spareSteps[_steps.Steps.Count - 1] = null;
                 return false;
@@ -137,15 +139,16 @@ internal sealed class TopicStepsReader
     {
         ReadOnlySpan<byte> topic = default, producer = default, consumer = default;
         messages = default;
+        bool hasConsumerFields = false;
         int length = 0;
         for (var fields = new WireReader(bytes); fields.Read();)
         {
             switch (fields.Field, fields.WireType)
             {
-                case (TopicStep.KindFieldNumber, 0) when IsUsual(fields.Number):
+                case (TopicStep.KindFieldNumber, 0) when IsOfProducer(fields.Number):
                     step.Kind = (Kind)fields.Number;
                     break;
-                case (TopicStep.TopicFieldNumber, 2) when IsName(fields.Bytes):
+                case (TopicStep.TopicFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
                     topic = fields.Bytes;
                     break;
                 case (TopicStep.TopicIdFieldNumber, 0):
@@ -157,7 +160,7 @@ internal sealed class TopicStepsReader
                 case (TopicStep.MessagesFieldNumber, 2) when fields.Bytes.Length <= TopicLimits.AppendBytesMax:
                     messages = fields.Bytes;
                     break;
-                case (TopicStep.ProducerFieldNumber, 2) when IsName(fields.Bytes):
+                case (TopicStep.ProducerFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
                     producer = fields.Bytes;
                     break;
                 case (TopicStep.SequencesFieldNumber, 2) when TryAddSequences(fields.Bytes, step):
@@ -178,41 +181,60 @@ internal sealed class TopicStepsReader
                 case (TopicStep.KnowsPartitionerFieldNumber, 0):
                     step.KnowsPartitioner = fields.Number != 0;
                     break;
-                case (TopicStep.ConsumerFieldNumber, 2) when IsName(fields.Bytes):
+                case (TopicStep.ConsumerFieldNumber, 2) when Ascii.IsValid(fields.Bytes):
                     consumer = fields.Bytes;
-                    break;
-                case (TopicStep.OffsetFieldNumber, 0):
-                    step.Offset = fields.Number;
-                    break;
-                case (TopicStep.FromFieldNumber, 0):
-                    step.From = fields.Number;
-                    break;
-                case (TopicStep.GenerationFieldNumber, 0):
-                    step.Generation = fields.Number;
-                    break;
-                case (TopicStep.ReceiptsFieldNumber, 2) when TryAddAcknowledgement(fields.Bytes, step):
-                    break;
-                case (TopicStep.CountFieldNumber, 0) when fields.Number <= uint.MaxValue:
-                    step.Count = (uint)fields.Number;
-                    break;
-                case (TopicStep.LeaseMsFieldNumber, 0) when fields.Number <= uint.MaxValue:
-                    step.LeaseMs = (uint)fields.Number;
-                    break;
-                case (TopicStep.TakesSuspectFieldNumber, 0):
-                    step.TakesSuspect = fields.Number != 0;
+                    hasConsumerFields = true;
                     break;
                 default:
-                    return false;
+                    if (!TryReadConsumerField(fields, step))
+                        return false;
+                    hasConsumerFields = true;
+                    break;
             }
             length += ShortestLengthOf(fields);
         }
         // Shorter if a field is malformed or not in its shortest form.
         if (length != bytes.Length || step.Kind == Kind.Unknown)
             return false;
+        if (hasConsumerFields && HasKafkaParts(step))
+            return false;
         step.Topic = TextOf(topic, step.Topic);
         step.Producer = TextOf(producer, step.Producer);
         step.Consumer = TextOf(consumer, step.Consumer);
         return true;
+    }
+
+    private bool TryReadConsumerField(in WireReader field, TopicStep step)
+    {
+        switch (field.Field, field.WireType)
+        {
+            case (TopicStep.KindFieldNumber, 0)
+                when field.Number is (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.Commit:
+                step.Kind = (Kind)field.Number;
+                return true;
+            case (TopicStep.OffsetFieldNumber, 0):
+                step.Offset = field.Number;
+                return true;
+            case (TopicStep.FromFieldNumber, 0):
+                step.From = field.Number;
+                return true;
+            case (TopicStep.GenerationFieldNumber, 0):
+                step.Generation = field.Number;
+                return true;
+            case (TopicStep.ReceiptsFieldNumber, 2) when TryAddAcknowledgement(field.Bytes, step):
+                return true;
+            case (TopicStep.CountFieldNumber, 0) when field.Number <= uint.MaxValue:
+                step.Count = (uint)field.Number;
+                return true;
+            case (TopicStep.LeaseMsFieldNumber, 0) when field.Number <= uint.MaxValue:
+                step.LeaseMs = (uint)field.Number;
+                return true;
+            case (TopicStep.TakesSuspectFieldNumber, 0):
+                step.TakesSuspect = field.Number != 0;
+                return true;
+            default:
+                return false;
+        }
     }
 
     private bool TryAddAcknowledgement(ReadOnlySpan<byte> bytes, TopicStep step)

@@ -82,6 +82,20 @@ public sealed class TopicStepsReaderTests
     }
 
     [Fact]
+    public void A_deeply_nested_part_is_accepted_only_where_released_replicas_accept_it()
+    {
+        byte[] groups = [.. Enumerable.Repeat((byte)0x7B, 99), .. Enumerable.Repeat((byte)0x7C, 99)];
+        StageTarget deep = StageTarget.Parser.ParseFrom(groups);
+        static TopicSteps? Read(params TopicStep[] steps) =>
+            new TopicStepsReader().Read(new StoreCommand(TopicCommand.Write(steps)), out _);
+
+        Assert.NotNull(Read(new TopicStep(Append) { Stage = deep, Producer = new string('p', 1_000) }));
+        Assert.Null(Read(new TopicStep(Append) { Stage = deep, Count = 1 }));
+        Assert.Null(Read(new TopicStep(Take) { Stage = deep }));
+        Assert.Null(Read(Settle, new TopicStep(Plain) { Stage = deep }));
+    }
+
+    [Fact]
     public void The_messages_of_an_append_stay_in_its_command()
     {
         byte[] command = TopicCommand.Write(Append);
