@@ -12,15 +12,18 @@ internal sealed class MemberHost(ICommandClient client) : IMemberHost
     public long NowMs => _context.Time.NowMs();
 
     /// <inheritdoc/>
-    public void After(long delayMs, Action action)
-    {
-        if (delayMs == 0)
-        {
-            _context.Leases.Post(action);
-            return;
-        }
+    public void After(long delayMs, Action action) =>
         _ = _context.Leases.CreateTimer(
             _ => action(), null, TimeSpan.FromMilliseconds(delayMs), Timeout.InfiniteTimeSpan);
+
+    /// <inheritdoc/>
+    public void BeforeSending(Action action)
+    {
+        // The application's own client must see the caller's context, such as its trace.
+        if (_context.MayBlock)
+            action();
+        else
+            _context.Leases.Post(action);
     }
 
     /// <inheritdoc/>

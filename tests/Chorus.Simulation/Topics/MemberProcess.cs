@@ -39,9 +39,9 @@ internal sealed class MemberProcess(TopicCaller caller) : IMemberHost
             throw new Violation("no message begins after the lease", $"that of {caller.Name} ended at {_leaseEndMs}");
     }
 
-    // A real thread needs a moment to get to an action, in which more commits may join it.
-    public void After(long delayMs, Action action) =>
-        caller.Later(delayMs == 0 ? caller.Random.Between(0, 1_000) : delayMs * 1_000, () => Run(action));
+    public void After(long delayMs, Action action) => caller.Later(delayMs * 1_000, () => Run(action));
+
+    public void BeforeSending(Action action) => caller.Later(caller.Random.Between(0, 1_000), () => Run(action));
 
     public void Write(byte[] command, Action<ClientResult> done)
     {

@@ -10,6 +10,9 @@ internal interface IMemberHost
     /// <summary>Calls an action once, after a delay.</summary>
     void After(long delayMs, Action action);
 
+    /// <summary>Calls an action when a request would leave now, which may be before this returns.</summary>
+    void BeforeSending(Action action);
+
     /// <summary>Sends a command. Every failure is a result.</summary>
     void Write(byte[] command, Action<ClientResult> done);
 

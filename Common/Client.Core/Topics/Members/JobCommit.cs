@@ -22,6 +22,10 @@ internal sealed class JobCommit(
     /// <summary>Whether its command can hold another step.</summary>
     public bool HasRoomForTake => 1 + effects.Publishes.Count < TopicLimits.StepsMax;
 
+    /// <summary>About the size of its command.</summary>
+    public long Bytes { get; } =
+        (effects.Edit?.CalculateSize() ?? 0) + effects.Publishes.Sum(step => (long)step.Messages.Length);
+
     public void Enqueue()
     {
         job.BeganMs = null;

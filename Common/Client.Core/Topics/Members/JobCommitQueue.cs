@@ -8,40 +8,69 @@ namespace Chorus.Common.Client;
 /// </summary>
 internal sealed class JobCommitQueue(JobWorker worker)
 {
-    private readonly List<JobCommit> _waiting = [];
+    // The host's thread also renews leases, so it must not spend long on encoding. Above this, the caller does that.
+    private const long WaitingBytesMax = 256 << 10;
 
-    /// <summary>Sends a commit as soon as the host's thread gets to it.</summary>
+    // How long taken jobs wait for the replies that free their places. Nothing renews their leases meanwhile.
+    private const long PatienceMs = 10;
+
+    private readonly List<JobCommit> _waiting = [];
+    private long _waitingBytes;
+
+    /// <summary>The jobs in hand for whose places a take is under way.</summary>
+    public int PromisedPlaces { get; private set; }
+
+    /// <summary>Sends a commit as soon as the host gets to it.</summary>
     public void Add(JobCommit commit)
     {
         _waiting.Add(commit);
-        if (_waiting.Count == 1)
-            worker.Requests.After(delayMs: 0, Flush);
+        _waitingBytes += commit.Bytes;
+        if (_waitingBytes > WaitingBytesMax)
+            Flush();
+        else if (_waiting.Count == 1)
+            worker.Requests.BeforeSending(Flush);
     }
 
     /// <summary>Sends all that wait.</summary>
     public void Flush()
     {
-        if (_waiting.Count == 0)
-            return;
         JobCommit[] commits = [.. _waiting];
         _waiting.Clear();
-        TopicStep? take = commits[^1].HasRoomForTake ? worker.BeginTake(freedPlaces: commits.Length) : null;
-        long sentMs = worker.Requests.NowMs;
-        int unanswered = commits.Length;
-        TopicReply? replyWithJobs = null;
-
-        // Replies may come in any order, and only all of them tell how many places have become free.
-        Action<TopicReply?> answered = _ =>
+        _waitingBytes = 0;
+        if (commits is [.., { HasRoomForTake: true }] && worker.BeginTake(freedPlaces: commits.Length) is { } take)
         {
-            if (--unanswered == 0)
-                worker.EndTake(take, sentMs, replyWithJobs);
-        };
+            SendWithTake(commits, take);
+            return;
+        }
+        foreach (JobCommit commit in commits)
+            commit.Send(take: null, static _ => { });
+    }
+
+    // Replies may come in any order, and only all of them tell how many places have become free.
+    private void SendWithTake(JobCommit[] commits, TopicStep take)
+    {
+        long sentMs = worker.Requests.NowMs;
+        int awaited = commits.Length;
+        TopicReply? replyWithJobs = null;
+        PromisedPlaces += awaited;
         for (int i = 0; i < commits.Length - 1; i++)
-            commits[i].Send(take: null, answered);
+            commits[i].Send(take: null, _ => StopAwaiting(1));
         commits[^1].Send(take, reply =>
         {
             replyWithJobs = reply;
-            answered(reply);
+            StopAwaiting(1);
+            if (awaited > 0)
+                worker.Requests.After(PatienceMs, () => StopAwaiting(awaited));
         });
+
+        void StopAwaiting(int replies)
+        {
+            if (awaited == 0)
+                return;
+            awaited -= replies;
+            PromisedPlaces -= replies;
+            if (awaited == 0)
+                worker.EndTake(take, sentMs, replyWithJobs);
+        }
     }
 }

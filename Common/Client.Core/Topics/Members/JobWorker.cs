@@ -89,7 +89,8 @@ internal sealed class JobWorker
     /// <summary>Why the effects of a job wait.</summary>
     internal ChorusClientException? CommitOutage { get; set; }
 
-    private int FreePlaces => IsLeaving ? 0 : Math.Max(0, Options.Concurrency - _held.Count - _requestedJobs);
+    private int FreePlaces =>
+        IsLeaving ? 0 : Math.Max(0, Options.Concurrency - _held.Count - _requestedJobs + Commits.PromisedPlaces);
 
     /// <summary>Begins to take jobs.</summary>
     public void Start() => Handle(() => { });
@@ -187,7 +188,7 @@ internal sealed class JobWorker
         _hindrance = null;
         _seenIn = result.Jobs[0].Receipt.Epoch;
         HeldJob[] jobs = [.. result.Jobs.Select(job => new HeldJob(this, job, result, sentMs))];
-        // A commit that has failed keeps its place, although the take has counted on it.
+        // A commit that has failed or is late keeps its place, although the take has counted on it.
         int places = IsLeaving ? 0 : Math.Clamp(Options.Concurrency - _held.Count, 0, jobs.Length);
         _held.UnionWith(jobs);
         _renewals.Start();

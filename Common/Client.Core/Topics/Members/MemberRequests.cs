@@ -22,6 +22,9 @@ internal sealed class MemberRequests(IMemberHost host, MemberOptions options, st
     /// <summary>Calls an action after a delay.</summary>
     public void After(long delayMs, Action action) => host.After(delayMs, () => handle(action));
 
+    /// <summary>See <see cref="IMemberHost.BeforeSending"/>.</summary>
+    public void BeforeSending(Action action) => host.BeforeSending(() => handle(action));
+
     /// <summary>A step of this member.</summary>
     public TopicStep StepOf(Kind kind, ulong topicId) => new()
     {
