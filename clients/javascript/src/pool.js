@@ -95,8 +95,17 @@ export class Pool {
 
   /** @param {Queue} queue */
   #hasRoomIn(queue) {
-    const share = Math.min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / this.#servers.count) / this.#queues.size;
-    return queue.attemptsAt(this.#servers.url) < Math.min(share, ATTEMPTS_PER_QUEUE_MAX);
+    const { url, count } = this.#servers;
+    const attempts = queue.attemptsAt(url);
+    if (attempts === 0) return true;
+    if (attempts >= ATTEMPTS_PER_QUEUE_MAX) return false;
+    const limit = Math.min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / count);
+    const queues = [...this.#queues.values()];
+    // Renewals must keep their pace, however many shards a burst of other calls reaches.
+    if (queue.isForJobs) return attempts * queues.filter((one) => one.isForJobs).length < limit;
+    if (attempts * queues.length >= limit) return false;
+    // Earlier queues keep their larger shares until those attempts end.
+    return queues.reduce((sum, one) => sum + one.attemptsAt(url), 0) < 2 * limit;
   }
 
   /**
@@ -164,6 +173,7 @@ export class Queue {
   /** @param {string} name */
   constructor(name) {
     this.name = name;
+    this.isForJobs = name.startsWith("jobs");
   }
 
   get hasWaiters() {

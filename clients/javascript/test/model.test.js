@@ -186,6 +186,23 @@ scenario("many shards that are down share the connections, and their calls outla
   await calls;
 });
 
+scenario("a burst over many shards keeps to the limit, and leaves renewals their pace", async (world, client) => {
+  world.routes.slots = () => times(1_024, (slot) => slot % 64);
+  world.routes.take = () => ({ messages: times(200, (offset) => ({ offset, receipt: `${offset}` })) });
+  world.leaderless = /key=/;
+  const calls = times(40, () => client.get("k"));
+  await sleep(500);
+  calls.push(...times(3_000, (i) => client.get(`{${Math.floor(i / 40)}}`)));
+  await sleep(1);
+  for (const { openMax } of world.servers) assert.ok(openMax <= 256, `${openMax} connections`);
+  const stop = new AbortController();
+  const options = { concurrency: 200, leaseMs: 1_500, signal: stop.signal };
+  await client.work("t", "c", () => sleep(900).then(() => stop.abort()), options);
+  assert.equal(world.requests.filter(({ route, at }) => route === "extend" && at < 1_400).length, 200);
+  world.leaderless = undefined;
+  await Promise.all(calls);
+});
+
 scenario("calls that keep failing starve no others", async (world, client) => {
   world.routes.keys = () => sleep(1_000).then(() => ({ status: 503, code: "no_leader" }));
   const failing = Promise.allSettled(times(300, () => client.get("k")));

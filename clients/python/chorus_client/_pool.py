@@ -85,6 +85,7 @@ class Waiter:
 @dataclass(slots=True)
 class Queue:
     name: object
+    is_for_jobs: bool
     # When a request that has passed it last had a clear outcome.
     advanced_at: float = -math.inf
     # The server of each attempt that is under way.
@@ -185,15 +186,29 @@ class Pool:
 
     def _queue_for(self, request: Request, is_retry: bool) -> Queue:
         name = self._queue_name_of(request, is_retry)
-        return self._queues.get(name) or self._queues.setdefault(name, Queue(name))
+        return self._queues.get(name) or self._queues.setdefault(name, Queue(name, request.is_for_job))
 
     def _queue_name_of(self, request: Request, is_retry: bool) -> object:
         return kind_of(request, is_retry), self._shards.shard_of(request)
 
+    def _has_room(self, queue: Queue, url: str) -> bool:
+        attempts = queue.attempts.count(url)
+        if attempts == 0:
+            return True
+        if attempts >= ATTEMPTS_PER_QUEUE_MAX:
+            return False
+        queues = list(self._queues.values())
+        # Renewals must keep their pace, however many shards a burst of other calls reaches.
+        if queue.is_for_jobs:
+            return attempts * sum(one.is_for_jobs for one in queues) < self._attempts_max
+        if attempts * len(queues) >= self._attempts_max:
+            return False
+        # Earlier queues keep their larger shares until those attempts end.
+        return sum(one.attempts.count(url) for one in queues) < 2 * self._attempts_max
+
     def _begin(self, queue: Queue) -> Turn | None:
         url = self._rotation.url()
-        attempts = queue.attempts.count(url)
-        if attempts >= ATTEMPTS_PER_QUEUE_MAX or attempts * len(self._queues) >= self._attempts_max:
+        if not self._has_room(queue, url):
             return None
         queue.attempts.append(url)
         return Turn(queue, url)

@@ -312,6 +312,27 @@ class LeaseTests(unittest.TestCase):
         self.assertGreaterEqual(moments[-1], 10)
         self.assertLess(max(later - earlier for earlier, later in pairwise(moments)), 1.5)
 
+    @scenario()
+    async def test_a_burst_over_many_shards_keeps_to_the_limit_and_leaves_renewals_their_pace(self, world, client):
+        async def handler(job, effects):
+            await asyncio.sleep(0.9)
+            stop.set()
+
+        job = {"partition": 0, "time": "2030-01-01T00:00:00Z", "attempt": 1}
+        jobs = [{**job, "offset": offset, "receipt": str(offset)} for offset in range(200)]
+        world.routes = {"slots": [slot % 64 for slot in range(1024)], "take": {"messages": jobs}}
+        world.leaderless = "key="
+        stalled = asyncio.gather(*(client.get("k") for _ in range(40)))
+        await asyncio.sleep(0.5)
+        burst = asyncio.gather(*(client.get(f"{{{i // 40}}}") for i in range(3000)))
+        await asyncio.sleep(0.001)
+        self.assertLessEqual(max(server.open_max for server in world.servers.values()), 256)
+        stop = asyncio.Event()
+        await client.work("t", "c", handler, concurrency=200, lease=1.5, stop=stop)
+        self.assertEqual(sum(request.route == "extend" and request.at < 1.4 for request in world.requests), 200)
+        world.leaderless = None
+        await asyncio.gather(stalled, burst)
+
 
 class BusyLoopTests(unittest.TestCase):
     is_async = True
