@@ -50,6 +50,7 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
     private async Task CheckGroupAsync(ClusterPlan plan, ServerProcess starting)
     {
         List<string> signs = [];
+        List<string> stoppedMembers = [];
         // A node that has its data must start without waiting for other machines.
         foreach (ServerProcess node in plan.NodesOf(starting.Group).OrderBy(node => node != starting))
         {
@@ -59,10 +60,13 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             bool isFounder = plan.Founders.Contains(node);
             if (isFounder ? seen.IsMember || seen.State == "guarded" : seen is { IsMember: true, Runs: true })
                 return;
+            if (seen.IsMember)
+                stoppedMembers.Add(node.Name);
             if (!isFounder || plan.HostOf(node) is not { } host)
                 continue;
             string noted = NotedVolumeOf(node);
-            if (noted.Length > 0 && noted != seen.Volume)
+            // A new disk below the noted mount point is no sign, because that one is still there.
+            if (!$"{seen.Volume}/".StartsWith($"{noted.TrimEnd('/')}/", StringComparison.Ordinal))
                 signs.Add($"{node.Name} on {host.Host} had its data on {noted}");
         }
         if (signs.Count > 0)
@@ -72,9 +76,16 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
                 "Nothing was started. Mount their volumes, launch the nodes that have data, or restore a backup. To "
                     + $"begin an empty cluster instead, delete {Folder} and repeat the command");
         }
-        // Services get this warning when their files of -founded are deleted.
-        if (!target.IsSupervised)
-            context.Warn(FoundsAnew);
+        // Services keep their files of -founded while any node has data, and get the warning when those are deleted.
+        if (target.IsSupervised)
+            return;
+        if (stoppedMembers.Count > 0)
+        {
+            throw ChorusException.Failed(
+                "data_missing", $"{starting.Name} has no data, and would found a second cluster",
+                $"Nothing was started. First launch the nodes that have data: {string.Join(", ", stoppedMembers)}");
+        }
+        context.Warn(FoundsAnew);
     }
 
     // Null if a machine that is not needed does not respond.

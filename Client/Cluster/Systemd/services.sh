@@ -46,7 +46,9 @@ probe() {
 
 # Says "guarded" if the server itself refuses to found a cluster, or if systemd mounts its volume before it starts.
 look_at_empty() {
-  if [ -e "${founded:?}/${1##*/}" ] || findmnt --fstab --mountpoint "$2" >/dev/null 2>&1; then say guarded
+  # boot deletes the file of a replica that seems wiped, and a missing bind mount can look like that.
+  if [ -e "${founded:?}/${1##*/}" ] && ! was_wiped "${1##*/}"; then say guarded
+  elif findmnt --fstab --mountpoint "$2" >/dev/null 2>&1; then say guarded
   else say empty; fi
 }
 

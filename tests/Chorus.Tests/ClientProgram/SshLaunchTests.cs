@@ -137,6 +137,28 @@ public sealed class SshLaunchTests : IDisposable
     }
 
     [Fact]
+    public void A_wiped_cluster_begins_anew_on_a_further_disk()
+    {
+        ShutDownOnVolume("node0", "node1");
+        Wipe("node0", "node1");
+        Mount("/mnt/my data/disk");
+
+        AssertStarts("boot 2", foundsAnew: true);
+    }
+
+    [Fact]
+    public void Empty_founders_do_not_start_before_a_later_node_that_has_data()
+    {
+        _folder.Write(_plan.With(ServerProcess.Node(2)));
+        ShutDownOnVolume("node0", "node1", "node2");
+        Wipe("node0", "node1");
+
+        Assert.Equal(1, Run("launch 0"));
+        Assert.Contains("First launch the nodes that have data: node2", _program.Error);
+        AssertStarts("launch 2", foundsAnew: false);
+    }
+
+    [Fact]
     public void One_founder_with_data_is_enough_even_on_another_volume()
     {
         ShutDownOnVolume("node0", "node1");
