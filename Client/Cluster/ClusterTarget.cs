@@ -51,6 +51,9 @@ internal abstract class ClusterTarget : IAsyncDisposable
     /// <summary>Tries the machines, ports, programs and flags. Changes nothing that a server uses.</summary>
     public abstract Task CheckAsync(Rollout rollout);
 
+    /// <summary>The part of that check that works while another cluster is in the way.</summary>
+    public virtual Task CheckFlagsAsync(Rollout rollout) => Task.CompletedTask;
+
     /// <summary>After the check, puts programs and keys in place for the next starts. Stops no node.</summary>
     public abstract Task InstallAsync(Rollout rollout);
 

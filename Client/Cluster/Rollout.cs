@@ -32,6 +32,9 @@ internal sealed record Rollout(
     /// <summary>The content of -logger-env; null if it stays as it is.</summary>
     public string? LoggerEnvironment { get; init; }
 
+    /// <summary>Whether the present data will be set aside, so that the flags need not fit it.</summary>
+    public bool DiscardsData { get; init; }
+
     public bool Restarts => Kind is RolloutKind.Reconfigure or RolloutKind.Upgrade;
 
     public IEnumerable<ClusterHost> Machines => Servers.Select(Plan.HostOf).OfType<ClusterHost>().Distinct();

@@ -22,15 +22,16 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         var groups = new GroupLauncher(context, launcher);
         if (JoinsGroups(rollout.Plan))
             await groups.JoinAllAsync(isNew: rollout.Before is null).ConfigureAwait(false);
-        else if (await groups.RecordJoinedAsync().ConfigureAwait(false))
-            await groups.StartAsync(launcher.Plan, [.. launcher.Plan.InService().Nodes]).ConfigureAwait(false);
+        else
+            await groups.ContinueIfShardedAsync().ConfigureAwait(false);
     }
 
     private static bool IsLearner(Observation seen) => seen.Status is { } status
         && !status.Members.Any(one => one.Member.Id == status.Id && one.Member.Kind == Member.Types.Kind.Voter);
 
-    // Sharding cannot be undone, so a plain boot does not finish what an add-group has begun.
-    private bool JoinsGroups(ClusterPlan plan) => !plan.HasFormed || request.Groups == plan.Groups.Count;
+    // Sharding cannot be undone, so a plain boot does not shard a cluster whose add-group has failed.
+    private bool JoinsGroups(ClusterPlan plan) =>
+        !plan.HasFormed || plan.HasGroupsFromBoot || request.Groups == plan.Groups.Count;
 
     // The plan to continue with; null if the folder is free for a new one.
     private async Task<ClusterPlan?> KeptPlanAsync()
@@ -70,16 +71,27 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
     {
         // Wrong options must be refused before anything is stopped.
         ClusterPlan wanted = request.NewPlan();
-        await using (ClusterTarget next = context.TargetOf(wanted))
-            next.Validate(wanted);
+        await using ClusterTarget next = context.TargetOf(wanted);
+        next.Validate(wanted);
         IReadOnlyList<Observation> seen = await target.FindAsync(failed).ConfigureAwait(false);
         if (seen.Any(one => one.HasData || one.State != ProcessState.Stopped))
             target.Confirm("sets aside the data of its failed first boot");
         await target.RequireOwnAsync(failed).ConfigureAwait(false);
+        await next.CheckFlagsAsync(RolloutOf(wanted, kept: null) with { DiscardsData = true }).ConfigureAwait(false);
         await target.StopAllAsync(failed).ConfigureAwait(false);
         if (!failed.FoundData)
             await target.SetDataAsideAsync(failed, failed.Processes).ConfigureAwait(false);
         Folder.DeletePlan();
+    }
+
+    private Rollout RolloutOf(ClusterPlan plan, ClusterPlan? kept)
+    {
+        ClusterPlan starting = (JoinsGroups(plan) ? plan with { JoinedGroups = plan.Groups.Count } : plan).InService();
+        RolloutKind kind = request.Restore is null ? RolloutKind.Boot : RolloutKind.Restore;
+        return new Rollout(kind, kept, plan, [.. starting.Processes])
+        {
+            LoggerEnvironment = request.LoggerEnvironment,
+        };
     }
 
     private async Task<Rollout> StartAsync(ClusterPlan? kept)
@@ -88,12 +100,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         await using ClusterTarget target = context.TargetOf(plan);
         if (kept is null)
             plan = await LookAtPlaceAsync(target, plan).ConfigureAwait(false);
-        ClusterPlan starting = (JoinsGroups(plan) ? plan with { JoinedGroups = plan.Groups.Count } : plan).InService();
-        RolloutKind kind = request.Restore is null ? RolloutKind.Boot : RolloutKind.Restore;
-        var rollout = new Rollout(kind, kept, plan, [.. starting.Processes])
-        {
-            LoggerEnvironment = request.LoggerEnvironment,
-        };
+        Rollout rollout = RolloutOf(plan, kept);
         await target.CheckAsync(rollout).ConfigureAwait(false);
         await target.InstallAsync(rollout).ConfigureAwait(false);
         if (request.Restore is { } restore)
@@ -156,6 +163,12 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         catch (ChorusException error) when (rollout.Before is null && error.Code == "process_ended")
         {
             await AbandonAsync(launcher).ConfigureAwait(false);
+            throw;
+        }
+        catch (ChorusException error) when (error.Code == "no_leader" && rollout.Plan.HasFormed)
+        {
+            // A node may have become a voter after its launch was interrupted.
+            launcher.WarnOfIdleServers();
             throw;
         }
         catch (ChorusException error) when (error.Code == "not_ready")

@@ -35,7 +35,8 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         int nodes = count ?? usualCount;
         hosts = hosts.Count > 0 ? hosts : usualHosts;
         bool replaces = continues && (nodes != usualCount || !hosts.SequenceEqual(usualHosts));
-        ClusterPlan Wanted() => continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts);
+        ClusterPlan Wanted() =>
+            continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts) with { HasGroupsFromBoot = false };
 
         Target.Validate(Wanted().WithLoggersApart());
         IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
@@ -80,7 +81,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     }
 
     /// <summary>Stores a plan, starts some of its nodes, and waits until they are ready.</summary>
-    public async Task StartAsync(ClusterPlan plan, ServerProcess[] nodes)
+    private async Task StartAsync(ClusterPlan plan, ServerProcess[] nodes)
     {
         var rollout = new Rollout(RolloutKind.Launch, Plan, plan, nodes);
         await Target.CheckAsync(rollout).ConfigureAwait(false);
@@ -90,14 +91,22 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         await launcher.WaitAsync(nodes, one => one.IsReady).ConfigureAwait(false);
     }
 
-    /// <summary>Records the joins that an interrupted command has made. Returns whether there were any.</summary>
-    public async Task<bool> RecordJoinedAsync()
+    /// <summary>Starts and joins the groups that have not joined, unless that would shard the cluster.</summary>
+    public async Task ContinueIfShardedAsync()
     {
-        int before = Plan.JoinedGroups;
+        if (await MapAsync().ConfigureAwait(false) is null)
+            return;
+        await RecordJoinedAsync().ConfigureAwait(false);
+        await StartAsync(Plan, [.. Plan.WithoutOutsiders().Nodes]).ConfigureAwait(false);
+        await JoinAllAsync(isNew: false).ConfigureAwait(false);
+    }
+
+    /// <summary>Records the joins that an interrupted command has made.</summary>
+    public async Task RecordJoinedAsync()
+    {
         JsonArray? map = Plan.HasUnjoinedGroup ? await MapAsync().ConfigureAwait(false) : null;
         while (Plan.HasUnjoinedGroup && Lists(map, Plan.JoinedGroups + 1))
             launcher.Store(Plan with { JoinedGroups = Plan.JoinedGroups + 1 });
-        return Plan.JoinedGroups > before;
     }
 
     /// <summary>Joins the groups that have not joined yet. They must be running. A group that left stays out.</summary>

@@ -93,7 +93,7 @@ internal sealed record BootRequest(int Count)
         };
         plan = plan.WithNewGroup(Count, Hosts).WithFirst(Loggers ?? (IsUp ? 1 : 0), ServerProcess.Logger(0));
         while (plan.Groups.Count < Groups)
-            plan = plan.WithNewGroup(Count, []).WithLoggersApart();
+            plan = plan.WithNewGroup(Count, []).WithLoggersApart() with { HasGroupsFromBoot = true };
         plan = Restore?.Complete(plan) ?? plan;
         CheckTarget(plan);
         PlanRules.Check(plan);

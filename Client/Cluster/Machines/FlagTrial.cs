@@ -49,7 +49,7 @@ internal sealed class FlagTrial(LaunchContext context, Rollout rollout) : IDispo
     /// <summary>The flags of a server whose machine has those credentials in a folder.</summary>
     public List<string> FlagsOf(ServerProcess server, string data, string folder)
     {
-        var paths = new ServerPaths(data, folder, $"{folder}/{GuestFolder}");
+        var paths = new ServerPaths(rollout.DiscardsData ? $"{data}/new" : data, folder, $"{folder}/{GuestFolder}");
         List<string> flags = ServerFlags.Of(Plan, server, paths, Plan.NodesOf(server.Group).First());
         return Plan.MakesKeys ? FlagList.Without(flags, "as") : flags;
     }

@@ -63,11 +63,16 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         ClusterPlan starting = plan.Where(server => rollout.Servers.Contains(server.Process));
         foreach (Observation seen in await FindAsync(starting).ConfigureAwait(false))
             await PortCheck.RunAsync(rollout, seen, context.Stop).ConfigureAwait(false);
-        await CheckProgramsAsync(rollout).ConfigureAwait(false);
-        using var trial = new FlagTrial(context, rollout);
-        await trial.RunAsync(server => TryFlagsAsync(plan, server, trial)).ConfigureAwait(false);
+        await CheckFlagsAsync(rollout).ConfigureAwait(false);
         if (!plan.MakesKeys)
             Queries.Open(plan);
+    }
+
+    public override async Task CheckFlagsAsync(Rollout rollout)
+    {
+        await CheckProgramsAsync(rollout).ConfigureAwait(false);
+        using var trial = new FlagTrial(context, rollout);
+        await trial.RunAsync(server => TryFlagsAsync(rollout.Plan, server, trial)).ConfigureAwait(false);
     }
 
     public override Task PublishAsync(ClusterPlan plan) =>

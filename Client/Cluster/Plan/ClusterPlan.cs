@@ -57,6 +57,9 @@ internal sealed record ClusterPlan
     /// <summary>How many groups after the first have joined the store. The others are pending.</summary>
     public int JoinedGroups { get; init; }
 
+    /// <summary>Whether the first boot has asked for the groups that have not joined.</summary>
+    public bool HasGroupsFromBoot { get; init; }
+
     /// <summary>The nodes by group and number, and then the Loggers. The numbers may have gaps.</summary>
     public IReadOnlyList<PlannedServer> Servers { get; init; } = [];
 

@@ -50,6 +50,8 @@ internal sealed class PlanText
             Many($"{PrefixOf(number)}addresses", group.Hosts.Select(host => host.Address));
         }
         One("joined_groups", plan.JoinedGroups);
+        if (plan is { HasGroupsFromBoot: true, HasUnjoinedGroup: true })
+            One("groups_from_boot", "yes");
         One("program_folder", plan.Programs);
         Many("flags", plan.Flags);
         One("formed", plan.HasFormed ? "yes" : "no");
@@ -172,6 +174,7 @@ internal sealed class PlanText
             Rsh = Required("rsh"),
             Groups = [.. prefixes.Select(ReadGroup)],
             JoinedGroups = Words("joined_groups").Select(Number).FirstOrDefault(),
+            HasGroupsFromBoot = Optional("groups_from_boot") == "yes",
             Guests = [.. _values["guest"].Select(RecordingOf)],
             Attachments = [.. _values["attachment"].Select(RecordingOf)],
             Programs = Optional("program_folder"),
