@@ -33,7 +33,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     /// <summary>How many calls a machine takes at once.</summary>
     protected abstract int CallsMax { get; }
 
-    private VolumeGuard Volumes => new(context, this);
+    private VolumeGuard Volumes => field ??= new(context, this);
 
     /// <summary>A suffix for data that is moved aside.</summary>
     public static string SuffixOf(string reason) =>
@@ -108,13 +108,15 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         IReadOnlyList<Observation> seen = await FindAsync(contacts).ConfigureAwait(false);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
-        foreach (ServerProcess process in rollout.Servers)
+        foreach (ServerProcess process in rollout.Servers.OrderByDescending(Volumes.FirstToStart.Contains))
         {
             ServerProcess contact = contacts.NodesOf(process.Group).OrderBy(node => node == process)
                 .ThenByDescending(running.Contains).FirstOrDefault(plan.NodesOf(process.Group).First());
             await Volumes.NoteAsync(plan, process, isNew: rollout.Before?.Find(process) is null).ConfigureAwait(false);
             await CallAsync(plan, process, "start_server", SettingsOf(plan, process, contact)).ConfigureAwait(false);
             running.Add(process);
+            if (Volumes.FirstToStart.Contains(process))
+                await AwaitResponseAsync(plan, process).ConfigureAwait(false);
         }
     }
 
@@ -292,6 +294,18 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         catch (ChorusException error)
         {
             context.Warn($"{logger.Name} has stopped, but its log cannot be read: {error.Message}");
+        }
+    }
+
+    private async Task AwaitResponseAsync(ClusterPlan plan, ServerProcess node)
+    {
+        var waiter = new Waiter(context, PollInterval);
+        ClusterPlan alone = plan.Where(server => server.Process == node);
+        while (await ObserveAsync(alone).ConfigureAwait(false) is not [{ Responds: true }])
+        {
+            await waiter.PauseOrFailAsync(
+                $"{node.Name} does not respond", "not_ready",
+                "The empty nodes were not started. See its output, or wait longer with -wait").ConfigureAwait(false);
         }
     }
 }

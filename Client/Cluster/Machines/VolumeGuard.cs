@@ -14,6 +14,11 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
     public const string FoundsAnew =
         "no node has data, so they found a new, empty cluster. If their volumes are only missing, run shutdown now";
 
+    private readonly HashSet<ServerProcess> _firstToStart = [];
+
+    /// <summary>After the check: the nodes that must respond before the empty founders of their group start.</summary>
+    public IReadOnlySet<ServerProcess> FirstToStart => _firstToStart;
+
     private string Folder => context.Folder.PathOf("volumes");
 
     public async Task CheckAsync(Rollout rollout)
@@ -22,7 +27,7 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             return;
         ClusterPlan plan = rollout.Plan.InService();
         foreach (ServerProcess founder in plan.Founders.Intersect(rollout.Servers).DistinctBy(node => node.Group))
-            await CheckGroupAsync(plan, founder).ConfigureAwait(false);
+            await CheckGroupAsync(plan, founder, isBoot: rollout.Kind == RolloutKind.Boot).ConfigureAwait(false);
     }
 
     /// <summary>Notes the mount point of a node on another machine, unless its volume may be missing now.</summary>
@@ -47,10 +52,10 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
         }
     }
 
-    private async Task CheckGroupAsync(ClusterPlan plan, ServerProcess starting)
+    private async Task CheckGroupAsync(ClusterPlan plan, ServerProcess starting, bool isBoot)
     {
         List<string> signs = [];
-        List<string> stoppedMembers = [];
+        List<ServerProcess> stoppedMembers = [];
         // A node that has its data must start without waiting for other machines.
         foreach (ServerProcess node in plan.NodesOf(starting.Group).OrderBy(node => node != starting))
         {
@@ -61,7 +66,7 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             if (isFounder ? seen.IsMember || seen.State == "guarded" : seen is { IsMember: true, Runs: true })
                 return;
             if (seen.IsMember)
-                stoppedMembers.Add(node.Name);
+                stoppedMembers.Add(node);
             if (!isFounder || plan.HostOf(node) is not { } host)
                 continue;
             string noted = NotedVolumeOf(node);
@@ -79,13 +84,22 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
         // Services keep their files of -founded while any node has data, and get the warning when those are deleted.
         if (target.IsSupervised)
             return;
-        if (stoppedMembers.Count > 0)
+        if (stoppedMembers.Count == 0)
+        {
+            context.Warn(FoundsAnew);
+            return;
+        }
+        string names = string.Join(", ", stoppedMembers.Select(node => node.Name));
+        const string Otherwise =
+            "Without a majority they need Client force-recovery. To begin an empty cluster, delete their data too";
+        if (!isBoot)
         {
             throw ChorusException.Failed(
                 "data_missing", $"{starting.Name} has no data, and would found a second cluster",
-                $"Nothing was started. First launch the nodes that have data: {string.Join(", ", stoppedMembers)}");
+                $"Nothing was started. First launch the nodes that have data: {names}. {Otherwise}");
         }
-        context.Warn(FoundsAnew);
+        context.Warn($"the nodes that have data start first: {names}. {Otherwise}");
+        _firstToStart.UnionWith(stoppedMembers);
     }
 
     // Null if a machine that is not needed does not respond.

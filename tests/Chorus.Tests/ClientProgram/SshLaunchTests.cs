@@ -155,6 +155,9 @@ public sealed class SshLaunchTests : IDisposable
 
         Assert.Equal(1, Run("launch 0"));
         Assert.Contains("First launch the nodes that have data: node2", _program.Error);
+        Assert.Equal(1, Run("boot 3 -wait 0"));
+        Assert.Contains("node2 does not respond", _program.Error);
+        Assert.False(File.Exists(PathOf("chorus-launch/node0.log")));
         AssertStarts("launch 2", foundsAnew: false);
     }
 
