@@ -18,7 +18,8 @@ const MAP_INTERVAL_MS = 1_000;
 
 /**
  * Limits the attempts, and so the connections, at each server. The others wait for whichever server is in use. Each
- * kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit.
+ * kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit. Those for
+ * jobs divide a limit of their own.
  */
 export class Pool {
   #servers;

@@ -111,6 +111,7 @@ class Pool:
     """The attempts beyond the limit wait for whichever server is in use. Thread-safe.
 
     Each kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit.
+    Those for jobs divide a limit of their own.
     """
 
     def __init__(self, runtime: Runtime, lock: threading.RLock, rotation: Rotation) -> None:
