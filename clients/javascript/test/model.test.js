@@ -106,6 +106,17 @@ scenario("a lone call awaits no timer, and a hung server costs three seconds", a
   assert.ok(world.now > 3_000 && world.now < 3_500, `${world.now} ms`);
 });
 
+scenario("queued calls move on when a request of another kind has left their server", async (world, client) => {
+  await client.get("k");
+  world.requests[0].server.state = "hung";
+  const publish = client.publish("t", "a");
+  await sleep(2_500);
+  const gets = times(100, () => client.get("k"));
+  await gets.at(-1);
+  assert.ok(world.now < 3_500, `${world.now} ms`);
+  await Promise.all([publish, ...gets]);
+});
+
 scenario("a write tries all servers, and then says that it may be applied", async (world, client) => {
   world.latencyMs = 0;
   world.routes.txn = () => new Response("<html>", { status: 502 });
