@@ -4,12 +4,10 @@ import { Message } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
 import { acknowledgementOf } from "./writes.js";
 
+/** @import { Leases } from "./leases.js" */
 /** @import { Servers } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
 /** @import { Acknowledgement } from "./writes.js" */
-
-// The codes that say that a job is no longer this worker's.
-const LOST = ["lease_lost", "settled", "no_topic", "no_consumer"];
 
 // A job keeps 1 KiB of its error, which must leave room for the stack.
 const MESSAGE_LENGTH_MAX = 500;
@@ -20,9 +18,6 @@ const FOREIGN_FRAME = /[ (]node:|node_modules[\\/]chorus-client[\\/]/;
 
 // A condition that is wrong in a new way each time would otherwise hold its job for ever.
 const CONFLICTS_MAX = 20;
-
-const RENEWAL_TIMEOUT_MS_MIN = 1_000;
-const RENEWAL_TIMEOUT_MS_MAX = 10_000;
 
 /**
  * Does one job. Returning acknowledges it, in one transaction with its effects. Throwing retries it.
@@ -37,7 +32,7 @@ const RENEWAL_TIMEOUT_MS_MAX = 10_000;
  * @property {string} path
  * @property {(job: Acknowledgement) => Promise<void>} acknowledge
  * @property {Handler} handler
- * @property {number} leaseMs
+ * @property {Leases} leases
  * @property {number} timeoutMs
  * @property {() => boolean} isStopping
  * @property {unknown[]} fatalErrors The first one stops the worker, which throws it.
@@ -78,9 +73,6 @@ export class Attempt {
   #fields;
   /** @type {((reason: unknown) => void) | undefined} Present while the handler runs. */
   #abortCall;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
-  #renewal;
-  #hasEnded = false;
   /** @type {unknown} The error by which a renewal has learned that the job is lost. */
   #loss;
 
@@ -95,7 +87,10 @@ export class Attempt {
 
   /** Throws only if the worker must stop. */
   async run() {
-    this.#planRenewal(0);
+    this.#queue.leases.hold(this.#fields.receipt, (error) => {
+      this.#loss = error;
+      this.#abortCall?.(error);
+    });
     try {
       if (this.#queue.isStopping()) await this.#settle("release", { refund: true, delay: 0 });
       else await this.#handle().catch((error) => this.#fail(error));
@@ -104,8 +99,7 @@ export class Attempt {
       if (hasCode(error, "no_consumer")) throw error;
       this.#report("could not be given back", error);
     } finally {
-      this.#hasEnded = true;
-      clearTimeout(this.#renewal);
+      this.#queue.leases.drop(this.#fields.receipt);
     }
   }
 
@@ -184,41 +178,13 @@ export class Attempt {
     await (cause instanceof RejectJob ? this.#settle("reject", { error }) : this.#settle("release", { error, refund }));
   }
 
-  /** @param {number} failures How many renewals in a row have failed. */
-  #planRenewal(failures) {
-    if (this.#hasEnded) return;
-    const delayMs = failures > 0 ? backoffMs(failures) : this.#queue.leaseMs / 3;
-    this.#renewal = setTimeout(() => this.#renewLease(failures), delayMs);
-  }
-
-  /** @param {number} failures */
-  async #renewLease(failures) {
-    const timeoutMs = Math.min(Math.max(this.#queue.leaseMs / 3, RENEWAL_TIMEOUT_MS_MIN), RENEWAL_TIMEOUT_MS_MAX);
-    try {
-      await this.#queue.servers.sendOnce(this.#requestOf("extend", {}), timeoutMs);
-      this.#planRenewal(0);
-    } catch (error) {
-      if (!hasCode(error, ...LOST)) return this.#planRenewal(failures + 1);
-      this.#loss = error;
-      this.#abortCall?.(error);
-    }
-  }
-
   /**
    * @param {string} action
    * @param {Fields} fields
    */
   async #settle(action, fields) {
-    await this.#queue.servers.send(this.#requestOf(action, fields));
-  }
-
-  /**
-   * @param {string} action
-   * @param {Fields} fields
-   */
-  #requestOf(action, fields) {
     const body = JSON.stringify({ receipts: [this.#fields.receipt], ...fields });
-    return { path: `${this.#queue.path}/${action}`, body, isForJob: true };
+    await this.#queue.servers.send({ path: `${this.#queue.path}/${action}`, body, isForJob: true });
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { ChorusError, hasCode, isTemporary, refuseUnknown } from "./errors.js";
 import { Attempt } from "./job.js";
+import { Leases } from "./leases.js";
 import { durationOf, segmentOf } from "./values.js";
 import { backoffMs, pause } from "./wait.js";
 import { acknowledger } from "./writes.js";
@@ -60,7 +61,10 @@ export async function work(target, options) {
   const isStopping = () => Boolean(signal?.aborted) || fatalErrors.length > 0;
   const path = `/topic/${segmentOf(target.topic)}/consumer/${segmentOf(target.consumer)}`;
   const acknowledge = acknowledger(target.servers, `${path}/ack`);
-  const queue = { ...target, path, acknowledge, leaseMs, timeoutMs, isStopping, fatalErrors };
+  const leases = new Leases(target.servers, path, leaseMs);
+  const end = new AbortController();
+  leases.renewUntil(end.signal);
+  const queue = { ...target, path, acknowledge, leases, timeoutMs, isStopping, fatalErrors };
   const places = new Places(concurrency);
   // Jobs whose workers may have crashed because of them. The cluster gives a worker one at a time.
   const suspects = new Set();
@@ -83,6 +87,7 @@ export async function work(target, options) {
     await places.untilFree(1);
   }
   await places.untilFree(concurrency);
+  end.abort();
   if (fatalErrors.length > 0) throw fatalErrors[0];
 }
 

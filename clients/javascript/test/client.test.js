@@ -158,6 +158,20 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.equal(await chorus.get(name), null);
   });
 
+  it("keeps its other jobs when one is gone", async (name) => {
+    const loss = new EventTarget();
+    const lost = once(loss, "noticed");
+    async function handler(job, effects) {
+      effects.set(`${name}/${job.offset}`, job.attempt);
+      if (job.offset === 1) return lost;
+      job.signal.onabort = () => loss.dispatchEvent(new Event("noticed"));
+      await Promise.all([lost, post(name, "/consumer/c/give-up", { offset: 0 })]);
+    }
+    const client = connect({ fetch: (url, request) => fetch(url.replace("lease=600ms", "lease=1h"), request) });
+    await workOff(name, ["a", "b"], handler, { concurrency: 2, leaseMs: 600, timeoutMs: 300_000 }, client);
+    assert.deepEqual([await chorus.get(`${name}/0`), (await chorus.get(`${name}/1`)).json()], [null, 1]);
+  });
+
   it("runs one suspect at a time", async (name) => {
     for (const job of ["a", "b"]) await chorus.publish(name, job);
     for (let crash = 0; crash < 2; crash++) await post(name, "/consumer/c/take?limit=2&lease=0.1&wait=60", {});

@@ -154,6 +154,7 @@ export class World {
       number: Number(searchParams.get("number")),
       key: headers["Idempotency-Key"],
       messages: searchParams.has("batch") ? JSON.parse(body) : undefined,
+      receipts: pathname.endsWith("/extend") ? JSON.parse(body).receipts : [],
     };
     this.requests.push(request);
     server.openMax = Math.max(server.openMax, ++server.open);

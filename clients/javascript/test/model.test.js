@@ -197,6 +197,9 @@ scenario("many shards that are down share the connections, and their calls outla
   await calls;
 });
 
+const renewedBefore = (world, ms) =>
+  new Set(world.requests.filter(({ at }) => at < ms).flatMap(({ receipts }) => receipts)).size;
+
 scenario("a burst over many shards keeps to the limit, and leaves renewals their pace", async (world, client) => {
   world.routes.slots = () => times(1_024, (slot) => slot % 64);
   world.routes.take = () => ({ messages: times(200, (offset) => ({ offset, receipt: `${offset}` })) });
@@ -209,7 +212,7 @@ scenario("a burst over many shards keeps to the limit, and leaves renewals their
   const stop = new AbortController();
   const options = { concurrency: 200, leaseMs: 1_500, signal: stop.signal };
   await client.work("t", "c", () => sleep(900).then(() => stop.abort()), options);
-  assert.equal(world.requests.filter(({ route, at }) => route === "extend" && at < 1_400).length, 200);
+  assert.equal(renewedBefore(world, 1_400), 200);
   world.leaderless = undefined;
   await Promise.all(calls);
 });
@@ -316,6 +319,15 @@ scenario("a lease is renewed well before its end", async (world, client) => {
   const moments = world.requests.filter(({ route }) => /take|extend|ack/.test(route)).map(({ at }) => at);
   assert.ok(moments.at(-1) >= 10_000);
   assert.ok(moments.slice(1).every((at, i) => at - moments[i] < 1_500));
+});
+
+scenario("a distant worker renews all of its many leases in time", async (world, client) => {
+  world.latencyMs = 100;
+  world.routes.take = () => ({ messages: times(1_024, (offset) => ({ offset, receipt: `${offset}` })) });
+  const stop = new AbortController();
+  const options = { concurrency: 1_024, leaseMs: 3_000, signal: stop.signal };
+  await client.work("t", "c", () => sleep(5_000).then(() => stop.abort()), options);
+  assert.equal(renewedBefore(world, 2_000), 1_024);
 });
 
 scenario("a ticket is renewed without a pause", async (world, client) => {

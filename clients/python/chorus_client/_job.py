@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from ._errors import ChorusError, RejectJob, is_outage, is_temporary, log
+from ._leases import Leases
 from ._runtime import Flag, Request, backoff
 from ._servers import Servers, encode
 from ._transaction import Transaction, finish
@@ -16,9 +17,6 @@ from ._values import Fields, Message, segment_of
 from ._writes import acknowledge
 
 NOT_PLAIN = "the handler must not be a generator, and can be async only with AsyncChorus"
-
-# The codes that say that a job is no longer this worker's.
-LOST = {"lease_lost", "settled", "no_topic", "no_consumer"}
 
 # A job keeps 1 KiB of its error, which must leave room for both ends of the stack.
 MESSAGE_LENGTH_MAX = 500
@@ -30,9 +28,6 @@ ABANDONED_CALLS_MAX = 1024
 
 # A condition that is wrong in a new way each time would otherwise hold its job for ever.
 CONFLICTS_MAX = 20
-
-RENEWAL_TIMEOUT_MIN = 1
-RENEWAL_TIMEOUT_MAX = 10
 
 # For how many seconds giving a job back may hold up a loop that is ending.
 LAST_RELEASE_TIMEOUT = 5
@@ -88,18 +83,18 @@ class Queue:
 class Attempt:
     """One attempt at a job: it keeps the lease, calls the handler, and tells the cluster the outcome."""
 
-    def __init__(self, queue: Queue, fields: Fields) -> None:
+    def __init__(self, queue: Queue, leases: Leases, fields: Fields) -> None:
         self._queue = queue
+        self._leases = leases
         self._fields = fields
         self._name = f"job {fields['offset']} of {queue}"
         self._runtime = queue.servers.runtime
-        self._ended = self._runtime.mailbox()
         # What ends the wait for the handler: its effects, its exception, or the loss of the lease.
         self._outcomes = self._runtime.mailbox()
 
     async def run(self) -> None:
         """Raises only if the worker must stop."""
-        self._queue.background.start(self._renew_lease())
+        self._leases.hold(self._fields["receipt"], self._outcomes)
         try:
             if self._queue.is_stopping():
                 await self._settle("release", {"refund": True, "delay": 0})
@@ -117,7 +112,7 @@ class Attempt:
                 await self._queue.servers.send_once(release, LAST_RELEASE_TIMEOUT)
             raise
         finally:
-            self._ended.put(True)
+            self._leases.drop(self._fields["receipt"])
 
     async def _handle(self) -> BaseException | None:
         """Returns why the attempt has failed, if it has.
@@ -220,20 +215,6 @@ class Attempt:
             # An outage says nothing about the job, and neither does a failure while the program shuts down.
             refund = is_outage(cause) or self._queue.is_stopping()
             await self._settle("release", {"error": description, "refund": refund})
-
-    async def _renew_lease(self) -> None:
-        interval = self._queue.lease / 3
-        timeout = min(max(interval, RENEWAL_TIMEOUT_MIN), RENEWAL_TIMEOUT_MAX)
-        failures = 0
-        while not await self._ended.get(backoff(failures) if failures else interval):
-            try:
-                await self._queue.servers.send_once(self._request_of("extend", {}), timeout)
-                failures = 0
-            except ChorusError as error:
-                if error.code in LOST:
-                    self._outcomes.put(error)
-                    return
-                failures += 1
 
     async def _settle(self, action: str, fields: Fields) -> None:
         await self._queue.servers.send(self._request_of(action, fields))

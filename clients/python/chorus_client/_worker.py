@@ -6,6 +6,7 @@ from urllib.parse import urlencode
 
 from ._errors import ChorusError, check_type, is_temporary, log
 from ._job import NOT_PLAIN, Attempt, Queue
+from ._leases import Leases
 from ._runtime import Request, backoff
 from ._values import Fields, seconds_of
 
@@ -39,6 +40,7 @@ class Worker:
         given = {name: value for name, value in settings.items() if value is not None}
         self._take_path = f"{queue.path}/take?wait={WAIT_SECONDS}&{urlencode(given)}"
         self._queue = queue
+        self._leases = Leases(queue.servers, queue.path, queue.lease)
         self._concurrency = concurrency
         self._runtime = queue.servers.runtime
         self._running = 0
@@ -78,6 +80,7 @@ class Worker:
 
     async def _take_until_stopped(self) -> None:
         try:
+            self._queue.background.start(self._leases.renew_until_closed())
             while not self._queue.is_stopping():
                 await self._await_attempts(self._concurrency - 1)
                 for fields in await self._take(self._concurrency - self._running):
@@ -89,6 +92,8 @@ class Worker:
         except (Exception, asyncio.CancelledError) as error:  # noqa: BLE001 - run() raises it
             self._queue.fatal_errors.append(error)
             await self._await_attempts(0)
+        finally:
+            self._leases.close()
         self._has_ended = True
 
     async def _await_attempts(self, running_max: int) -> None:
@@ -122,7 +127,7 @@ class Worker:
 
     async def _attempt(self, fields: Fields) -> bool:
         try:
-            await Attempt(self._queue, fields).run()
+            await Attempt(self._queue, self._leases, fields).run()
         except Exception as error:  # noqa: BLE001 - run() raises it
             self._queue.fatal_errors.append(error)
         self._suspects.discard(fields["receipt"])

@@ -165,6 +165,7 @@ class World(TaskRuntime):
             number=int(query.get("number", 0)),
             key=request.headers.get("Idempotency-Key"),
             messages=json.loads(request.body) if parts.query.startswith("batch") else None,
+            receipts=json.loads(request.body)["receipts"] if parts.path.endswith("/extend") else [],
         )
         self.requests.append(sent)
         responses = TaskMailbox()

@@ -280,6 +280,20 @@ class ClientTests(unittest.TestCase):
         self.work_off(["a"], handler, lease=0.6, timeout=3600)
         self.assertIsNone(self.chorus.get(self.name))
 
+    def test_a_worker_keeps_its_other_jobs_when_one_is_gone(self):
+        def handler(job, effects):
+            effects.set(f"{self.name}/{job.offset}", job.attempt)
+            if job.offset == 0:
+                self.ask("/consumer/c/give-up", {"offset": 0})
+                job.cancelled.wait()
+                lost.set()
+            lost.wait()
+
+        lost = threading.Event()
+        self.work_off(["a", "b"], handler, concurrency=2, lease=0.6, timeout=3600)
+        self.assertIsNone(self.chorus.get(f"{self.name}/0"))
+        self.assertEqual(self.chorus.get(f"{self.name}/1").json(), 1)
+
     def test_endless_conflicts_fail_the_attempt(self):
         calls = []
 
@@ -294,7 +308,7 @@ class ClientTests(unittest.TestCase):
     def test_a_handler_is_not_called_again_once_its_lease_is_lost(self):
         async def conflict_after_loss(attempt, effects):
             self.ask("/consumer/c/give-up", {"offset": 0})
-            await attempt._renew_lease()
+            await attempt._leases._renew_all()
             raise ChorusError({"code": "condition_failed", "status": 412})
 
         self.use(patch.object(Attempt, "_acknowledge", conflict_after_loss))

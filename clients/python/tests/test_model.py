@@ -295,6 +295,10 @@ class AsyncioTests(unittest.TestCase):
         await burst
 
 
+def renewed_before(world, moment):
+    return len({receipt for request in world.requests if request.at < moment for receipt in request.receipts})
+
+
 class LeaseTests(unittest.TestCase):
     is_async = True
 
@@ -313,6 +317,19 @@ class LeaseTests(unittest.TestCase):
         self.assertLess(max(later - earlier for earlier, later in pairwise(moments)), 1.5)
 
     @scenario()
+    async def test_a_distant_worker_renews_all_of_its_many_leases_in_time(self, world, client):
+        async def handler(job, effects):
+            await asyncio.sleep(5)
+            stop.set()
+
+        job = {"partition": 0, "time": "2030-01-01T00:00:00Z", "attempt": 1}
+        jobs = [{**job, "offset": offset, "receipt": str(offset)} for offset in range(1024)]
+        world.routes = {"take": {"messages": jobs}}
+        world.latency, stop = 0.1, asyncio.Event()
+        await client.work("t", "c", handler, concurrency=1024, lease=3, stop=stop)
+        self.assertEqual(renewed_before(world, 2), 1024)
+
+    @scenario()
     async def test_a_burst_over_many_shards_keeps_to_the_limit_and_leaves_renewals_their_pace(self, world, client):
         async def handler(job, effects):
             await asyncio.sleep(0.9)
@@ -329,7 +346,7 @@ class LeaseTests(unittest.TestCase):
         self.assertLessEqual(max(server.open_max for server in world.servers.values()), 256)
         stop = asyncio.Event()
         await client.work("t", "c", handler, concurrency=200, lease=1.5, stop=stop)
-        self.assertEqual(sum(request.route == "extend" and request.at < 1.4 for request in world.requests), 200)
+        self.assertEqual(renewed_before(world, 1.4), 200)
         world.leaderless = None
         await asyncio.gather(stalled, burst)
 
