@@ -102,21 +102,22 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 
     public override async Task StartAsync(Rollout rollout)
     {
-        ClusterPlan plan = rollout.Plan;
+        ClusterPlan plan = Volumes.Restrict(rollout.Plan);
         ClusterPlan contacts = plan.Where(one => !one.Process.IsLogger && one.Standing != ServerStanding.Outside
             && rollout.Servers.Any(server => server.Group == one.Process.Group));
         IReadOnlyList<Observation> seen = await FindAsync(contacts).ConfigureAwait(false);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
-        foreach (ServerProcess process in rollout.Servers.OrderByDescending(Volumes.FirstToStart.Contains))
+        foreach (ServerProcess process in rollout.Servers)
         {
-            ServerProcess contact = contacts.NodesOf(process.Group).OrderBy(node => node == process)
-                .ThenByDescending(running.Contains).FirstOrDefault(plan.NodesOf(process.Group).First());
+            ServerProcess contact = seen.Where(one => one.Process.Group == process.Group)
+                .OrderBy(one => one.Process == process)
+                .ThenByDescending(one => running.Contains(one.Process))
+                .ThenByDescending(one => one.HasData)
+                .Select(one => one.Process).FirstOrDefault(plan.NodesOf(process.Group).First());
             await Volumes.NoteAsync(plan, process, isNew: rollout.Before?.Find(process) is null).ConfigureAwait(false);
             await CallAsync(plan, process, "start_server", SettingsOf(plan, process, contact)).ConfigureAwait(false);
             running.Add(process);
-            if (Volumes.FirstToStart.Contains(process))
-                await AwaitResponseAsync(plan, process).ConfigureAwait(false);
         }
     }
 
@@ -294,18 +295,6 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         catch (ChorusException error)
         {
             context.Warn($"{logger.Name} has stopped, but its log cannot be read: {error.Message}");
-        }
-    }
-
-    private async Task AwaitResponseAsync(ClusterPlan plan, ServerProcess node)
-    {
-        var waiter = new Waiter(context, PollInterval);
-        ClusterPlan alone = plan.Where(server => server.Process == node);
-        while (await ObserveAsync(alone).ConfigureAwait(false) is not [{ Responds: true }])
-        {
-            await waiter.PauseOrFailAsync(
-                $"{node.Name} does not respond", "not_ready",
-                "The empty nodes were not started. See its output, or wait longer with -wait").ConfigureAwait(false);
         }
     }
 }

@@ -14,10 +14,7 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
     public const string FoundsAnew =
         "no node has data, so they found a new, empty cluster. If their volumes are only missing, run shutdown now";
 
-    private readonly HashSet<ServerProcess> _firstToStart = [];
-
-    /// <summary>After the check: the nodes that must respond before the empty founders of their group start.</summary>
-    public IReadOnlySet<ServerProcess> FirstToStart => _firstToStart;
+    private readonly HashSet<int> _groupsWithData = [];
 
     private string Folder => context.Folder.PathOf("volumes");
 
@@ -27,8 +24,16 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             return;
         ClusterPlan plan = rollout.Plan.InService();
         foreach (ServerProcess founder in plan.Founders.Intersect(rollout.Servers).DistinctBy(node => node.Group))
-            await CheckGroupAsync(plan, founder, isBoot: rollout.Kind == RolloutKind.Boot).ConfigureAwait(false);
+            await CheckGroupAsync(plan, founder, rollout.Kind).ConfigureAwait(false);
     }
+
+    /// <summary>After the check: the plan in which empty founders can only join, if a later node has data.</summary>
+    /// <remarks>
+    /// It is not enough that such a node runs. Without a leader it admits nobody, and the founders may find each other
+    /// before it calls one of them.
+    /// </remarks>
+    public ClusterPlan Restrict(ClusterPlan plan) => _groupsWithData.Aggregate(
+        plan, (restricted, group) => restricted.WithGroup(group, plan.Groups[group] with { Founders = 0 }));
 
     /// <summary>Notes the mount point of a node on another machine, unless its volume may be missing now.</summary>
     /// <param name="plan">The cluster.</param>
@@ -52,27 +57,35 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
         }
     }
 
-    private async Task CheckGroupAsync(ClusterPlan plan, ServerProcess starting, bool isBoot)
+    private async Task CheckGroupAsync(ClusterPlan plan, ServerProcess starting, RolloutKind kind)
     {
+        ServerProcess[] founders = [.. plan.Founders.Where(node => node.Group == starting.Group)];
         List<string> signs = [];
-        List<ServerProcess> stoppedMembers = [];
         // A node that has its data must start without waiting for other machines.
-        foreach (ServerProcess node in plan.NodesOf(starting.Group).OrderBy(node => node != starting))
+        foreach (ServerProcess node in founders.OrderBy(node => node != starting))
         {
             if (await LookAsync(plan, node, isNeeded: node == starting).ConfigureAwait(false) is not { } seen)
                 continue;
-            // A new cluster needs all founders. A later member keeps them from founding one only while it runs.
-            bool isFounder = plan.Founders.Contains(node);
-            if (isFounder ? seen.IsMember || seen.State == "guarded" : seen is { IsMember: true, Runs: true })
+            // A new cluster needs all founders.
+            if (seen.IsMember || seen.State == "guarded")
                 return;
-            if (seen.IsMember)
-                stoppedMembers.Add(node);
-            if (!isFounder || plan.HostOf(node) is not { } host)
-                continue;
             string noted = NotedVolumeOf(node);
             // A new disk below the noted mount point is no sign, because that one is still there.
-            if (!$"{seen.Volume}/".StartsWith($"{noted.TrimEnd('/')}/", StringComparison.Ordinal))
+            bool isOnVolume = $"{seen.Volume}/".StartsWith($"{noted.TrimEnd('/')}/", StringComparison.Ordinal);
+            if (!isOnVolume && plan.HostOf(node) is { } host)
                 signs.Add($"{node.Name} on {host.Host} had its data on {noted}");
+        }
+        List<string> holders = [];
+        foreach (ServerProcess node in plan.NodesOf(starting.Group).Except(founders))
+        {
+            // A node whose machine does not respond may have the data too.
+            DataDirectory? seen = await LookAsync(plan, node, isNeeded: false).ConfigureAwait(false);
+            if (seen is { IsMember: false })
+                continue;
+            _groupsWithData.Add(starting.Group);
+            if (seen is { Runs: true })
+                return;
+            holders.Add(node.Name);
         }
         if (signs.Count > 0)
         {
@@ -84,22 +97,21 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
         // Services keep their files of -founded while any node has data, and get the warning when those are deleted.
         if (target.IsSupervised)
             return;
-        if (stoppedMembers.Count == 0)
+        if (holders.Count == 0)
         {
             context.Warn(FoundsAnew);
             return;
         }
-        string names = string.Join(", ", stoppedMembers.Select(node => node.Name));
+        string names = string.Join(", ", holders);
         const string Otherwise =
             "Without a majority they need Client force-recovery. To begin an empty cluster, delete their data too";
-        if (!isBoot)
+        if (kind == RolloutKind.Launch)
         {
             throw ChorusException.Failed(
-                "data_missing", $"{starting.Name} has no data, and would found a second cluster",
+                "data_missing", $"{starting.Name} has no data, and no node that has data is known to run",
                 $"Nothing was started. First launch the nodes that have data: {names}. {Otherwise}");
         }
-        context.Warn($"the nodes that have data start first: {names}. {Otherwise}");
-        _firstToStart.UnionWith(stoppedMembers);
+        context.Warn($"the first nodes are empty, and can only join those that have data: {names}. {Otherwise}");
     }
 
     // Null if a machine that is not needed does not respond.

@@ -12,6 +12,7 @@ public sealed class SshLaunchTests : IDisposable
         cd "$(dirname "$0")" || exit 1
         [ "$1" != -G ] || exec cat settings
         echo "$*" >>calls
+        case " $* " in *' down '*) exit 255 ;; esac
         while [ "$1" != alpha ]; do shift; done
         shift
         printf 'Welcome'
@@ -22,6 +23,7 @@ public sealed class SshLaunchTests : IDisposable
         case $* in
           -help | -version) echo -check-flags ;;
           -check-flags*-snapshto*) echo 'error: unknown flag' >&2; exit 2 ;;
+          *) echo "flags: $*" ;;
         esac
         """;
 
@@ -147,7 +149,7 @@ public sealed class SshLaunchTests : IDisposable
     }
 
     [Fact]
-    public void Empty_founders_do_not_start_before_a_later_node_that_has_data()
+    public void An_empty_founder_is_not_launched_before_a_later_node_that_has_data()
     {
         _folder.Write(_plan.With(ServerProcess.Node(2)));
         ShutDownOnVolume("node0", "node1", "node2");
@@ -155,10 +157,34 @@ public sealed class SshLaunchTests : IDisposable
 
         Assert.Equal(1, Run("launch 0"));
         Assert.Contains("First launch the nodes that have data: node2", _program.Error);
-        Assert.Equal(1, Run("boot 3 -wait 0"));
-        Assert.Contains("node2 does not respond", _program.Error);
         Assert.False(File.Exists(PathOf("chorus-launch/node0.log")));
         AssertStarts("launch 2", foundsAnew: false);
+    }
+
+    [Fact]
+    public void An_empty_founder_is_not_launched_while_a_later_node_cannot_be_asked()
+    {
+        _folder.Write(_plan.With(new PlannedServer(ServerProcess.Node(2), new("down", "127.0.0.78"), 2)));
+
+        Assert.Equal(1, Run("launch 0"));
+        Assert.Contains("First launch the nodes that have data: node2", _program.Error);
+        Assert.False(File.Exists(PathOf("chorus-launch/node0.log")));
+    }
+
+    [Theory]
+    [InlineData("boot 3")]
+    [InlineData("upgrade")]
+    public void Empty_founders_can_only_join_a_later_node_that_has_data(string command)
+    {
+        _folder.Write(_plan.With(ServerProcess.Node(2)));
+        ShutDownOnVolume("node0", "node1", "node2");
+        Wipe("node0", "node1");
+
+        AssertStarts(command, foundsAnew: false);
+
+        string flags = File.ReadAllText(PathOf("chorus-launch/node0.log"));
+        Assert.Contains("-join 127.0.0.77:3472", flags);
+        Assert.DoesNotContain("-peer", flags);
     }
 
     [Fact]
