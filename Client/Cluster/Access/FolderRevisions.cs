@@ -26,19 +26,19 @@ internal sealed class FolderRevisions(ClusterFolder folder)
     /// <param name="files">The files of the folder that they get.</param>
     public void Record(string text, IEnumerable<string> files)
     {
-        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
-        hash.AppendData(Encoding.UTF8.GetBytes(text));
-        foreach (string file in files.Distinct().Order(StringComparer.Ordinal))
-        {
-            hash.AppendData(Encoding.UTF8.GetBytes(Path.GetRelativePath(folder.Path, file)));
-            hash.AppendData(File.ReadAllBytes(file));
-        }
-        string digest = Convert.ToHexStringLower(hash.GetHashAndReset())[..16];
+        string digest = DigestOf(text, files);
         string[] lines = Lines;
         if (lines is [.., var last] && last.EndsWith(digest, StringComparison.Ordinal))
             return;
         string line = $"{lines.Length + 1} {DateTime.UtcNow:s}Z {digest}";
         KeyFile.Write(folder.PathOf(FileName), string.Join('\n', [.. lines, line, ""]));
+    }
+
+    /// <summary>Whether a revision has the content of this folder's first, or of its files if it has none.</summary>
+    public bool BeginsLike(string revision, IEnumerable<string> files)
+    {
+        string digest = Lines is [var first, ..] ? first.Split(' ')[^1] : DigestOf("", files);
+        return revision.EndsWith(digest, StringComparison.Ordinal);
     }
 
     /// <summary>Refuses a machine whose state has not come from this folder.</summary>
@@ -68,5 +68,17 @@ internal sealed class FolderRevisions(ClusterFolder folder)
                     + ProgramResult.LastLines(last),
                 $"Use the newer copy, because this one could bring revoked keys back. {cureIfLost}");
         }
+    }
+
+    private string DigestOf(string text, IEnumerable<string> files)
+    {
+        using var hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(Encoding.UTF8.GetBytes(text));
+        foreach (string file in files.Distinct().Order(StringComparer.Ordinal))
+        {
+            hash.AppendData(Encoding.UTF8.GetBytes(Path.GetRelativePath(folder.Path, file)));
+            hash.AppendData(File.ReadAllBytes(file));
+        }
+        return Convert.ToHexStringLower(hash.GetHashAndReset())[..16];
     }
 }

@@ -43,11 +43,16 @@ internal sealed class SshTarget(LaunchContext context) : RemoteTarget(context, H
         var revisions = new FolderRevisions(Context.Folder);
         string keyFile = Keys.PublicOf(Keyring.ServerName);
         string[] keyLines = File.Exists(keyFile) ? File.ReadAllLines(keyFile) : [];
+        string[] files = Directory.Exists(Keys.TrustedFolder) ? Keys.FilesFor(plan.Processes) : [];
         return await MachineFailure.CollectAsync(plan.Machines, async host =>
         {
             string[] result = await ShellOf(plan, host).CallAsync(["look_at_keys", Home]).ConfigureAwait(false);
-            if (plan.HasFormed && result is [var first, var last, var key]
-                && (revisions.Has(first) || keyLines.Contains(key)))
+            if (!plan.HasFormed || result is not [var first, var last, var key])
+                return;
+            bool isOwn = revisions.Has(first) || keyLines.Contains(key);
+            // Equal copies of such a folder each write a first revision of their own.
+            bool isUnchanged = first == last && revisions.BeginsLike(first, files.Where(File.Exists));
+            if (isOwn && !isUnchanged)
                 revisions.RequireCurrent(host, last, $"If that is lost, delete {Home}/keys/revisions on each machine");
         }).ConfigureAwait(false);
     }

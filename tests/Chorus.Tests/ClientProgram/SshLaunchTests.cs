@@ -98,6 +98,26 @@ public sealed class SshLaunchTests : IDisposable
         Assert.Contains("out of date", _program.Error);
     }
 
+    [Fact]
+    public void An_equal_copy_of_a_folder_from_before_revisions_stays_usable()
+    {
+        Assert.Equal(0, Run("push"));
+        File.Delete(_folder.PathOf(FolderRevisions.FileName));
+
+        Assert.Equal(0, Run("push"));
+    }
+
+    [Fact]
+    public void A_copy_that_lacks_the_change_of_the_first_revision_is_refused()
+    {
+        Assert.Equal(0, Run("admit shop -role writer"));
+        File.Delete(_folder.PathOf(FolderRevisions.FileName));
+        File.Delete(new ClusterKeys(_folder.Keys).TokenOf("shop"));
+
+        Assert.Equal(1, Run("push"));
+        Assert.Contains("out of date", _program.Error);
+    }
+
     [Theory]
     [InlineData("boot 2")]
     [InlineData("launch 0")]
