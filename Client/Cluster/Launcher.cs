@@ -16,9 +16,6 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
 
     public LaunchContext Context => context;
 
-    /// <summary>Whether the caller holds the folder's lock itself.</summary>
-    public bool IsLockedByCaller { get; init; }
-
     /// <summary>The plan of a folder in which a cluster was started.</summary>
     public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
         "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with up or boot, or name another -dir");
@@ -90,9 +87,7 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
     /// <summary>Changes the plan as it is stored now, with or without exclusive access.</summary>
     public async Task UpdateAsync(Func<ClusterPlan, ClusterPlan> change)
     {
-        using IDisposable? held = _lock is null && !IsLockedByCaller
-            ? await context.Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false)
-            : null;
+        using IDisposable? held = await context.Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false);
         context.Folder.Write(change(PlanOf(context.Folder)));
         Plan = change(Plan);
     }

@@ -39,8 +39,8 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (Folder.Read() is not { } stored)
             return null;
         await using ClusterTarget target = context.TargetOf(stored);
-        stored = await target.ResolveAsync(stored).ConfigureAwait(false);
-        await using var launcher = new Launcher(context, stored) { IsLockedByCaller = true };
+        // Opening it would store the resolved plan, even if this boot is refused.
+        await using var launcher = new Launcher(context, await target.ResolveAsync(stored).ConfigureAwait(false));
         IReadOnlyList<Observation> seen = await launcher.TryLookAsync().ConfigureAwait(false);
         ClusterPlan plan = launcher.Plan;
         ChorusException? conflict = request.Conflict(plan, Folder);

@@ -10,6 +10,8 @@ internal sealed class ClusterFolder(string path)
 
     private static readonly TimeSpan LockPause = TimeSpan.FromMilliseconds(100);
 
+    private FileStream? _lock;
+
     public string Path { get; } = System.IO.Path.TrimEndingDirectorySeparator(System.IO.Path.GetFullPath(path));
 
     /// <summary>The keyring that the tool makes for machines and pods.</summary>
@@ -34,15 +36,19 @@ internal sealed class ClusterFolder(string path)
     public string PathOf(string name) => System.IO.Path.Combine(Path, name);
 
     /// <summary>Keeps other commands from changing the plan or starting processes, until it is disposed.</summary>
-    public async Task<IDisposable> LockAsync(Action<string> warn, CancellationToken stop)
+    /// <returns>Null if this command holds the lock already.</returns>
+    public async Task<IDisposable?> LockAsync(Action<string> warn, CancellationToken stop)
     {
+        if (_lock is { CanWrite: true })
+            return null;
         Directory.CreateDirectory(Path);
         string file = PathOf("plan.lock");
         for (int tries = 1; ; tries++)
         {
             try
             {
-                return new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+                _lock = new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+                return _lock;
             }
             catch (IOException error) when (IsLocked(error))
             {
