@@ -14,11 +14,15 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
     private const string StatusSeconds = "5";
     private const string ChangeSeconds = "60";
 
-    /// <summary>The client addresses of the group, as a list for -servers.</summary>
-    public string Servers => string.Join(
-        ',',
-        plan.WithoutOutsiders().NodesOf(group)
-            .DefaultIfEmpty(plan.NodesOf(group).First()).Select(node => target.AddressOf(plan, node)));
+    /// <summary>The client addresses of the group.</summary>
+    public string[] Addresses =>
+    [
+        .. plan.WithoutOutsiders().NodesOf(group).DefaultIfEmpty(plan.NodesOf(group).First())
+            .Select(node => target.AddressOf(plan, node)),
+    ];
+
+    /// <summary>The same as a list for -servers.</summary>
+    public string Servers => string.Join(',', Addresses);
 
     public async Task<GroupStatus> StatusAsync()
     {

@@ -53,6 +53,15 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
         }
     }
 
+    public GroupClient ClientOf(int group) => new(Target, Plan, group);
+
+    /// <summary>Refuses to stop servers without <c>-yes</c> in production, or those of another folder.</summary>
+    public Task ConfirmStopAsync(string effect)
+    {
+        Target.Confirm(effect);
+        return Target.RequireOwnAsync(Plan);
+    }
+
     /// <summary>Gets exclusive access, and reads the plan again, because another command may have changed it.</summary>
     public async Task LockAsync()
     {

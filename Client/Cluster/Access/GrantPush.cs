@@ -11,7 +11,7 @@ namespace Chorus.Client.Cluster;
 /// Copies the grants of a launch folder to the machines, and waits until the servers report them as in force. The
 /// caller has exclusive access.
 /// </summary>
-internal sealed class GrantPush(LaunchContext context, Launcher launcher)
+internal sealed class GrantPush(Launcher launcher)
 {
     // A member that reads this very keyring needs a moment to notice the change.
     private static readonly TimeSpan OutsiderPatience = TimeSpan.FromSeconds(2);
@@ -27,6 +27,8 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
     /// <summary>The members that the tool does not manage, and that may have other grants.</summary>
     public SortedSet<string> Unconfirmed { get; } = new(StringComparer.Ordinal);
 
+    private LaunchContext Context => launcher.Context;
+
     private ClusterPlan Plan => launcher.Plan;
 
     /// <summary>Checks and completes the folder. The caller may change grants after this.</summary>
@@ -34,7 +36,7 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
     public async Task PrepareAsync(bool renews = false)
     {
         FlagChecks.Require(
-            Plan.MakesKeys, $"the tool has made no keys for the cluster in {context.Folder.Path}",
+            Plan.MakesKeys, $"the tool has made no keys for the cluster in {Context.Folder.Path}",
             "Use Client access on its keyring if it has one, or start a cluster with up -secure in another -dir");
         FlagChecks.Require(
             !renews || Plan.MakesCertificates, "-renew: the tool does not make the certificates of this cluster",
@@ -50,7 +52,7 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
     {
         IReadOnlyList<MachineFailure> failures = await _copier!.CopyAsync().ConfigureAwait(false);
         ClusterHost[] needed = [.. Plan.InService().Machines, .. Plan.Attachments.Select(one => one.Host)];
-        MachineFailure.WarnOfOldKeys(failures.Where(failure => !needed.Contains(failure.Host)), context);
+        MachineFailure.WarnOfOldKeys(failures.Where(failure => !needed.Contains(failure.Host)), Context);
         bool WasReached(ClusterHost? host) => failures.All(failure => failure.Host.Host != host?.Host);
         ClusterPlan reached = Plan.InService().Where(server => WasReached(server.Host));
         Recipient[] managed =
@@ -58,7 +60,7 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
             .. reached.Servers.Select(RecipientOf),
             .. Plan.Attachments.Where(one => WasReached(one.Host)).Select(RecipientOf),
         ];
-        List<string> problems = [.. (await ConfirmAsync(managed, context).ConfigureAwait(false)).Values];
+        List<string> problems = [.. (await ConfirmAsync(managed, Context).ConfigureAwait(false)).Values];
         problems.AddRange(failures.Where(one => needed.Contains(one.Host)).Select(one => one.Error.Message));
         await WarnOfOutsidersAsync(reached).ConfigureAwait(false);
         if (problems.Count > 0)
@@ -98,19 +100,19 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
             where !IsManaged(member.Member.Id)
             select RecipientOf(member.Member, node.Process.Group);
         Dictionary<Recipient, string> problems =
-            await ConfirmAsync(outsiders.Distinct(), context with { Wait = OutsiderPatience }).ConfigureAwait(false);
+            await ConfirmAsync(outsiders.Distinct(), Context with { Wait = OutsiderPatience }).ConfigureAwait(false);
         foreach ((Recipient outsider, string problem) in problems)
         {
             Unconfirmed.Add(outsider.Name);
-            context.Warn($"warning: {problem}. The tool does not manage that member, so it may admit a revoked caller "
-                + $"until you copy {new ClusterKeys(context.Folder.Keys).TrustedFolder} into its keyring");
+            Context.Warn($"warning: {problem}. The tool does not manage that member, so it may admit a revoked caller "
+                + $"until you copy {new ClusterKeys(Context.Folder.Keys).TrustedFolder} into its keyring");
         }
     }
 
     // Returns the problems that remain when the time is up.
     private async Task<Dictionary<Recipient, string>> ConfirmAsync(IEnumerable<Recipient> open, LaunchContext waiting)
     {
-        ServerDetails expected = GrantAdvice.DigestsOf(context.Folder.Keys);
+        ServerDetails expected = GrantAdvice.DigestsOf(Context.Folder.Keys);
         var waiter = new Waiter(waiting, _target.PollInterval);
         while (true)
         {
@@ -133,7 +135,7 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
         string name = recipient.Name;
         if (recipient.Server is { } server && await IsDownAsync(server).ConfigureAwait(false))
         {
-            context.Warn($"{name} does not run, and will read the grants when it starts");
+            Context.Warn($"{name} does not run, and will read the grants when it starts");
             return null;
         }
         if (await AskAsync(recipient).ConfigureAwait(false) is not { } details)
@@ -143,7 +145,7 @@ internal sealed class GrantPush(LaunchContext context, Launcher launcher)
         {
             if (recipient.Server is null)
                 return $"{name} does not report its grants";
-            context.Warn($"{name} has the files, but does not report its grants, as servers do since 0.9.0");
+            Context.Warn($"{name} has the files, but does not report its grants, as servers do since 0.9.0");
             return null;
         }
         bool tokensDiffer = actual.HasTokensDigest && actual.TokensDigest != expected.TokensDigest;

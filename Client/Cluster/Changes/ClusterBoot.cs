@@ -19,7 +19,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (!launcher.Plan.HasUnjoinedGroup)
             return;
         await launcher.LockAsync().ConfigureAwait(false);
-        var groups = new GroupLauncher(context, launcher);
+        var groups = new GroupLauncher(launcher);
         if (JoinsGroups(rollout.Plan))
             await groups.JoinAllAsync(isNew: rollout.Before is null).ConfigureAwait(false);
         else

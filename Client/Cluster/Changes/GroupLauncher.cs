@@ -4,7 +4,7 @@ using Chorus.Common.Hosting;
 namespace Chorus.Client.Cluster;
 
 /// <summary>Starts further groups, and joins them to the sharded store. The caller has exclusive access.</summary>
-internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
+internal sealed class GroupLauncher(Launcher launcher)
 {
     // A new leader refuses the commands of sharding until it has heard the versions of all members.
     private const int AttemptsMax = 5;
@@ -15,11 +15,13 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     /// <summary>Whether <see cref="AddAsync"/> ends after its checks.</summary>
     public bool IsDryRun { get; init; }
 
+    private LaunchContext Context => launcher.Context;
+
     private ClusterTarget Target => launcher.Target;
 
     private ClusterPlan Plan => launcher.Plan;
 
-    private GroupClient Home => new(Target, Plan, 0);
+    private GroupClient Home => launcher.ClientOf(0);
 
     /// <summary>Adds a group, or continues with the one that has not joined yet. Returns its number.</summary>
     /// <param name="count">Its number of nodes; null for as many as the first group has.</param>
@@ -28,6 +30,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     {
         if (hosts.Count > 0 && !Plan.UsesSsh)
             throw ChorusException.Usage("-hosts applies only to a cluster with -on ssh:FILE or systemd:FILE");
+        IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
         bool continues = Plan.HasUnjoinedGroup;
         int group = continues ? Plan.Groups.Count - 1 : Plan.Groups.Count;
         int usualCount = continues ? Plan.NodesOf(group).Count() : Plan.InService().NodesOf(0).Count();
@@ -35,11 +38,10 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         int nodes = count ?? usualCount;
         hosts = hosts.Count > 0 ? hosts : usualHosts;
         bool replaces = continues && (nodes != usualCount || !hosts.SequenceEqual(usualHosts));
-        ClusterPlan Wanted() =>
+        ClusterPlan plan =
             continues && !replaces ? Plan : Before(group).WithNewGroup(nodes, hosts) with { HasGroupsFromBoot = false };
 
-        Target.Validate(Wanted().WithLoggersApart());
-        IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
+        Target.Validate(plan.WithLoggersApart());
         Observation.RequireLeader(seen, 0, "the first group has no leader that could add another one");
         JsonArray? map = await MapAsync().ConfigureAwait(false);
         if (Lists(map, group) && (replaces || !continues))
@@ -50,7 +52,6 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         }
         if (map is null)
             await RetryAsync(CheckInitAsync).ConfigureAwait(false);
-        ClusterPlan plan = Wanted();
         ServerProcess[] pending = [.. plan.Nodes.Where(node => node.Group > plan.JoinedGroups)];
         if (Plan.JoinedGroups == 0)
             await Target.CheckAsync(RestartOfLoggers(plan)).ConfigureAwait(false);
@@ -131,7 +132,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
                     $"{error.Cure.TrimEnd('.')}. Then continue with add-group".TrimStart('.', ' '));
             }
             launcher.Store(Plan with { JoinedGroups = group });
-            context.Report($"{GroupPlan.NameOf(group)} has joined the store");
+            Context.Report($"{GroupPlan.NameOf(group)} has joined the store");
         }
         await Target.PublishAsync(Plan).ConfigureAwait(false);
     }
@@ -155,7 +156,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
             }
             catch (ChorusException) when (attempt < AttemptsMax)
             {
-                await Task.Delay(Target.PollInterval * attempt, context.Stop).ConfigureAwait(false);
+                await Task.Delay(Target.PollInterval * attempt, Context.Stop).ConfigureAwait(false);
             }
         }
     }
@@ -169,14 +170,14 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         {
             JsonObject? result = await RunInitAsync("-dry-run").ConfigureAwait(false);
             foreach (JsonNode? warning in result?["warnings"]?.AsArray() ?? [])
-                context.Warn($"warning: {warning}");
+                Context.Warn($"warning: {warning}");
             if (IsDryRun)
                 ReportNotes(result);
         }
         catch (ChorusException error) when (error.ExitCode == ExitCodes.Usage && !IsDryRun)
         {
             // The Client in a pod may be older than this one.
-            context.Warn($"cannot check beforehand whether sharding breaks a program: {error.Message}");
+            Context.Warn($"cannot check beforehand whether sharding breaks a program: {error.Message}");
         }
     }
 
@@ -185,14 +186,14 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         if (await MapAsync().ConfigureAwait(false) is not null)
             return;
         JsonObject? result = await RunInitAsync().ConfigureAwait(false);
-        context.Report($"the cluster is now group {GroupPlan.NameOf(0)} of a sharded store:");
+        Context.Report($"the cluster is now group {GroupPlan.NameOf(0)} of a sharded store:");
         ReportNotes(result);
     }
 
     private void ReportNotes(JsonObject? result)
     {
         foreach (JsonNode? note in result?["notes"]?.AsArray() ?? [])
-            context.Report($"- {note}");
+            Context.Report($"- {note}");
     }
 
     private Rollout RestartOfLoggers(ClusterPlan sharded) =>
@@ -207,17 +208,17 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
         await Target.InstallAsync(rollout).ConfigureAwait(false);
         foreach (ServerProcess logger in rollout.Servers.Reverse())
         {
-            context.Report($"restarting {Target.NameOf(logger)}, so that it records all groups");
+            Context.Report($"restarting {Target.NameOf(logger)}, so that it records all groups");
             await Target.RestartAsync(Plan, logger).ConfigureAwait(false);
             if (Target.AddressOf(Plan, logger) != Target.AddressOf(rollout.Before!, logger))
-                context.Warn($"{logger.Name} has moved to the ports {string.Join(", ", Plan.PortsOf(logger).All)}");
+                Context.Warn($"{logger.Name} has moved to the ports {string.Join(", ", Plan.PortsOf(logger).All)}");
         }
         await launcher.WaitAsync(rollout.Servers, one => one.IsReady).ConfigureAwait(false);
     }
 
     private async Task JoinAsync(int group)
     {
-        var client = new GroupClient(Target, Plan, group);
+        GroupClient client = launcher.ClientOf(group);
         JsonArray map = await MapAsync().ConfigureAwait(false) ?? [];
         string? id = (await client.StatusAsync().ConfigureAwait(false)).ClusterId;
         if (id is null || map.All(one => (string?)one?["cluster_id"] != id))
@@ -244,8 +245,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
     // The group has never been part of the store, so it has none of its keys.
     private async Task DiscardAsync(int group)
     {
-        Target.Confirm("sets aside the data of the group that has not joined");
-        await Target.RequireOwnAsync(Plan).ConfigureAwait(false);
+        await launcher.ConfirmStopAsync("sets aside the data of the group that has not joined").ConfigureAwait(false);
         foreach (ServerProcess node in Plan.NodesOf(group).Reverse())
         {
             try
@@ -255,7 +255,7 @@ internal sealed class GroupLauncher(LaunchContext context, Launcher launcher)
             }
             catch (ChorusException error) when (error.Code == "machine_unreachable")
             {
-                context.Warn($"{node.Name} may still run: {error.Message}");
+                Context.Warn($"{node.Name} may still run: {error.Message}");
             }
         }
         launcher.Store(Before(group));

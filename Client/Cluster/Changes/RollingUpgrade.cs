@@ -9,10 +9,12 @@ internal sealed record RestartedProcess(string Name, string? Version);
 /// Restarts all processes of a cluster, one group after the other. A running process is stopped only while every other
 /// voter of its group is healthy and has caught up, and every process restarted before it is back.
 /// </summary>
-internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
+internal sealed class RollingUpgrade(Launcher launcher)
 {
     private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
         + "upgrading to the previous programs, image or flags";
+
+    private LaunchContext Context => launcher.Context;
 
     private ClusterTarget Target => launcher.Target;
 
@@ -23,7 +25,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
     {
         await using var kubernetes = new KubernetesTarget(context);
         await using var launcher = new Launcher(context, await kubernetes.DiscoverAsync(place).ConfigureAwait(false));
-        var upgrade = new RollingUpgrade(context, launcher);
+        var upgrade = new RollingUpgrade(launcher);
         await upgrade.CheckAsync().ConfigureAwait(false);
         return await upgrade.RunAsync().ConfigureAwait(false);
     }
@@ -36,7 +38,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         ConfirmLosses(request, wanted);
         await Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
         if (Observation.HasLeader(await launcher.TryLookAsync().ConfigureAwait(false), 0))
-            await new GroupLauncher(context, launcher).RecordJoinedAsync().ConfigureAwait(false);
+            await new GroupLauncher(launcher).RecordJoinedAsync().ConfigureAwait(false);
         await CheckAsync().ConfigureAwait(false);
         var rollout = new Rollout(RolloutKind.Upgrade, launcher.Plan, request.Apply(launcher.Plan), [.. Plan.Processes])
         {
@@ -63,12 +65,12 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         if (Plan.Kafka > 0 && wanted.Kafka != Plan.Kafka)
             Target.Confirm("closes the present Kafka ports");
         if (dropped.Length > 0 && request.Flags is not null)
-            context.Warn($"the flags after -- replace the present ones, so these end: {dropped}. -set keeps them");
+            Context.Warn($"the flags after -- replace the present ones, so these end: {dropped}. -set keeps them");
         if (FlagList.ValueOf(Plan.Flags, "bucket") is { } bucket && !FlagList.Has(wanted.Flags, "bucket"))
-            context.Warn($"this ends the backup. To keep it, upgrade again with -set bucket={bucket}");
+            Context.Warn($"this ends the backup. To keep it, upgrade again with -set bucket={bucket}");
         // No error, because an interrupted upgrade is repeated with the same options.
         foreach (string name in request.Unset.Where(name => !FlagList.Has(Plan.Flags, name)))
-            context.Warn($"-unset: -{name} is not set");
+            Context.Warn($"-unset: -{name} is not set");
     }
 
     // Refuses an upgrade that cannot succeed, before anything is changed.
@@ -80,7 +82,7 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
         foreach (int group in seen.Where(one => one.State == ProcessState.Running)
             .Select(one => one.Process.Group).Distinct())
         {
-            GroupStatus status = await new GroupClient(Target, Plan, group).StatusAsync().ConfigureAwait(false);
+            GroupStatus status = await launcher.ClientOf(group).StatusAsync().ConfigureAwait(false);
             if (status.KeyRefusal is { } refusal)
             {
                 throw ChorusException.Failed(
@@ -115,16 +117,16 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
                     break;
                 string name = Target.NameOf(process);
                 if (status.Voters.Count() < 3 && status.Voters.Contains(name))
-                    context.Warn($"with fewer than three voters, clients must wait until {name} is back");
+                    Context.Warn($"with fewer than three voters, clients must wait until {name} is back");
                 await RestartAsync(process, name == status.Leader ? ", the leader" : "").ConfigureAwait(false);
                 done.Add(process);
             }
             foreach (string other in last[group].Voters.Except(Plan.Nodes.Select(Target.NameOf)))
-                context.Warn($"{other} was not restarted: it is a voter, but was started in another way");
+                Context.Warn($"{other} was not restarted: it is a voter, but was started in another way");
         }
         foreach (GuestRecording attachment in Plan.Attachments.Where(one => last[0].IsLoggerOlder(one.Name)))
         {
-            context.Warn($"{attachment.Name} runs an older version. Its owner upgrades it: Client cluster upgrade -dir "
+            Context.Warn($"{attachment.Name} runs an older version. Its owner upgrades it: Client cluster upgrade -dir "
                 + $"{attachment.OtherFolder} -programs FOLDER");
         }
         return [.. done.Select(
@@ -133,15 +135,15 @@ internal sealed class RollingUpgrade(LaunchContext context, Launcher launcher)
 
     private Task RestartAsync(ServerProcess process, string remark)
     {
-        context.Report($"restarting {Target.NameOf(process)}{remark}");
+        Context.Report($"restarting {Target.NameOf(process)}{remark}");
         return Target.RestartAsync(launcher.Plan, process);
     }
 
     // Waits until the group can do without its next process, or is healthy if none is left.
     private async Task<(ServerProcess? Next, GroupStatus Status)> NextAsync(int group, List<ServerProcess> done)
     {
-        var waiter = new Waiter(context, Target.PollInterval);
-        var client = new GroupClient(Target, Plan, group);
+        var waiter = new Waiter(Context, Target.PollInterval);
+        GroupClient client = launcher.ClientOf(group);
         // Under load a follower never has the newest entry, so it must reach the index at which this wait began.
         ulong? index = null;
         while (true)

@@ -4,8 +4,10 @@ using Chorus.Common.Protocol;
 namespace Chorus.Client.Cluster;
 
 /// <summary><c>launch</c> and <c>remove</c>, which concern one server. The caller has exclusive access.</summary>
-internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
+internal sealed class ServerChanges(Launcher launcher)
 {
+    private LaunchContext Context => launcher.Context;
+
     private ClusterPlan Plan => launcher.Plan;
 
     private ClusterTarget Target => launcher.Target;
@@ -49,8 +51,8 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
             await launcher.LookAsync().ConfigureAwait(false);
             foreach (GuestRecording guest in Plan.GuestsOf(server))
             {
-                context.Warn($"if {name} has lost its data, {guest.Name} records nothing until you run attach {name} "
-                    + $"-of {context.Folder.Path} -dir {guest.OtherFolder}");
+                Context.Warn($"if {name} has lost its data, {guest.Name} records nothing until you run attach {name} "
+                    + $"-of {Context.Folder.Path} -dir {guest.OtherFolder}");
             }
         }
         return starts;
@@ -61,11 +63,10 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
     {
         string name = Target.NameOf(server);
         bool endsBackup = FlagList.Has(Plan.Flags, "bucket") && Plan.Loggers.SequenceEqual([server]);
-        CheckRemoval(server);
-        Target.Confirm($"removes {name}{(endsBackup ? ", which ends its backup" : "")}");
-        await Target.RequireOwnAsync(Plan).ConfigureAwait(false);
         await launcher.LookAsync().ConfigureAwait(false);
         CheckRemoval(server);
+        await launcher.ConfirmStopAsync($"removes {name}{(endsBackup ? ", which ends its backup" : "")}")
+            .ConfigureAwait(false);
         bool wasMember = Plan.Find(server)!.Standing != ServerStanding.Outside;
 
         await RemoveMembersAsync(server).ConfigureAwait(false);
@@ -79,7 +80,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
             string state = $"{name} is no longer a member, but may still run: {error.Message}";
             if (wasMember)
                 throw ChorusException.Failed(error.Code, state, "Repeat the command when the machine is back, or lost");
-            context.Warn(state);
+            Context.Warn(state);
         }
         // A server that restarted in between has been readmitted.
         await RemoveMembersAsync(server).ConfigureAwait(false);
@@ -87,9 +88,9 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         await Target.PublishAsync(Plan.Without(server)).ConfigureAwait(false);
         launcher.Store(Plan.Without(server));
         if (endsBackup && Plan.Attachments is [var attached, ..])
-            context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
+            Context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
         else if (endsBackup)
-            context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
+            Context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
     }
 
     private void CheckRemoval(ServerProcess server)
@@ -112,7 +113,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         {
             throw ChorusException.Failed(
                 "refused", $"{server.Name} also records the cluster of {guest.OtherFolder}",
-                $"First run remove {guest.Name} -of {context.Folder.Path} -dir {guest.OtherFolder}");
+                $"First run remove {guest.Name} -of {Context.Folder.Path} -dir {guest.OtherFolder}");
         }
     }
 
@@ -121,7 +122,7 @@ internal sealed class ServerChanges(LaunchContext context, Launcher launcher)
         string name = Target.NameOf(server);
         foreach (int group in server.IsLogger ? Enumerable.Range(0, Plan.JoinedGroups + 1) : [server.Group])
         {
-            await new GroupClient(Target, Plan, group)
+            await launcher.ClientOf(group)
                 .RemoveMembersAsync(id => group == server.Group ? id == name : server.IsMember(name, id))
                 .ConfigureAwait(false);
         }

@@ -54,12 +54,12 @@ internal sealed class LaunchCommands(CommandContext commands)
                 await new ClusterBoot(context, request).RunAsync().ConfigureAwait(false);
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
                 ClusterPlan plan = launcher.Plan;
-                int exitCode = await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+                int exitCode = await ShowAsync(launcher, answer).ConfigureAwait(false);
                 if (UpCommand.NoteOn(plan, request) is { } note)
                     context.Warn(note);
                 // In a checkout or an archive, the programs are not on the PATH.
                 bool hasBin = File.Exists(Path.Combine(commands.Terminal.Folder, "bin", "Client"));
-                string variable = $"CHORUS_SERVERS={new GroupClient(launcher.Target, plan, 0).Servers}";
+                string variable = $"CHORUS_SERVERS={launcher.ClientOf(0).Servers}";
                 if (plan is { IsSecure: true, UsesSsh: false })
                 {
                     string application = await UpCommand.AdmitAsync(context).ConfigureAwait(false);
@@ -92,7 +92,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 BootRequest request = flags.Read(parsed, commands.Terminal.Folder, context);
                 await new ClusterBoot(context, request).RunAsync().ConfigureAwait(false);
                 await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-                return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+                return await ShowAsync(launcher, answer).ConfigureAwait(false);
             },
             [.. flags.All, _verbs.Wait, _verbs.Yes]).WithExamples(
                 new("Client cluster boot 3", "node0 to node2 on this machine"),
@@ -109,7 +109,7 @@ internal sealed class LaunchCommands(CommandContext commands)
         async (_, context, answer) =>
         {
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
-            return await ShowAsync(launcher, context, answer).ConfigureAwait(false);
+            return await ShowAsync(launcher, answer).ConfigureAwait(false);
         }).WithExamples(new CommandExample("Client cluster list", "which nodes are running, and which is the leader"));
 
     private Command AddGroup()
@@ -137,7 +137,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 List<ClusterHost> machines =
                     parsed.Given(hosts) is { } file ? HostFile.Read(file, commands.Terminal.Folder, context.Warn) : [];
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                var groups = new GroupLauncher(context, launcher)
+                var groups = new GroupLauncher(launcher)
                 {
                     Forces = parsed.GetValue(force),
                     IsDryRun = parsed.GetValue(dryRun),
@@ -151,7 +151,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                         () => new JsonObject { ["group"] = name, ["dry_run"] = true });
                     return ExitCodes.Ok;
                 }
-                string[] servers = new GroupClient(launcher.Target, launcher.Plan, group).Servers.Split(',');
+                string[] servers = launcher.ClientOf(group).Addresses;
                 answer.Tell(
                     $"slots are moving to {name}; Client shards wait shows the progress",
                     () => new JsonObject
@@ -187,7 +187,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                 else
                 {
                     await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                    restarted = await new RollingUpgrade(context, launcher).ApplyAsync(request).ConfigureAwait(false);
+                    restarted = await new RollingUpgrade(launcher).ApplyAsync(request).ConfigureAwait(false);
                 }
                 string[] versions = [.. restarted.Select(one => one.Version).OfType<string>().Distinct()];
                 answer.Tell(
@@ -214,8 +214,8 @@ internal sealed class LaunchCommands(CommandContext commands)
             await using Launcher launcher = await Launcher.OpenAsync(context).ConfigureAwait(false);
             IEnumerable<string> guests = launcher.Plan.Guests.Select(
                 guest => $", and ends the recording {guest.Name} of {guest.OtherFolder}");
-            launcher.Target.Confirm($"stops and disables all of them{string.Concat(guests)}");
-            await launcher.Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+            await launcher.ConfirmStopAsync($"stops and disables all of them{string.Concat(guests)}")
+                .ConfigureAwait(false);
             // The next boot has no leader to ask which servers are members, and whether their data is of value.
             await launcher.TryLookAsync().ConfigureAwait(false);
             await launcher.Target.StopAllAsync(launcher.Plan).ConfigureAwait(false);
@@ -226,7 +226,7 @@ internal sealed class LaunchCommands(CommandContext commands)
         _verbs.Wait, _verbs.Yes).WithExamples(
             new CommandExample("Client cluster shutdown", "up or boot continues with the data"));
 
-    private static async Task<int> ShowAsync(Launcher launcher, LaunchContext context, Answer answer)
+    private static async Task<int> ShowAsync(Launcher launcher, Answer answer)
     {
         IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
         string table = answer.IsJson ? "" : await launcher.Target.TableAsync(launcher.Plan, seen).ConfigureAwait(false);
@@ -249,7 +249,7 @@ internal sealed class LaunchCommands(CommandContext commands)
         });
         foreach (string reason in seen.Where(one => one.State == ProcessState.Unreachable && !answer.IsJson)
             .Select(one => one.Reason).Distinct())
-            context.Warn(reason);
+            launcher.Context.Warn(reason);
         if (!answer.IsJson)
             launcher.WarnOfIdleServers();
         return ExitCodes.Ok;

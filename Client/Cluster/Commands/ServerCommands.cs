@@ -28,8 +28,8 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                 int exitCode = ExitCodes.Ok;
                 ServerProcess[] named =
                     Array.ConvertAll(parsed.GetRequiredValue(numbers), word => KnownServerOf(parsed, word, launcher));
-                launcher.Target.Confirm($"kills {string.Join(", ", named.Select(node => node.Name))}");
-                await launcher.Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+                await launcher.ConfirmStopAsync($"kills {string.Join(", ", named.Select(node => node.Name))}")
+                    .ConfigureAwait(false);
                 foreach (ServerProcess node in named)
                 {
                     string name = launcher.Target.NameOf(node);
@@ -73,7 +73,7 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                 string? source = ExplicitFlags.FullPath(parsed.Given(programs), terminal.Folder);
                 FlagChecks.Require(source is null || launcher.Plan.UsesSsh, "-programs applies only to other machines");
                 bool started =
-                    await new ServerChanges(context, launcher).LaunchAsync(node, machine, source).ConfigureAwait(false);
+                    await new ServerChanges(launcher).LaunchAsync(node, machine, source).ConfigureAwait(false);
                 string name = launcher.Target.NameOf(node);
                 string address = launcher.Target.AddressOf(launcher.Plan, node);
                 answer.Tell(
@@ -161,7 +161,7 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                     Array.ConvertAll(parsed.GetValue(numbers) ?? [], word => KnownServerOf(parsed, word, launcher));
                 string[] addresses = named.Length > 0
                     ? [.. named.Select(node => launcher.Target.AddressOf(plan, node))]
-                    : new GroupClient(launcher.Target, plan, GroupOf(parsed, plan)).Servers.Split(',');
+                    : launcher.ClientOf(GroupOf(parsed, plan)).Addresses;
                 answer.Tell(
                     string.Join(named.Length > 0 ? '\n' : ',', addresses),
                     () => new JsonObject { ["servers"] = new JsonArray([.. addresses.Select(one => (JsonNode)one)]) });
@@ -191,11 +191,11 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
         int group = plan.GroupNumbers.FirstOrDefault(number => GroupPlan.NameOf(number) == word, -1);
         if (group >= 0)
         {
-            await new GroupLauncher(context, launcher).RemoveAsync(group).ConfigureAwait(false);
+            await new GroupLauncher(launcher).RemoveAsync(group).ConfigureAwait(false);
             return (word, launcher.Target.DataPlace(plan));
         }
         ServerProcess server = KnownServerOf(parsed, word, launcher);
-        await new ServerChanges(context, launcher).RemoveAsync(server).ConfigureAwait(false);
+        await new ServerChanges(launcher).RemoveAsync(server).ConfigureAwait(false);
         return (launcher.Target.NameOf(server), launcher.Target.DataPlace(plan));
     }
 

@@ -43,8 +43,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         string rest = isOwner
             ? "its cluster keeps it as a member"
             : "its Logger keeps serving what it has recorded to the present callers";
-        launcher.Target.Confirm($"removes {recording.Name}. Without -of, {rest}");
-        await launcher.Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+        await launcher.ConfirmStopAsync($"removes {recording.Name}. Without -of, {rest}").ConfigureAwait(false);
         await (isOwner ? EvictAsync(launcher, recording) : LeaveAsync(launcher, recording.Name)).ConfigureAwait(false);
         launcher.Context.Warn($"{rest}, unless remove {recording.Name} is also run with -dir {recording.OtherFolder}");
     }
@@ -117,7 +116,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         [.. all.Where(one => one.Name != name)];
 
     private static Task RemoveMemberAsync(Launcher guest, string name) =>
-        new GroupClient(guest.Target, guest.Plan, 0).RemoveMembersAsync(id => id == name);
+        guest.ClientOf(0).RemoveMembersAsync(id => id == name);
 
     private static async Task EvictAsync(Launcher owner, GuestRecording recording)
     {
