@@ -9,22 +9,21 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
     private readonly ClusterKeys _keys = new(context.Folder.Keys);
     private IReadOnlyList<MachineFailure> _unreachable = [];
 
-    /// <summary>Checks that the folder is whole and current. Returns the machines that could not be asked.</summary>
-    public async Task<IReadOnlyList<MachineFailure>> CheckAsync()
+    /// <summary>Checks that the folder is whole and current, and that some machines can be asked.</summary>
+    public async Task CheckAsync(IEnumerable<ClusterHost> needed)
     {
         if (plan.HasFormed || File.Exists(context.Folder.PathOf(FolderRevisions.FileName)))
             _keys.RequireExisting();
         _unreachable = await target.InspectKeysAsync(plan).ConfigureAwait(false);
         _keys.RequireReadable(plan);
         _keys.RequireTrustedClient();
-        return _unreachable;
+        MachineFailure.ThrowIfAmong(_unreachable, needed);
     }
 
-    /// <summary>Checks the folder, and completes it. Changes no machine.</summary>
+    /// <summary>Creates what the folder lacks, after <see cref="CheckAsync"/>. Changes no machine.</summary>
     /// <param name="renews">Whether to replace all certificates of machines.</param>
-    public async Task PrepareAsync(bool renews = false)
+    public void Complete(bool renews = false)
     {
-        await CheckAsync().ConfigureAwait(false);
         _keys.EnsureAll(plan);
         if (!plan.IsSecure)
             return;
@@ -39,18 +38,18 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
         new ConnectionFiles(plan, _keys.Folder, plan.InService().NodesOf(0)).WriteAddresses();
     }
 
-    /// <summary>Copies to all machines, after <see cref="PrepareAsync"/>. Returns those where that failed.</summary>
+    /// <summary>Copies to all machines, after <see cref="Complete"/>. Returns those where that failed.</summary>
     public async Task<IReadOnlyList<MachineFailure>> CopyAsync() =>
     [
         .. _unreachable,
         .. await target.CopyKeysAsync(plan, _unreachable.Select(failure => failure.Host)).ConfigureAwait(false),
     ];
 
-    /// <summary>Does both steps for a command that needs only some machines, and warns of the others.</summary>
+    /// <summary>Does all three steps for a command that needs only some machines, and warns of the others.</summary>
     public async Task UpdateAsync(IEnumerable<ClusterHost> needed)
     {
-        await PrepareAsync().ConfigureAwait(false);
-        MachineFailure.ThrowIfAmong(_unreachable, needed);
+        await CheckAsync(needed).ConfigureAwait(false);
+        Complete();
         IReadOnlyList<MachineFailure> failures = await CopyAsync().ConfigureAwait(false);
         MachineFailure.ThrowIfAmong(failures, needed);
         MachineFailure.WarnOfOldKeys(failures, context);

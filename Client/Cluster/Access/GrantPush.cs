@@ -11,15 +11,21 @@ namespace Chorus.Client.Cluster;
 /// Copies the grants of a launch folder to the machines, and waits until the servers report them as in force. The
 /// caller has exclusive access.
 /// </summary>
-internal sealed class GrantPush(Launcher launcher)
+internal sealed class GrantPush
 {
     // A member that reads this very keyring needs a moment to notice the change.
     private static readonly TimeSpan OutsiderPatience = TimeSpan.FromSeconds(2);
 
-    private readonly MachineTarget _target = launcher.Target as MachineTarget ?? throw ChorusException.Usage(
-        "on Kubernetes, the grants are in the Secret chorus-trusted",
-        "Change them with Client access, and replace that Secret");
-    private CredentialCopier? _copier;
+    private readonly Launcher _launcher;
+    private readonly MachineTarget _target;
+    private readonly CredentialCopier _copier;
+
+    private GrantPush(Launcher launcher, MachineTarget target)
+    {
+        _launcher = launcher;
+        _target = target;
+        _copier = new CredentialCopier(launcher.Context, target, launcher.Plan);
+    }
 
     /// <summary>The members that have reported the grants.</summary>
     public SortedSet<string> Confirmed { get; } = new(StringComparer.Ordinal);
@@ -27,30 +33,37 @@ internal sealed class GrantPush(Launcher launcher)
     /// <summary>The members that the tool does not manage, and that may have other grants.</summary>
     public SortedSet<string> Unconfirmed { get; } = new(StringComparer.Ordinal);
 
-    private LaunchContext Context => launcher.Context;
+    private LaunchContext Context => _launcher.Context;
 
-    private ClusterPlan Plan => launcher.Plan;
+    private ClusterPlan Plan => _launcher.Plan;
 
     /// <summary>Checks and completes the folder. The caller may change grants after this.</summary>
+    /// <param name="launcher">The cluster.</param>
     /// <param name="renews">Whether to replace all certificates of machines.</param>
-    public async Task PrepareAsync(bool renews = false)
+    public static async Task<GrantPush> PrepareAsync(Launcher launcher, bool renews = false)
     {
+        MachineTarget target = launcher.Target as MachineTarget ?? throw ChorusException.Usage(
+            "on Kubernetes, the grants are in the Secret chorus-trusted",
+            "Change them with Client access, and replace that Secret");
         FlagChecks.Require(
-            Plan.MakesKeys, $"the tool has made no keys for the cluster in {Context.Folder.Path}",
+            launcher.Plan.MakesKeys, $"the tool has made no keys for the cluster in {launcher.Context.Folder.Path}",
             "Use Client access on its keyring if it has one, or start a cluster with up -secure in another -dir");
         FlagChecks.Require(
-            !renews || Plan.MakesCertificates, "-renew: the tool does not make the certificates of this cluster",
+            !renews || launcher.Plan.MakesCertificates,
+            "-renew: the tool does not make the certificates of this cluster",
             "Replace the files of -tls-cert and -tls-key on the machines");
         await launcher.TryLookAsync().ConfigureAwait(false);
-        _copier = new CredentialCopier(context, _target, Plan);
-        await _copier.PrepareAsync(renews).ConfigureAwait(false);
+        var push = new GrantPush(launcher, target);
+        await push._copier.CheckAsync(needed: []).ConfigureAwait(false);
+        push._copier.Complete(renews);
+        return push;
     }
 
-    /// <summary>Copies and waits, after <see cref="PrepareAsync"/>.</summary>
+    /// <summary>Copies and waits.</summary>
     /// <exception cref="ChorusException">A server may have others. All that were reached have the new ones.</exception>
     public async Task RunAsync()
     {
-        IReadOnlyList<MachineFailure> failures = await _copier!.CopyAsync().ConfigureAwait(false);
+        IReadOnlyList<MachineFailure> failures = await _copier.CopyAsync().ConfigureAwait(false);
         ClusterHost[] needed = [.. Plan.InService().Machines, .. Plan.Attachments.Select(one => one.Host)];
         MachineFailure.WarnOfOldKeys(failures.Where(failure => !needed.Contains(failure.Host)), Context);
         bool WasReached(ClusterHost? host) => failures.All(failure => failure.Host.Host != host?.Host);

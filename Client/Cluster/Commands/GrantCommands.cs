@@ -33,8 +33,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
                 Grant? wanted = rights.Read(parsed);
                 string path = Path.GetFullPath(parsed.Given(output) ?? $"{owner}-keys", terminal.Folder);
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                var push = new GrantPush(launcher);
-                await push.PrepareAsync().ConfigureAwait(false);
+                GrantPush push = await GrantPush.PrepareAsync(launcher).ConfigureAwait(false);
                 Grant grant = new ApplicationFolder(context.Folder, owner, path).Admit(launcher.Plan, wanted);
                 context.Report($"wrote {path}, which holds the secrets of {owner}");
                 await push.RunAsync().ConfigureAwait(false);
@@ -64,8 +63,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
             async (parsed, context, answer) =>
             {
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                var push = new GrantPush(launcher);
-                await push.PrepareAsync(parsed.GetValue(renew)).ConfigureAwait(false);
+                GrantPush push = await GrantPush.PrepareAsync(launcher, parsed.GetValue(renew)).ConfigureAwait(false);
                 await push.RunAsync().ConfigureAwait(false);
                 answer.Tell(
                     push.Confirmed.Count > 0

@@ -33,8 +33,7 @@ internal sealed class UpCommand
         string grant = Path.Combine(new ClusterKeys(context.Folder.Keys).TrustedFolder, Application);
         if (File.Exists(grant + SignerFile.End) || File.Exists(grant + Revocations.End))
             return path;
-        var push = new GrantPush(launcher);
-        await push.PrepareAsync().ConfigureAwait(false);
+        GrantPush push = await GrantPush.PrepareAsync(launcher).ConfigureAwait(false);
         var folder = new ApplicationFolder(context.Folder, Application, path);
         folder.Admit(launcher.Plan, new Grant(KeyRole.Writer, []));
         folder.AddSigner();

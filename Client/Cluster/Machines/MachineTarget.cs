@@ -228,14 +228,9 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     protected abstract string PathOf(ClusterPlan plan, string program);
 
     /// <summary>Refuses a launch folder whose keys the rollout must not bring to the servers.</summary>
-    protected virtual async Task CheckFolderAsync(Rollout rollout)
-    {
-        if (!rollout.Plan.IsSecure)
-            return;
-        IReadOnlyList<MachineFailure> failures =
-            await new CredentialCopier(context, this, rollout.Plan).CheckAsync().ConfigureAwait(false);
-        MachineFailure.ThrowIfAmong(failures, rollout.Machines);
-    }
+    protected virtual Task CheckFolderAsync(Rollout rollout) => rollout.Plan.IsSecure
+        ? new CredentialCopier(context, this, rollout.Plan).CheckAsync(rollout.Machines)
+        : Task.CompletedTask;
 
     protected abstract Task CheckProgramsAsync(Rollout rollout);
 

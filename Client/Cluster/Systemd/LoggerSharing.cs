@@ -201,9 +201,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             $"restarts {recording.Logger.Name} of {OwnerPath}, which then records both. The operators of both must be "
                 + $"root on {recording.Host.Host}, so each can read the other's keys and data there. The owner's "
                 + "bucket, retention, origins and client CA apply to both recordings");
-        IReadOnlyList<MachineFailure> failures =
-            await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync().ConfigureAwait(false);
-        MachineFailure.ThrowIfAmong(failures, [recording.Host]);
+        await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync([recording.Host])
+            .ConfigureAwait(false);
         await owner.Target.CheckAsync(rollout).ConfigureAwait(false);
     }
 
