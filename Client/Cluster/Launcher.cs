@@ -162,7 +162,7 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
             Observation[] open = [.. seen.Where(one => wanted.Contains(one.Process) && !isDone(one))];
             if (open.Length == 0)
                 return;
-            if (open.FirstOrDefault(one => one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
+            if (open.FirstOrDefault(one => one.HasEnded) is { } ended)
                 throw await EndedAsync(ended).ConfigureAwait(false);
             string state = string.Join("; ", open.Select(Describe));
             if (await waiter.PauseAsync(state).ConfigureAwait(false))

@@ -44,12 +44,25 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
     /// <summary>Why it is unreachable, pending or failing.</summary>
     public string Reason { get; init; } = "";
 
+    /// <summary>Whether it is known not to run.</summary>
+    public bool IsDown => State is not (ProcessState.Running or ProcessState.Unreachable);
+
+    /// <summary>Whether it is down, and waiting for it is of no use.</summary>
+    public bool HasEnded => State is ProcessState.Stopped or ProcessState.Failing;
+
     /// <summary>The status of a group's newest leader; null without one, or if the target cannot ask.</summary>
     public static Status? LeaderOf(IEnumerable<Observation> seen, int group) => seen
         .Where(one => one.ShowsLeader && one.Process.Group == group).MaxBy(one => one.Status?.Term)?.Status;
 
     public static bool HasLeader(IEnumerable<Observation> seen, int group) =>
         seen.Any(one => one.ShowsLeader && one.Process.Group == group);
+
+    /// <summary>Refuses a change that needs all machines.</summary>
+    public static void RequireReachable(IEnumerable<Observation> seen, string cure)
+    {
+        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
+            throw ChorusException.Failed("machine_unreachable", unknown.Reason, cure);
+    }
 
     /// <summary>Refuses a change that needs a leader.</summary>
     public static void RequireLeader(IEnumerable<Observation> seen, int group, string message)

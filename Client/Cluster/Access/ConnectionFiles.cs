@@ -60,10 +60,5 @@ internal sealed class ConnectionFiles(ClusterPlan plan, string folder, IEnumerab
     }
 
     private string[] Endpoints(Func<ServerPorts, int?> portOf) =>
-    [
-        .. from node in nodes
-           let port = portOf(plan.PortsOf(node))
-           where port is not null
-           select plan.EndpointOf(node, port.Value),
-    ];
+        [.. nodes.Where(node => portOf(plan.PortsOf(node)) is not null).Select(node => plan.EndpointOf(node, portOf))];
 }

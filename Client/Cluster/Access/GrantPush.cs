@@ -169,8 +169,7 @@ internal sealed class GrantPush
     }
 
     private async Task<bool> IsDownAsync(PlannedServer server) =>
-        await _target.FindAsync(Plan with { Servers = [server] }).ConfigureAwait(false)
-            is [{ State: not (ProcessState.Running or ProcessState.Unreachable) }];
+        await _target.FindAsync(Plan with { Servers = [server] }).ConfigureAwait(false) is [{ IsDown: true }];
 
     private async Task<ByteString?> AskAsync(Recipient recipient)
     {

@@ -30,7 +30,7 @@ internal static class PrometheusFolder
     private static string ConfigurationOf(ClusterPlan plan, bool hasAuthority)
     {
         static string Targets(IEnumerable<string> endpoints) => string.Join(", ", endpoints.Select(at => $"\"{at}\""));
-        string HttpOf(ServerProcess process) => plan.EndpointOf(process, plan.PortsOf(process).Http ?? 0);
+        string HttpOf(ServerProcess process) => plan.EndpointOf(process, ports => ports.Http);
         IEnumerable<string> loggers =
             plan.Loggers.Select(HttpOf).Concat(plan.Attachments.Select(one => one.EndpointOf(one.Ports.Http)));
         return $$"""

@@ -131,8 +131,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         plan = await target.ResolveAsync(plan).ConfigureAwait(false);
         await target.RequireOwnAsync(plan).ConfigureAwait(false);
         IReadOnlyList<Observation> seen = await target.FindAsync(plan).ConfigureAwait(false);
-        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
-            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was started");
+        Observation.RequireReachable(seen, "Nothing was started");
         if (seen.FirstOrDefault(one => one.State != ProcessState.Stopped) is { } other)
         {
             throw ChorusException.Failed(

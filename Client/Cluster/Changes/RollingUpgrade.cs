@@ -77,8 +77,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
     private async Task CheckAsync()
     {
         IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
-        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
-            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was changed");
+        Observation.RequireReachable(seen, "Nothing was changed");
         foreach (int group in seen.Where(one => one.State == ProcessState.Running)
             .Select(one => one.Process.Group).Distinct())
         {
@@ -99,11 +98,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
     {
         // What is down already goes first and at once: a majority may depend on it, as after a failed upgrade.
         IReadOnlyList<Observation> seen = await Target.FindAsync(Plan).ConfigureAwait(false);
-        List<ServerProcess> done =
-        [
-            .. seen.Where(one => one.State is not (ProcessState.Running or ProcessState.Unreachable))
-                .Select(one => one.Process),
-        ];
+        List<ServerProcess> done = [.. seen.Where(one => one.IsDown).Select(one => one.Process)];
         foreach (ServerProcess process in done)
             await RestartAsync(process, ", which does not run").ConfigureAwait(false);
         Dictionary<int, GroupStatus> last = [];
@@ -149,8 +144,7 @@ internal sealed class RollingUpgrade(Launcher launcher)
         while (true)
         {
             Observation[] all = [.. await Target.ObserveAsync(Plan).ConfigureAwait(false)];
-            if (all.FirstOrDefault(one => done.Contains(one.Process)
-                && one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
+            if (all.FirstOrDefault(one => done.Contains(one.Process) && one.HasEnded) is { } ended)
                 throw await launcher.EndedAsync(ended, Cure).ConfigureAwait(false);
             Observation[] seen = [.. all.Where(one => one.Process.Group == group)];
             Observation[] back = [.. seen.Where(one => done.Contains(one.Process))];

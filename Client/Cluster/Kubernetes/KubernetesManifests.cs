@@ -150,7 +150,7 @@ internal sealed partial class KubernetesManifests
 
     private JsonArray LoggerChanges()
     {
-        JsonArray changes = Changes(_plan.Loggers.Count(), ServerFlags.ForLoggers(_plan));
+        JsonArray changes = Changes(_plan.Loggers.Count(), ServerFlags.SharedBy(_plan, ServerProcess.Logger(0)));
         if (ServerFlags.IsUnattended(_plan))
         {
             var variable = new JsonObject { ["name"] = Flag.VariableOf("unattended"), ["value"] = "true" };

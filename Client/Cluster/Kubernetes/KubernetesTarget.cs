@@ -271,18 +271,17 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
     // the check, so it counts only if the present flags pass it.
     private async Task TryFlagsAsync(Rollout rollout, ServerProcess server, JsonNode pod)
     {
-        List<string> FlagsOf(ClusterPlan plan) =>
-            server.IsLogger ? ServerFlags.ForLoggers(plan) : FlagList.ForNodes(plan.Flags);
-        List<string> present = FlagsOf(rollout.Before!);
+        List<string> present = ServerFlags.SharedBy(rollout.Before!, server);
+        List<string> wanted = ServerFlags.SharedBy(rollout.Plan, server);
         JsonArray words = pod["spec"]?["containers"]?[0]?["command"]?.AsArray() ?? [];
         string[] command =
             [.. words.SkipLast(present.Count).Select(word => $"{word}").Where(word => !word.Contains('$'))];
-        if (command.Length == 0 || present.SequenceEqual(FlagsOf(rollout.Plan))
+        if (command.Length == 0 || present.SequenceEqual(wanted)
             || !words.TakeLast(present.Count).Select(word => $"{word}").SequenceEqual(present))
             return;
         Task<ProgramResult> RunAsync(List<string> flags) => Of(rollout.Plan).TryAsync(
             ["exec", NameOf(server), "--", command[0], "-check-flags", .. command[1..], .. flags]);
-        ProgramResult result = await RunAsync(FlagsOf(rollout.Plan)).ConfigureAwait(false);
+        ProgramResult result = await RunAsync(wanted).ConfigureAwait(false);
         if (result.ExitCode == ExitCodes.Usage && (await RunAsync(present).ConfigureAwait(false)).IsOk)
             throw Rollout.Refusal(NameOf(server), result.Error);
     }

@@ -93,7 +93,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         [
             .. FillFunction(), DataOf(first), PathOf(plan, "Client"), .. restore.Arguments(plan), "-id", first.Name,
             "-data", DataOf(first), "-port", AddressOf(plan, first),
-            "-raft", plan.EndpointOf(first, plan.PortsOf(first).Raft),
+            "-raft", plan.EndpointOf(first, ports => ports.Raft),
         ];
         context.Report($"its progress is in {DataOf(first)}.restore.log");
         string[] lines = await ShellOf(plan, plan.HostOf(first)).CallAsync(call, RestoreTimeMax).ConfigureAwait(false);

@@ -17,7 +17,7 @@ internal sealed class ServerQueries(LaunchContext context) : IAsyncDisposable
 
     /// <inheritdoc cref="ClusterTarget.AddressOf"/>
     public static string AddressOf(ClusterPlan plan, ServerProcess process) =>
-        plan.EndpointOf(process, plan.PortsOf(process).Client ?? plan.PortsOf(process).Transfer);
+        plan.EndpointOf(process, ports => ports.Client ?? ports.Transfer);
 
     public string? KeyringOf(ClusterPlan plan)
     {

@@ -12,7 +12,7 @@ internal static class ServerTable
             .OrderByDescending(one => one.Responds).FirstOrDefault();
         if (node is null)
             return null;
-        string endpoint = plan.EndpointOf(node.Process, plan.PortsOf(node.Process).Http ?? 0);
+        string endpoint = plan.EndpointOf(node.Process, ports => ports.Http);
         return $"{(plan.HasTls ? "https" : "http")}://{endpoint}/";
     }
 
@@ -36,7 +36,7 @@ internal static class ServerTable
         if (plan.Kafka > 0)
         {
             IEnumerable<string> kafka =
-                plan.InService().NodesOf(0).Select(node => plan.EndpointOf(node, plan.PortsOf(node).Kafka ?? 0));
+                plan.InService().NodesOf(0).Select(node => plan.EndpointOf(node, ports => ports.Kafka));
             lines.Add($"Kafka's clients: {string.Join(',', kafka)}");
         }
         if (keyring is not null)

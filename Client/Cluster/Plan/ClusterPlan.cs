@@ -257,8 +257,9 @@ internal sealed record ClusterPlan
     /// <summary>The machine of a process; null for this machine.</summary>
     public ClusterHost? HostOf(ServerProcess process) => Find(process)?.Host;
 
-    /// <summary>A port on the machine of a process, as flags take it.</summary>
-    public string EndpointOf(ServerProcess process, int port) => new HostEndpoint(AddressOf(process), port).ToString();
+    /// <summary>One of the ports that a process has, with its machine, as flags take it.</summary>
+    public string EndpointOf(ServerProcess process, Func<ServerPorts, int?> portOf) =>
+        new HostEndpoint(AddressOf(process), portOf(PortsOf(process)) ?? 0).ToString();
 
     public string AddressOf(ServerProcess process) => HostOf(process)?.Address ?? Loopback;
 

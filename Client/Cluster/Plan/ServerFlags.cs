@@ -20,7 +20,7 @@ internal static class ServerFlags
     public static List<string> Of(ClusterPlan plan, ServerProcess process, ServerPaths paths, ServerProcess contact)
     {
         List<string> line = [];
-        List<string> given = process.IsLogger ? ForLoggers(plan) : FlagList.ForNodes(plan.Flags);
+        List<string> given = SharedBy(plan, process);
         GuestRecording[] guests = [.. plan.GuestsOf(process)];
         ServerPorts ports = plan.PortsOf(process);
         string address = plan.AddressOf(process);
@@ -38,11 +38,11 @@ internal static class ServerFlags
         {
             null => "",
             _ when listensEverywhere => $"*:{port}",
-            _ => plan.EndpointOf(process, port.Value),
+            _ => new HostEndpoint(address, port.Value).ToString(),
         };
         void Listen(string flag, Func<ServerPorts, int?> portOf) =>
             Add(flag, Listener(portOf(ports)), guest => Listener(portOf(guest.Ports)));
-        string JoinOf(ServerProcess node) => plan.EndpointOf(node, plan.PortsOf(node).Join!.Value);
+        string JoinOf(ServerProcess node) => plan.EndpointOf(node, one => one.Join);
 
         Add("-id", process.Name, guest => guest.Name);
         // processes.sh recognizes a process by "-logfolder DATA -join" or "-data DATA -port".
@@ -61,7 +61,7 @@ internal static class ServerFlags
             Add("-join", JoinOf(contact), guest => guest.Join);
             IEnumerable<ServerProcess> founders = process.IsLogger ? [] : plan.Founders;
             foreach (ServerProcess founder in founders.Where(node => node.Group == process.Group))
-                line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, plan.PortsOf(founder).Raft)}");
+                line.AddRange("-peer", $"{founder.Name}={plan.EndpointOf(founder, one => one.Raft)}");
         }
         Listen("-raft", one => one.Raft);
         Listen("-hjoin", one => one.Join);
@@ -90,9 +90,10 @@ internal static class ServerFlags
         return [.. line, .. given];
     }
 
-    /// <summary>The flags that all Loggers have in common.</summary>
-    public static List<string> ForLoggers(ClusterPlan plan) =>
-        [.. FlagList.ForLoggers(plan.Flags), .. plan.IsSharded ? ["-shards"] : (string[])[]];
+    /// <summary>The flags that all nodes, or all Loggers, have in common.</summary>
+    public static List<string> SharedBy(ClusterPlan plan, ServerProcess like) => like.IsLogger
+        ? [.. FlagList.ForLoggers(plan.Flags), .. plan.IsSharded ? ["-shards"] : (string[])[]]
+        : FlagList.ForNodes(plan.Flags);
 
     /// <summary>
     /// The tool's own settings, as assignments without spaces. They are variables, because an upgrade may go back to a

@@ -163,7 +163,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         return new GuestRecording(name, logger, host, port)
         {
             Kafka = guest.Plan.Kafka > 0 ? firstKafka + ClusterPlan.NodesMax + port - plan.Port : 0,
-            Join = guest.Plan.EndpointOf(contact, guest.Plan.PortsOf(contact).Join!.Value),
+            Join = guest.Plan.EndpointOf(contact, ports => ports.Join),
             TlsCertificate = FlagList.ValueOf(guest.Plan.Flags, "tls-cert") ?? "",
             TlsKey = FlagList.ValueOf(guest.Plan.Flags, "tls-key") ?? "",
             OtherFolder = GuestPath,
@@ -231,7 +231,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         while (true)
         {
             Observation logger = (await owner.Target.FindAsync(service).ConfigureAwait(false))[0];
-            if (logger.State is ProcessState.Stopped or ProcessState.Failing)
+            if (logger.HasEnded)
                 throw await owner.EndedAsync(logger, cure).ConfigureAwait(false);
             IReadOnlyList<Observation> seen =
                 await guest.Target.ObserveAsync(guest.Plan.InService()).ConfigureAwait(false);

@@ -22,7 +22,8 @@ public sealed class ServicePlanTests
         string[] flags = ["-http-origin", "http://a:1", "-history", "--http-origin=https://b"];
         ClusterPlan plan = new BootRequest(1) { Loggers = 1, Flags = flags }.NewPlan();
 
-        Assert.Equal(["-http-origin=http://a:1", "-http-origin=https://b"], ServerFlags.ForLoggers(plan));
+        Assert.Equal(
+            ["-http-origin=http://a:1", "-http-origin=https://b"], ServerFlags.SharedBy(plan, plan.Loggers.Single()));
     }
 
     [Fact]
