@@ -16,9 +16,6 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
 
     public LaunchContext Context => context;
 
-    /// <summary>Whether the caller holds the folder's lock itself.</summary>
-    public bool IsLockedByCaller { get; init; }
-
     /// <summary>The plan of a folder in which a cluster was started.</summary>
     public static ClusterPlan PlanOf(ClusterFolder folder) => folder.Read() ?? throw ChorusException.Failed(
         "no_cluster", $"nothing was started in {folder.Path}", "Start a cluster with up or boot, or name another -dir");
@@ -56,6 +53,15 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
         }
     }
 
+    public GroupClient ClientOf(int group) => new(Target, Plan, group);
+
+    /// <summary>Refuses to stop servers without <c>-yes</c> in production, or those of another folder.</summary>
+    public Task ConfirmStopAsync(string effect)
+    {
+        Target.Confirm(effect);
+        return Target.RequireOwnAsync(Plan);
+    }
+
     /// <summary>Gets exclusive access, and reads the plan again, because another command may have changed it.</summary>
     public async Task LockAsync()
     {
@@ -90,9 +96,7 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
     /// <summary>Changes the plan as it is stored now, with or without exclusive access.</summary>
     public async Task UpdateAsync(Func<ClusterPlan, ClusterPlan> change)
     {
-        using IDisposable? held = _lock is null && !IsLockedByCaller
-            ? await context.Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false)
-            : null;
+        using IDisposable? held = await context.Folder.LockAsync(context.Warn, context.Stop).ConfigureAwait(false);
         context.Folder.Write(change(PlanOf(context.Folder)));
         Plan = change(Plan);
     }
@@ -158,7 +162,7 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
             Observation[] open = [.. seen.Where(one => wanted.Contains(one.Process) && !isDone(one))];
             if (open.Length == 0)
                 return;
-            if (open.FirstOrDefault(one => one.State is ProcessState.Stopped or ProcessState.Failing) is { } ended)
+            if (open.FirstOrDefault(one => one.HasEnded) is { } ended)
                 throw await EndedAsync(ended).ConfigureAwait(false);
             string state = string.Join("; ", open.Select(Describe));
             if (await waiter.PauseAsync(state).ConfigureAwait(false))

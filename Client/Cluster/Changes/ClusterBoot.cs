@@ -19,7 +19,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (!launcher.Plan.HasUnjoinedGroup)
             return;
         await launcher.LockAsync().ConfigureAwait(false);
-        var groups = new GroupLauncher(context, launcher);
+        var groups = new GroupLauncher(launcher);
         if (JoinsGroups(rollout.Plan))
             await groups.JoinAllAsync(isNew: rollout.Before is null).ConfigureAwait(false);
         else
@@ -39,8 +39,8 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (Folder.Read() is not { } stored)
             return null;
         await using ClusterTarget target = context.TargetOf(stored);
-        stored = await target.ResolveAsync(stored).ConfigureAwait(false);
-        await using var launcher = new Launcher(context, stored) { IsLockedByCaller = true };
+        // Opening it would store the resolved plan, even if this boot is refused.
+        await using var launcher = new Launcher(context, await target.ResolveAsync(stored).ConfigureAwait(false));
         IReadOnlyList<Observation> seen = await launcher.TryLookAsync().ConfigureAwait(false);
         ClusterPlan plan = launcher.Plan;
         ChorusException? conflict = request.Conflict(plan, Folder);
@@ -131,8 +131,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         plan = await target.ResolveAsync(plan).ConfigureAwait(false);
         await target.RequireOwnAsync(plan).ConfigureAwait(false);
         IReadOnlyList<Observation> seen = await target.FindAsync(plan).ConfigureAwait(false);
-        if (seen.FirstOrDefault(one => one.State == ProcessState.Unreachable) is { } unknown)
-            throw ChorusException.Failed("machine_unreachable", unknown.Reason, "Nothing was started");
+        Observation.RequireReachable(seen, "Nothing was started");
         if (seen.FirstOrDefault(one => one.State != ProcessState.Stopped) is { } other)
         {
             throw ChorusException.Failed(

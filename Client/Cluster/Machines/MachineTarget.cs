@@ -93,7 +93,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         [
             .. FillFunction(), DataOf(first), PathOf(plan, "Client"), .. restore.Arguments(plan), "-id", first.Name,
             "-data", DataOf(first), "-port", AddressOf(plan, first),
-            "-raft", plan.EndpointOf(first, plan.PortsOf(first).Raft),
+            "-raft", plan.EndpointOf(first, ports => ports.Raft),
         ];
         context.Report($"its progress is in {DataOf(first)}.restore.log");
         string[] lines = await ShellOf(plan, plan.HostOf(first)).CallAsync(call, RestoreTimeMax).ConfigureAwait(false);
@@ -102,21 +102,22 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 
     public override async Task StartAsync(Rollout rollout)
     {
-        ClusterPlan plan = rollout.Plan;
+        ClusterPlan plan = Volumes.Restrict(rollout.Plan);
         ClusterPlan contacts = plan.Where(one => !one.Process.IsLogger && one.Standing != ServerStanding.Outside
             && rollout.Servers.Any(server => server.Group == one.Process.Group));
         IReadOnlyList<Observation> seen = await FindAsync(contacts).ConfigureAwait(false);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
-        foreach (ServerProcess process in rollout.Servers.OrderByDescending(Volumes.FirstToStart.Contains))
+        foreach (ServerProcess process in rollout.Servers)
         {
-            ServerProcess contact = contacts.NodesOf(process.Group).OrderBy(node => node == process)
-                .ThenByDescending(running.Contains).FirstOrDefault(plan.NodesOf(process.Group).First());
+            ServerProcess contact = seen.Where(one => one.Process.Group == process.Group)
+                .OrderBy(one => one.Process == process)
+                .ThenByDescending(one => running.Contains(one.Process))
+                .ThenByDescending(one => one.HasData)
+                .Select(one => one.Process).FirstOrDefault(plan.NodesOf(process.Group).First());
             await Volumes.NoteAsync(plan, process, isNew: rollout.Before?.Find(process) is null).ConfigureAwait(false);
             await CallAsync(plan, process, "start_server", SettingsOf(plan, process, contact)).ConfigureAwait(false);
             running.Add(process);
-            if (Volumes.FirstToStart.Contains(process))
-                await AwaitResponseAsync(plan, process).ConfigureAwait(false);
         }
     }
 
@@ -227,14 +228,9 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     protected abstract string PathOf(ClusterPlan plan, string program);
 
     /// <summary>Refuses a launch folder whose keys the rollout must not bring to the servers.</summary>
-    protected virtual async Task CheckFolderAsync(Rollout rollout)
-    {
-        if (!rollout.Plan.IsSecure)
-            return;
-        IReadOnlyList<MachineFailure> failures =
-            await new CredentialCopier(context, this, rollout.Plan).CheckAsync().ConfigureAwait(false);
-        MachineFailure.ThrowIfAmong(failures, rollout.Machines);
-    }
+    protected virtual Task CheckFolderAsync(Rollout rollout) => rollout.Plan.IsSecure
+        ? new CredentialCopier(context, this, rollout.Plan).CheckAsync(rollout.Machines)
+        : Task.CompletedTask;
 
     protected abstract Task CheckProgramsAsync(Rollout rollout);
 
@@ -294,18 +290,6 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         catch (ChorusException error)
         {
             context.Warn($"{logger.Name} has stopped, but its log cannot be read: {error.Message}");
-        }
-    }
-
-    private async Task AwaitResponseAsync(ClusterPlan plan, ServerProcess node)
-    {
-        var waiter = new Waiter(context, PollInterval);
-        ClusterPlan alone = plan.Where(server => server.Process == node);
-        while (await ObserveAsync(alone).ConfigureAwait(false) is not [{ Responds: true }])
-        {
-            await waiter.PauseOrFailAsync(
-                $"{node.Name} does not respond", "not_ready",
-                "The empty nodes were not started. See its output, or wait longer with -wait").ConfigureAwait(false);
         }
     }
 }

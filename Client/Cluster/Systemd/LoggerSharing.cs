@@ -43,8 +43,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         string rest = isOwner
             ? "its cluster keeps it as a member"
             : "its Logger keeps serving what it has recorded to the present callers";
-        launcher.Target.Confirm($"removes {recording.Name}. Without -of, {rest}");
-        await launcher.Target.RequireOwnAsync(launcher.Plan).ConfigureAwait(false);
+        await launcher.ConfirmStopAsync($"removes {recording.Name}. Without -of, {rest}").ConfigureAwait(false);
         await (isOwner ? EvictAsync(launcher, recording) : LeaveAsync(launcher, recording.Name)).ConfigureAwait(false);
         launcher.Context.Warn($"{rest}, unless remove {recording.Name} is also run with -dir {recording.OtherFolder}");
     }
@@ -117,7 +116,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         [.. all.Where(one => one.Name != name)];
 
     private static Task RemoveMemberAsync(Launcher guest, string name) =>
-        new GroupClient(guest.Target, guest.Plan, 0).RemoveMembersAsync(id => id == name);
+        guest.ClientOf(0).RemoveMembersAsync(id => id == name);
 
     private static async Task EvictAsync(Launcher owner, GuestRecording recording)
     {
@@ -164,7 +163,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         return new GuestRecording(name, logger, host, port)
         {
             Kafka = guest.Plan.Kafka > 0 ? firstKafka + ClusterPlan.NodesMax + port - plan.Port : 0,
-            Join = guest.Plan.EndpointOf(contact, guest.Plan.PortsOf(contact).Join!.Value),
+            Join = guest.Plan.EndpointOf(contact, ports => ports.Join),
             TlsCertificate = FlagList.ValueOf(guest.Plan.Flags, "tls-cert") ?? "",
             TlsKey = FlagList.ValueOf(guest.Plan.Flags, "tls-key") ?? "",
             OtherFolder = GuestPath,
@@ -202,9 +201,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             $"restarts {recording.Logger.Name} of {OwnerPath}, which then records both. The operators of both must be "
                 + $"root on {recording.Host.Host}, so each can read the other's keys and data there. The owner's "
                 + "bucket, retention, origins and client CA apply to both recordings");
-        IReadOnlyList<MachineFailure> failures =
-            await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync().ConfigureAwait(false);
-        MachineFailure.ThrowIfAmong(failures, [recording.Host]);
+        await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync([recording.Host])
+            .ConfigureAwait(false);
         await owner.Target.CheckAsync(rollout).ConfigureAwait(false);
     }
 
@@ -233,7 +231,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         while (true)
         {
             Observation logger = (await owner.Target.FindAsync(service).ConfigureAwait(false))[0];
-            if (logger.State is ProcessState.Stopped or ProcessState.Failing)
+            if (logger.HasEnded)
                 throw await owner.EndedAsync(logger, cure).ConfigureAwait(false);
             IReadOnlyList<Observation> seen =
                 await guest.Target.ObserveAsync(guest.Plan.InService()).ConfigureAwait(false);
