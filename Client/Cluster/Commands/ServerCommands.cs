@@ -159,9 +159,9 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                 ClusterPlan plan = launcher.Plan;
                 ServerProcess[] named =
                     Array.ConvertAll(parsed.GetValue(numbers) ?? [], word => KnownServerOf(parsed, word, launcher));
-                string[] addresses = named.Length > 0
-                    ? [.. named.Select(node => launcher.Target.AddressOf(plan, node))]
-                    : launcher.ClientOf(GroupOf(parsed, plan)).Addresses;
+                // Scripts may count on the positions in this list, so it includes nodes that are no longer members.
+                IEnumerable<ServerProcess> nodes = named.Length > 0 ? named : plan.NodesOf(GroupOf(parsed, plan));
+                string[] addresses = [.. nodes.Select(node => launcher.Target.AddressOf(plan, node))];
                 answer.Tell(
                     string.Join(named.Length > 0 ? '\n' : ',', addresses),
                     () => new JsonObject { ["servers"] = new JsonArray([.. addresses.Select(one => (JsonNode)one)]) });

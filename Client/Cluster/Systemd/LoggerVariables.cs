@@ -17,7 +17,8 @@ internal static partial class LoggerVariables
 
     private const string Form = "Write one NAME=value on each line. Put a value with spaces, $ or \\ in single quotes";
 
-    private static readonly string[] KeyHalves = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+    private const string KeyId = "AWS_ACCESS_KEY_ID";
+    private const string KeySecret = "AWS_SECRET_ACCESS_KEY";
 
     public static FlagOption<string?> NewFlag() => Flag.Text(
         "logger-env", "FILE", "with systemd: lines of NAME=value for the Loggers, such as the key of the bucket");
@@ -32,11 +33,11 @@ internal static partial class LoggerVariables
         FlagChecks.Require(
             !string.IsNullOrWhiteSpace(text), $"{name} is empty", "To set no variables, write a # comment into it");
         string variables = Normalize(text, name);
-        string[] halves = [.. variables.Split('\n').Where(line => KeyHalves.Contains(line.Split('=')[0]))];
-        string[] empty = [.. KeyHalves.Where(half => halves.Contains($"{half}=''"))];
-        // With both empty, the key may come from a role.
-        if (empty is [var missing] && halves.Length > 1)
-            throw ChorusException.Usage($"{name}: {missing} is empty", "Give both parts of the key, or neither");
+        string[] lines = variables.Split('\n');
+        // With an empty id, the Logger ignores the secret, and the key may come from a role.
+        bool hasId = lines.Any(line => line.StartsWith($"{KeyId}=", StringComparison.Ordinal) && line != $"{KeyId}=''");
+        if (hasId && lines.Contains($"{KeySecret}=''"))
+            throw ChorusException.Usage($"{name}: {KeySecret} is empty", "Give both parts of the key, or neither");
         return variables;
     }
 

@@ -72,6 +72,17 @@ public sealed class ClusterFileTests : IDisposable
     }
 
     [Fact]
+    public void Client_url_keeps_the_position_of_a_node_that_was_removed_by_hand()
+    {
+        var folder = new ClusterFolder(_program.Folder);
+        File.WriteAllText(folder.PathOf("plan"), ReleasedPlan);
+        folder.Write(folder.Read()!.WithStanding(ServerProcess.Node(1), ServerStanding.Outside));
+
+        Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", "."));
+        Assert.Equal("a:21700,[::2]:21701,a:21702\n", _program.Out);
+    }
+
+    [Fact]
     public void Only_the_loggers_of_a_new_cluster_may_delete_for_room()
     {
         var folder = new ClusterFolder(_program.Folder);

@@ -240,6 +240,15 @@ public sealed class SshLaunchTests : IDisposable
         Assert.Contains("AWS_SECRET_ACCESS_KEY is empty", _program.Error);
     }
 
+    [Fact]
+    public void A_secret_without_an_id_is_not_taken_for_half_a_key()
+    {
+        File.WriteAllText(PathOf("bucket.env"), "AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=unused\n");
+
+        Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
+        Assert.Contains("systemd", _program.Error);
+    }
+
     private void AssertStarts(string command, bool foundsAnew)
     {
         // The stand-in for Kvstore exits at once.
