@@ -40,9 +40,11 @@ internal sealed record Rollout(
     public IEnumerable<ClusterHost> Machines => Servers.Select(Plan.HostOf).OfType<ClusterHost>().Distinct();
 
     /// <summary>The error for a server whose <c>-check-flags</c> has failed with some output.</summary>
-    public static ChorusException Refusal(string server, string output) => ChorusException.Failed(
-        "process_ended", $"{server} would not start: {ProgramResult.LastLines(output).TrimEnd('.')}",
-        "These settings were not stored");
+    public static ChorusException Refusal(ServerProcess server, string who, string output) => ChorusException.Failed(
+        "process_ended", $"{who} would not start: {ProgramResult.LastLines(output).TrimEnd('.')}",
+        server.IsLogger
+            ? "These settings were not stored. A flag for the Loggers alone needs the prefix logger-"
+            : "These settings were not stored");
 
     /// <summary>
     /// The servers whose settings have never run in their place. Only these are tried out, because a server that cannot

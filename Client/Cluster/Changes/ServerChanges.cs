@@ -65,8 +65,9 @@ internal sealed class ServerChanges(Launcher launcher)
         bool endsBackup = FlagList.Has(Plan.Flags, "bucket") && Plan.Loggers.SequenceEqual([server]);
         await launcher.LookAsync().ConfigureAwait(false);
         CheckRemoval(server);
-        await launcher.ConfirmStopAsync($"removes {name}{(endsBackup ? ", which ends its backup" : "")}")
-            .ConfigureAwait(false);
+        Target.Confirm($"removes {name}{(endsBackup ? ", which ends its backup" : "")}");
+        // Its own machine may belong to another cluster by now, and is then left alone.
+        await Target.RequireOwnAsync(Plan.Without(server)).ConfigureAwait(false);
         bool wasMember = Plan.Find(server)!.Standing != ServerStanding.Outside;
 
         await RemoveMembersAsync(server).ConfigureAwait(false);

@@ -96,10 +96,10 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
             new Command("remove", "Removes a server from the cluster, then stops it. Its data stays.") { server },
             async (parsed, context, answer) =>
             {
-                (string name, string place) =
+                (string name, string place, bool hasStopped) =
                     await RemoveAsync(parsed, context, parsed.GetRequiredValue(server)).ConfigureAwait(false);
                 answer.Tell(
-                    $"{name} was removed and has stopped; its data is in {place}",
+                    $"{name} was removed{(hasStopped ? " and has stopped" : "")}; its data is in {place}",
                     () => new JsonObject { ["node"] = name, ["removed"] = true });
                 return ExitCodes.Ok;
             },
@@ -172,31 +172,31 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
     }
 
     // Returns the name of what was removed, and where its data is.
-    private async Task<(string Name, string Place)> RemoveAsync(ParseResult parsed, LaunchContext context, string word)
+    private async Task<Removal> RemoveAsync(ParseResult parsed, LaunchContext context, string word)
     {
         static string PlaceOf(GuestRecording one) => $"{SystemdTarget.DirectoryOf(one)} on {one.Host.Host}";
         if (OwnerOf(parsed) is { } owner)
         {
             GuestRecording removed =
                 await LoggerSharing.RunAsync(context, owner, both => both.RemoveAsync(word)).ConfigureAwait(false);
-            return (word, PlaceOf(removed));
+            return new Removal(word, PlaceOf(removed));
         }
         await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
         ClusterPlan plan = launcher.Plan;
         if (plan.Attachments.Concat(plan.Guests).FirstOrDefault(one => one.Name == word) is { } recording)
         {
             await LoggerSharing.RemoveHalfAsync(launcher, recording).ConfigureAwait(false);
-            return (word, PlaceOf(recording));
+            return new Removal(word, PlaceOf(recording), HasStopped: plan.Guests.Contains(recording));
         }
         int group = plan.GroupNumbers.FirstOrDefault(number => GroupPlan.NameOf(number) == word, -1);
         if (group >= 0)
         {
             await new GroupLauncher(launcher).RemoveAsync(group).ConfigureAwait(false);
-            return (word, launcher.Target.DataPlace(plan));
+            return new Removal(word, launcher.Target.DataPlace(plan));
         }
         ServerProcess server = KnownServerOf(parsed, word, launcher);
         await new ServerChanges(launcher).RemoveAsync(server).ConfigureAwait(false);
-        return (launcher.Target.NameOf(server), launcher.Target.DataPlace(plan));
+        return new Removal(launcher.Target.NameOf(server), launcher.Target.DataPlace(plan));
     }
 
     private ClusterFolder? OwnerOf(ParseResult parsed) =>
@@ -233,4 +233,6 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
         return launcher.Plan.Find(server)?.Process
             ?? throw ChorusException.Usage($"there is no {server.Name}", "The 'list' command shows the servers");
     }
+
+    private sealed record Removal(string Name, string Place, bool HasStopped = true);
 }

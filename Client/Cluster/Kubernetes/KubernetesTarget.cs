@@ -283,7 +283,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
             ["exec", NameOf(server), "--", command[0], "-check-flags", .. command[1..], .. flags]);
         ProgramResult result = await RunAsync(wanted).ConfigureAwait(false);
         if (result.ExitCode == ExitCodes.Usage && (await RunAsync(present).ConfigureAwait(false)).IsOk)
-            throw Rollout.Refusal(NameOf(server), result.Error);
+            throw Rollout.Refusal(server, NameOf(server), result.Error);
     }
 
     private Kubectl Of(ClusterPlan plan) => new(context, plan);

@@ -83,6 +83,6 @@ internal sealed class FlagTrial(LaunchContext context, Rollout rollout) : IDispo
         if (result[0] == "unsure")
             context.Warn($"{who} may not start, unless your drop-ins cure this: {ProgramResult.LastLines(output)}");
         else if (result[0] is not ("0" or "old"))
-            throw Rollout.Refusal(who, output.Length > 0 ? output : $"exit code {result[0]}");
+            throw Rollout.Refusal(server, who, output.Length > 0 ? output : $"exit code {result[0]}");
     }
 }

@@ -14,7 +14,8 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
     public const string FoundsAnew =
         "no node has data, so they found a new, empty cluster. If their volumes are only missing, run shutdown now";
 
-    private readonly HashSet<int> _groupsWithData = [];
+    // The later nodes of groups whose founders are empty, and whether each is known to have data.
+    private readonly Dictionary<ServerProcess, bool> _holders = [];
 
     private string Folder => context.Folder.PathOf("volumes");
 
@@ -32,8 +33,11 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
     /// It is not enough that such a node runs. Without a leader it admits nobody, and the founders may find each other
     /// before it calls one of them.
     /// </remarks>
-    public ClusterPlan Restrict(ClusterPlan plan) => _groupsWithData.Aggregate(
-        plan, (restricted, group) => restricted.WithGroup(group, plan.Groups[group] with { Founders = 0 }));
+    public ClusterPlan Restrict(ClusterPlan plan) => _holders.Keys.Aggregate(
+        plan, (restricted, node) => restricted.WithGroup(node.Group, plan.Groups[node.Group] with { Founders = 0 }));
+
+    /// <summary>After the check: whether this is a node with data, through which empty founders must join.</summary>
+    public bool IsHolder(ServerProcess node) => _holders.GetValueOrDefault(node);
 
     /// <summary>Notes the mount point of a node on another machine, unless its volume may be missing now.</summary>
     /// <param name="plan">The cluster.</param>
@@ -82,7 +86,7 @@ internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
             DataDirectory? seen = await LookAsync(plan, node, isNeeded: false).ConfigureAwait(false);
             if (seen is { IsMember: false })
                 continue;
-            _groupsWithData.Add(starting.Group);
+            _holders[node] = seen is not null;
             if (seen is { Runs: true })
                 return;
             holders.Add(node.Name);

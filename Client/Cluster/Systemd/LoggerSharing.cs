@@ -45,7 +45,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             : "its Logger keeps serving what it has recorded to the present callers";
         await launcher.ConfirmStopAsync($"removes {recording.Name}. Without -of, {rest}").ConfigureAwait(false);
         await (isOwner ? EvictAsync(launcher, recording) : LeaveAsync(launcher, recording.Name)).ConfigureAwait(false);
-        launcher.Context.Warn($"{rest}, unless remove {recording.Name} is also run with -dir {recording.OtherFolder}");
+        launcher.Context.Warn($"{rest}. To end that, run remove {recording.Name} -dir {recording.OtherFolder} too");
     }
 
     /// <summary>Returns when the Logger records the guest.</summary>

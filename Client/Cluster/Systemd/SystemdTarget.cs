@@ -84,7 +84,14 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     {
         try
         {
+            // A lost machine may have returned in another cluster, whose services have the same names.
+            ClusterPlan alone = plan.Where(one => one.Process == server) with { Attachments = [] };
+            MachineFailure.ThrowIfAmong(await InspectKeysAsync(alone).ConfigureAwait(false), alone.Machines);
             await base.RetireAsync(plan, server).ConfigureAwait(false);
+        }
+        catch (ChorusException error) when (error.Code is "other_cluster" or "place_in_use")
+        {
+            Context.Warn($"{error.Message}, so its services were left alone");
         }
         catch (ChorusException error)
         {

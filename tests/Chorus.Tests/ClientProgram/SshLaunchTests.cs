@@ -199,12 +199,17 @@ public sealed class SshLaunchTests : IDisposable
         _folder.Write(_plan.With(ServerProcess.Node(2)));
         ShutDownOnVolume("node0", "node1", "node2");
         Wipe("node0", "node1");
+        // An earlier attempt to join leaves files, but no data.
+        StoreIdentity("node1", Guid.Empty);
 
         AssertStarts(command, foundsAnew: false);
 
-        string flags = File.ReadAllText(PathOf("chorus-launch/node0.log"));
-        Assert.Contains("-join 127.0.0.77:3472", flags);
-        Assert.DoesNotContain("-peer", flags);
+        foreach (string node in (string[])["node0", "node1"])
+        {
+            string flags = File.ReadAllText(PathOf($"chorus-launch/{node}.log"));
+            Assert.Contains("-join 127.0.0.77:3472", flags);
+            Assert.DoesNotContain("-peer", flags);
+        }
     }
 
     [Fact]
@@ -246,7 +251,7 @@ public sealed class SshLaunchTests : IDisposable
         File.WriteAllText(PathOf("bucket.env"), "AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=unused\n");
 
         Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
-        Assert.Contains("systemd", _program.Error);
+        Assert.Contains("applies only to a cluster that is booted with -on systemd", _program.Error);
     }
 
     private void AssertStarts(string command, bool foundsAnew)
