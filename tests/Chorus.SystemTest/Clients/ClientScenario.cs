@@ -118,8 +118,11 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         {
             await run.UntilAsync(
                 "the burst advances", async () => !program.IsRunning || await shop.CountAsync("transacted") > calls);
-            if (calls < BurstCalls / 5)
-                await cluster.FailOverAsync();
+            if (calls >= BurstCalls / 5)
+                continue;
+            // A program that has failed is reported below, with its output.
+            Run.Expect(program.IsRunning || program.ExitCode != 0, "the burst ended before the fail-over", Run.Failed);
+            await cluster.FailOverAsync();
         }
         await AwaitEndAsync(program);
         await cluster.HealthyAsync();
