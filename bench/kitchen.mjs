@@ -15,7 +15,7 @@ async function measure(seconds) {
     last = performance.now();
     first ??= last;
     count++;
-    effects.set(`served/${order.offset}`, order.value).publish("bills", order.value);
+    effects.set(`served/${order.partition}/${order.offset}`, order.value).publish("bills", order.value);
   }
   await chorus.work("orders1", crypto.randomUUID(), handle, {
     concurrency,

@@ -61,7 +61,7 @@ internal sealed class KitchenBench(ChorusClientOptions cluster, TimeSpan time)
             ReceivedMessage<string> order, KeyValueTransaction effects, CancellationToken cancellation)
         {
             handle();
-            effects.Set($"served/{order.Offset}", order.Value).Publish("bills", order.Value);
+            effects.Set($"served/{order.Partition}/{order.Offset}", order.Value).Publish("bills", order.Value);
             return Task.CompletedTask;
         }
     }
