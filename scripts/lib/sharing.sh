@@ -81,7 +81,7 @@ test_changes_with_guest() {
   both_recover 1 2
 
   step "a server is removed from a machine that another cluster has taken"
-  { ssh host3 mv /etc/chorus-launch /opt/of-disk && Client cluster launch log1 -dir kv -host root@host3 &&
+  { ssh host3 'mv /etc/chorus-launch /opt/of-disk && rm -r /etc/systemd/system/chorus*' && Client cluster launch log1 -dir kv -host root@host3 &&
     ssh host3 'rm -r /etc/chorus-launch && mv /opt/of-disk /etc/chorus-launch'; } || fail "cannot prepare host3"
   refused 0 'left alone' Client cluster remove log1 -dir kv -yes
   ssh host3 'systemctl is-enabled chorus-logger@log1 && systemctl stop chorus-logger@log1' ||
