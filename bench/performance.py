@@ -74,6 +74,7 @@ DELIVERY = Excerpt("from publish to delivery, p50 in µs", "publish to delivery,
 JOBS = Excerpt("jobs a second", columns={"1 handler": "1", "16": "16", "256": "256"}, rows={
     f"{title}: {jobs.title}": f"{system}: {jobs.title}"
     for jobs in queues.JOBS.values() for title, system in ((CHORUS, queues.CHORUS), ("JetStream", queues.JETSTREAM))})
+KITCHEN = Excerpt("consumer", columns={"orders a second": "this version"})
 DISTANT = Excerpt("read at", columns={name: name for name in (faraway.P50, faraway.P99, "link's bytes for each one published")})
 SUBSCRIBERS = Excerpt("subscribers", rows={
     "50 at a follower": "50 at a follower",
@@ -108,6 +109,7 @@ COMMANDS = {
     "events": Command("bench/events", 150, "--reps 1 --seconds 1.5 --records 20000", [MEASURED]),
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
     "queue": Command("bench/topics queue", 1100, "--reps 1", [JOBS]),
+    "kitchen": Command("bench/topics kitchen", 400, "--reps 1", [KITCHEN]),
     "faraway": Command("bench/topics faraway", 90, "--reps 1", [DISTANT], takes_old=False),
     "topics": Command("bench/topics pipeline latency", 360, "--reps 1 --dur 1", [PIPELINE, DELIVERY]),
     "fanout": Command("bench/fanout", 1100, "--reps 1 --dur 2", [SUBSCRIBERS, RESUMING, BACKLOG], takes_old=False),
