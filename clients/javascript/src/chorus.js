@@ -221,7 +221,8 @@ export class Chorus {
       const isEmpty = Object.values(steps).every((part) => Object.keys(part).length === 0);
       if (isEmpty) return { duplicate: false };
       const request = { path: "/txn", subject: firstNameIn(steps), body: JSON.stringify(steps), signal };
-      return writeOnce(this.#servers, request, idempotencyKey);
+      // A caller may skip work for a duplicate, and an early repeat would be reported as one.
+      return writeOnce(this.#servers, { ...request, outwaitsSilence: idempotencyKey !== undefined }, idempotencyKey);
     });
     const { duplicate } = await this.#writes.track(write, () => isBuilding);
     // With a key that this call has made up, the first copy was its own.

@@ -34,6 +34,7 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @property {string} [lane] Is added to the path if the servers know lanes.
  * @property {string} [subject] The key or topic that decides its shard, unless the path begins with a topic.
  * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
+ * @property {boolean} [outwaitsSilence] Whether its first attempt goes on at a silent server.
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
@@ -112,7 +113,8 @@ export class Servers {
           const isFirst = retries.failures === 0 && this.count > 1;
           const isProbe = isFirst && this.#answeredAt.size === 0;
           const limitMs = Math.min(isProbe ? FIRST_ATTEMPT_MS : attemptMs, attemptMs, deadline.leftMs());
-          return this.#attempt(url, { ...request, body, lane }, limitMs, isFirst ? SILENCE_MS : Infinity);
+          const silenceMs = isFirst && !request.outwaitsSilence ? SILENCE_MS : Infinity;
+          return this.#attempt(url, { ...request, body, lane }, limitMs, silenceMs);
         });
         if (reply) return reply;
       } catch (error) {

@@ -143,6 +143,14 @@ scenario("a slow request stays at a server that answers others", async (world, c
   assert.equal(world.requests.filter(({ route }) => route === "txn").length, 1);
 });
 
+scenario("a stall does not make a transaction a duplicate of itself", async (world, client) => {
+  await client.get("k");
+  let copies = 0;
+  world.routes.txn = () => (++copies > 1 ? { duplicate: true } : sleep(8_000).then(() => ({ duplicate: false })));
+  const result = await client.transaction((steps) => steps.set("k", 1), { idempotencyKey: "order 7" });
+  assert.deepEqual(result, { duplicate: false });
+});
+
 scenario("messages without a key spread, share requests and take few entries", async (world, client) => {
   const sizes = () => world.cluster.partitions.map((messages) => messages.length);
   await Promise.all(times(4_001, (i) => client.publish("t", i)));

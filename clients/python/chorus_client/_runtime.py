@@ -32,6 +32,8 @@ class Request(NamedTuple):
     is_for_job: bool = False
     # The key or topic that decides its shard, unless the path begins with a topic.
     subject: str | bytes | None = None
+    # Whether its first attempt goes on at a silent server.
+    outwaits_silence: bool = False
 
 
 class Stopped(Exception):

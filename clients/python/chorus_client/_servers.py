@@ -239,7 +239,7 @@ class Servers:
             deadline.note_attempt(limit.start)
             if retries:
                 request = request._replace(body=checked_body(request), lane=retries.choose_lane(self.has_lanes))
-                self._shorten(limit, url, is_first=retries.failures == 0)
+                self._shorten(limit, url, request, is_first=retries.failures == 0)
             reply = await self.attempt(url, request, limit)
             has_outcome = True
             return reply
@@ -265,12 +265,13 @@ class Servers:
         except (OSError, HTTPException, ValueError):
             return 0, None
 
-    def _shorten(self, limit: AttemptDeadline, url: str, is_first: bool) -> None:
+    def _shorten(self, limit: AttemptDeadline, url: str, request: Request, is_first: bool) -> None:
         """One server that hangs must leave time for the others."""
         limit.seconds = min(limit.seconds, ATTEMPT_SECONDS, self.timeout / min(len(self.urls), 2))
         if not is_first or len(self.urls) == 1:
             return
-        limit.answered_at = lambda: self._answered_at.get(url, -math.inf)
+        if not request.outwaits_silence:
+            limit.answered_at = lambda: self._answered_at.get(url, -math.inf)
         if not self._answered_at:
             limit.seconds = min(limit.seconds, FIRST_ATTEMPT_SECONDS)
 

@@ -25,7 +25,9 @@ async def commit(servers: Servers, transaction: Transaction, idempotency_key: st
     if steps := finish(transaction):
         # In a sharded store, all its keys and topics have the same slot.
         names = keys_in(steps) or [message["topic"] for message in messages_in(steps)]
-        reply = await write_once(servers, "/txn", names[0], encode(steps), idempotency_key)
+        # A caller may skip work for a duplicate, and an early repeat would be reported as one.
+        request = Request("/txn", encode(steps), subject=names[0], outwaits_silence=idempotency_key is not None)
+        reply = await write_once(servers, request, idempotency_key)
         # With a key that this call has made up, the first copy was its own.
         transaction.duplicate = idempotency_key is not None and reply["duplicate"]
 
@@ -37,7 +39,7 @@ async def publish(servers: Servers, topic: str, message: Fields, idempotency_key
         lanes = Lanes(servers, KEYLESS_MESSAGES if key is None else KEYED_MESSAGES, path)
         place = await lanes.scope.writes.track(lanes.add(Item(encode(message), key)))
     else:
-        [place] = await write_once(servers, path, topic, encode([message]), idempotency_key)
+        [place] = await write_once(servers, Request(path, encode([message]), subject=topic), idempotency_key)
     return Place(place["partition"], place["offset"])
 
 
@@ -66,9 +68,9 @@ async def acknowledge(servers: Servers, path: str, receipt: str, effects: Fields
         await servers.send(Request(path, item.json, method="POST", is_for_job=True))
 
 
-async def write_once(servers: Servers, path: str, subject: str, body: bytes, idempotency_key: str | None) -> Any:
+async def write_once(servers: Servers, request: Request, idempotency_key: str | None) -> Any:
     key = random_name() if idempotency_key is None else escape("idempotency_key", idempotency_key)
-    request = Request(path, body, {"Idempotency-Key": key}, "POST", subject=subject)
+    request = request._replace(headers={"Idempotency-Key": key}, method="POST")
     return (await servers.scope().writes.track(servers.send(request))).json
 
 

@@ -143,6 +143,15 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual(sum(request.route == "txn" for request in world.requests), 1)
 
     @scenario()
+    async def test_a_stall_does_not_make_a_transaction_a_duplicate_of_itself(self, world, client):
+        await client.get("k")
+        world.latency = 8
+        world.routes["txn"] = {"duplicate": False}
+        async with client.transaction(idempotency_key="order 7") as steps:
+            steps.set("k", 1)
+        self.assertEqual(sum(request.route == "txn" for request in world.requests), 1)
+
+    @scenario()
     async def test_messages_without_a_key_spread_share_requests_and_take_few_entries(self, world, client):
         burst = asyncio.gather(*(client.publish("t", i) for i in range(4001)))
         await asyncio.sleep(0)
