@@ -158,6 +158,8 @@ export class Pool {
 function kindOf(request, isRetry) {
   if (request.isForJob) return "jobs";
   if (isRetry) return "retries";
+  // These stay at a hung server for long, and other calls must not wait behind them.
+  if (request.outwaitsSilence) return "transactions";
   return request.lane ? "batches" : "calls";
 }
 

@@ -151,6 +151,16 @@ scenario("a stall does not make a transaction a duplicate of itself", async (wor
   assert.deepEqual(result, { duplicate: false });
 });
 
+scenario("calls do not wait behind transactions that stay at a hung server", async (world, client) => {
+  await client.get("k");
+  world.requests[0].server.state = "hung";
+  const writes = times(40, (i) => client.set("k", 1, { idempotencyKey: `${i}` }));
+  await sleep(1);
+  await client.get("k");
+  assert.ok(world.now < 3_500, `${world.now} ms`);
+  await Promise.all(writes);
+});
+
 scenario("messages without a key spread, share requests and take few entries", async (world, client) => {
   const sizes = () => world.cluster.partitions.map((messages) => messages.length);
   await Promise.all(times(4_001, (i) => client.publish("t", i)));

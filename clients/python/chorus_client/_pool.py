@@ -104,6 +104,9 @@ def kind_of(request: Request, is_retry: bool) -> str:
         return "jobs"
     if is_retry:
         return "retries"
+    # These stay at a hung server for long, and other calls must not wait behind them.
+    if request.outwaits_silence:
+        return "transactions"
     return "batches" if request.make_body else "calls"
 
 

@@ -152,6 +152,17 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual(sum(request.route == "txn" for request in world.requests), 1)
 
     @scenario()
+    async def test_calls_do_not_wait_behind_transactions_that_stay_at_a_hung_server(self, world, client):
+        await client.get("k")
+        world.requests[0].server.state = "hung"
+        world.routes["txn"] = {"duplicate": False}
+        writes = asyncio.gather(*(client.set("k", 1, idempotency_key=str(i)) for i in range(40)))
+        await asyncio.sleep(0.001)
+        await client.get("k")
+        self.assertLess(world.now, 3.5)
+        await writes
+
+    @scenario()
     async def test_messages_without_a_key_spread_share_requests_and_take_few_entries(self, world, client):
         burst = asyncio.gather(*(client.publish("t", i) for i in range(4001)))
         await asyncio.sleep(0)
