@@ -47,6 +47,23 @@ internal sealed class MachineShell(LaunchContext context, ClusterHost? host, str
     public Task<string[]> CallAsync(IEnumerable<string> call, TimeSpan duration = default) => RunAsync(
         program => program.RunAsync(["-s"], ScriptOf(call), ScriptTimeout + duration, context.Stop));
 
+    /// <summary>
+    /// Calls a function that deletes a path, even after Ctrl-C. A failure is only a warning, so that it does not hide
+    /// the outcome of the command.
+    /// </summary>
+    public async Task CleanUpAsync(string function, string path)
+    {
+        var shell = new MachineShell(context with { Stop = default }, host, rsh, scripts) { NeedsRoot = NeedsRoot };
+        try
+        {
+            await shell.CallAsync([function, path]).ConfigureAwait(false);
+        }
+        catch (ChorusException error)
+        {
+            context.Warn($"{error.Message}. Delete {path} there");
+        }
+    }
+
     /// <summary>Calls a function on another machine, with an archive as its input.</summary>
     public Task<string[]> SendAsync(IEnumerable<string> call, FileArchive files) =>
         SendAsync(call, (pipe, stop) => pipe.WriteAsync(files.Bytes, stop).AsTask(), CopyTimeout);

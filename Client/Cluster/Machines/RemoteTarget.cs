@@ -53,7 +53,7 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
         }
         finally
         {
-            await shell.CallAsync(["remove_backup", copy]).ConfigureAwait(false);
+            await shell.CleanUpAsync("remove_backup", copy).ConfigureAwait(false);
         }
     }
 

@@ -33,10 +33,8 @@ internal static partial class LoggerVariables
         FlagChecks.Require(
             !string.IsNullOrWhiteSpace(text), $"{name} is empty", "To set no variables, write a # comment into it");
         string variables = Normalize(text, name);
-        string[] lines = variables.Split('\n');
         // With an empty id, the Logger ignores the secret, and the key may come from a role.
-        bool hasId = lines.Any(line => line.StartsWith($"{KeyId}=", StringComparison.Ordinal) && line != $"{KeyId}=''");
-        if (hasId && lines.Contains($"{KeySecret}=''"))
+        if (ValueOf(KeyId, variables) is { Length: > 0 } && ValueOf(KeySecret, variables) is "")
             throw ChorusException.Usage($"{name}: {KeySecret} is empty", "Give both parts of the key, or neither");
         return variables;
     }
@@ -72,6 +70,11 @@ internal static partial class LoggerVariables
         if (variables is not null)
             KeyFile.Write(folder.PathOf(FileName), variables);
     }
+
+    // The last assignment counts.
+    private static string? ValueOf(string name, string variables) => variables.Split('\n')
+        .Select(line => Assignment().Match(line))
+        .LastOrDefault(match => match.Groups["name"].Value == name)?.Groups["value"].Value;
 
     [GeneratedRegex(
         """

@@ -245,13 +245,38 @@ public sealed class SshLaunchTests : IDisposable
         Assert.Contains("AWS_SECRET_ACCESS_KEY is empty", _program.Error);
     }
 
-    [Fact]
-    public void A_secret_without_an_id_is_not_taken_for_half_a_key()
+    [Theory]
+    [InlineData("AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=unused\n")]
+    [InlineData("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=\nAWS_SECRET_ACCESS_KEY=b\n")]
+    [InlineData("AWS_ACCESS_KEY_ID=a\nAWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=\n")]
+    public void Variables_that_work_are_not_taken_for_half_a_key(string variables)
     {
-        File.WriteAllText(PathOf("bucket.env"), "AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=unused\n");
+        File.WriteAllText(PathOf("bucket.env"), variables);
 
         Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
         Assert.Contains("applies only to a cluster that is booted with -on systemd", _program.Error);
+    }
+
+    [Fact]
+    public async Task An_interrupted_restore_leaves_no_copy_of_the_backup()
+    {
+        Directory.CreateDirectory(PathOf("backup"));
+        File.WriteAllText(PathOf("backup/snapshot"), "data");
+        string copy = PathOf("chorus-launch/node0.restore-source");
+        using var stop = new CancellationTokenSource();
+        void InterruptAfterCopy(string step)
+        {
+            if (File.Exists($"{copy}/snapshot"))
+                stop.Cancel();
+        }
+        var context = new LaunchContext(_folder, _ => _program.Folder, InterruptAfterCopy, Assert.Fail, stop.Token);
+        await using ClusterTarget target = context.TargetOf(_plan);
+
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(
+            () => target.RestoreAsync(_plan, new BootRestore(PathOf("backup"), Cluster: null, To: null)));
+
+        await context.Connections.CloseAsync();
+        Assert.False(Directory.Exists(copy));
     }
 
     private void AssertStarts(string command, bool foundsAnew)
