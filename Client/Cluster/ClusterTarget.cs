@@ -36,7 +36,10 @@ internal abstract class ClusterTarget : IAsyncDisposable
     }
 
     /// <summary>Refuses servers that are not this folder's to stop.</summary>
-    public virtual Task RequireOwnAsync(ClusterPlan plan) => Task.CompletedTask;
+    /// <param name="plan">The cluster.</param>
+    /// <param name="needed">The machines that no other cluster may have taken; null for all.</param>
+    public virtual Task RequireOwnAsync(ClusterPlan plan, IEnumerable<ClusterHost>? needed = null) =>
+        Task.CompletedTask;
 
     /// <summary>The plan with a new or moved server, after a look at its place. Changes nothing.</summary>
     /// <param name="plan">The cluster.</param>
@@ -75,7 +78,8 @@ internal abstract class ClusterTarget : IAsyncDisposable
     public virtual Task EndUpgradeAsync(ClusterPlan plan) => Task.CompletedTask;
 
     /// <summary>Stops a server that leaves its place, and sees it end.</summary>
-    public abstract Task RetireAsync(ClusterPlan plan, ServerProcess server);
+    /// <returns>False if its machine had to be left as it is.</returns>
+    public abstract Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server);
 
     /// <summary>Runs <c>Client</c> where it reaches the nodes of a group, with their keyring.</summary>
     public abstract Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments);

@@ -63,6 +63,36 @@ interrupt_attach() {
   ssh host0 mv $recording.own $recording
 }
 
+# test_taken_machine: host3 has two Loggers of kv, and then returns with the keys of disk.
+test_taken_machine() {
+  step "a machine that another cluster has taken counts as lost"
+  local before pid revisions=/etc/chorus-launch/keys/revisions files='find /etc/chorus-launch -type f -exec cksum {} + | sort'
+  { ssh host3 'mv /etc/chorus-launch /opt/of-disk && rm -r /etc/systemd/system/chorus*' &&
+    Client cluster launch log1 -dir kv -host root@host3 && Client cluster launch log2 -dir kv -host root@host3 &&
+    ssh host3 'rm -r /etc/chorus-launch && mv /opt/of-disk /etc/chorus-launch' &&
+    ssh host3 'systemctl stop chorus-logger@log1 && systemctl stop chorus-logger@log2'; } || fail "cannot prepare host3"
+  before=$(ssh host3 "$files")
+  refused 1 'host3 belongs to a cluster' Client cluster shutdown -dir kv -yes
+  refused 1 'host3 belongs to a cluster' Client cluster launch log1 -dir kv
+  Client access revoke audit -keyring kv/keys || fail "cannot revoke"
+  refused 1 'The other servers have them' Client cluster push -dir kv
+  ! recovers 14500 kv-audit '.*' || fail "the revocation has not reached the other machines"
+  wait_for 60 Client members remove log1 -keyring kv/keys || fail "log1 stays a member"
+
+  step "so does that of the first node and the shared Logger"
+  pid=$(logger_pid)
+  ssh host0 "mv $revisions /opt && echo '1 of another cluster' >$revisions" || fail "cannot prepare host0"
+  refused 0 'left alone' Client cluster launch log1 -dir kv -host root@host1
+  ssh host1 'grep -rq "join. .host1:" /etc/systemd/system/chorus-logger@log1*' || fail "log1 joins through the wrong machine"
+  refused 0 'left alone' Client cluster remove disk-log0 -of kv -dir disk -yes
+  [ "$(logger_pid)" = "$pid" ] || fail "the other cluster's Logger was restarted"
+  { ssh host0 "mv /opt/revisions $revisions" && Client cluster attach log0 -of kv -dir disk -yes; } || fail "the guest cannot return"
+  refused 0 'log2 was removed; its data' Client cluster remove log2 -dir kv -yes
+  Client cluster remove log1 -dir kv -yes || fail "cannot remove log1"
+  { ssh host3 'systemctl is-enabled chorus-logger@log1 && systemctl is-enabled chorus-logger@log2' &&
+    [ "$(ssh host3 "$files")" = "$before" ]; } || fail "the other cluster's machine was changed"
+}
+
 test_changes_with_guest() {
   step "each cluster changes by itself"
   local pid
@@ -80,12 +110,7 @@ test_changes_with_guest() {
   Client set 8 eight -keyring disk/keys || fail "no write"
   both_recover 1 2
 
-  step "a server is removed from a machine that another cluster has taken"
-  { ssh host3 'mv /etc/chorus-launch /opt/of-disk && rm -r /etc/systemd/system/chorus*' && Client cluster launch log1 -dir kv -host root@host3 &&
-    ssh host3 'rm -r /etc/chorus-launch && mv /opt/of-disk /etc/chorus-launch'; } || fail "cannot prepare host3"
-  refused 0 'left alone' Client cluster remove log1 -dir kv -yes
-  ssh host3 'systemctl is-enabled chorus-logger@log1 && systemctl stop chorus-logger@log1' ||
-    fail "the other cluster's service was disabled"
+  test_taken_machine
 
   step "each is restored"
   restore_from_backup disk host4 -program DiskStorage -- -slots 10000

@@ -52,7 +52,8 @@ internal sealed class FolderRevisions(ClusterFolder folder)
         {
             throw ChorusException.Failed(
                 "other_cluster", $"{host.Host} belongs to a cluster that was not started from {folder.Path}",
-                $"Name the folder of that cluster with -dir. {Collect}. That page also says how to free a machine");
+                $"Name the folder of that cluster with -dir. {Collect}. That page also says how to free or replace a "
+                    + "machine");
         }
         RequireCurrent(host, last, Collect);
     }

@@ -59,22 +59,24 @@ internal sealed class ServerChanges(Launcher launcher)
     }
 
     /// <summary>Takes a server out of the cluster, stops it, and takes it out of the plan.</summary>
-    public async Task RemoveAsync(ServerProcess server)
+    /// <returns>Whether it was seen to stop.</returns>
+    public async Task<bool> RemoveAsync(ServerProcess server)
     {
         string name = Target.NameOf(server);
         bool endsBackup = FlagList.Has(Plan.Flags, "bucket") && Plan.Loggers.SequenceEqual([server]);
         await launcher.LookAsync().ConfigureAwait(false);
         CheckRemoval(server);
         Target.Confirm($"removes {name}{(endsBackup ? ", which ends its backup" : "")}");
-        // Its own machine may belong to another cluster by now, and is then left alone.
-        await Target.RequireOwnAsync(Plan.Without(server)).ConfigureAwait(false);
+        // A machine that belongs to another cluster by now is left alone.
+        await Target.RequireOwnAsync(Plan, needed: []).ConfigureAwait(false);
         bool wasMember = Plan.Find(server)!.Standing != ServerStanding.Outside;
 
         await RemoveMembersAsync(server).ConfigureAwait(false);
         launcher.Store(Plan.WithStanding(server, ServerStanding.Outside));
+        bool hasStopped = false;
         try
         {
-            await Target.RetireAsync(Plan, server).ConfigureAwait(false);
+            hasStopped = await Target.RetireAsync(Plan, server).ConfigureAwait(false);
         }
         catch (ChorusException error) when (error.Code == "machine_unreachable")
         {
@@ -92,6 +94,7 @@ internal sealed class ServerChanges(Launcher launcher)
             Context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
         else if (endsBackup)
             Context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
+        return hasStopped;
     }
 
     private void CheckRemoval(ServerProcess server)

@@ -195,8 +195,8 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
             return new Removal(word, launcher.Target.DataPlace(plan));
         }
         ServerProcess server = KnownServerOf(parsed, word, launcher);
-        await new ServerChanges(launcher).RemoveAsync(server).ConfigureAwait(false);
-        return new Removal(launcher.Target.NameOf(server), launcher.Target.DataPlace(plan));
+        bool hasStopped = await new ServerChanges(launcher).RemoveAsync(server).ConfigureAwait(false);
+        return new Removal(launcher.Target.NameOf(server), launcher.Target.DataPlace(plan), hasStopped);
     }
 
     private ClusterFolder? OwnerOf(ParseResult parsed) =>

@@ -134,12 +134,13 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
     public override Task RestartAsync(ClusterPlan plan, ServerProcess process) =>
         Of(plan).RunAsync("delete", "pod", NameOf(process), "--ignore-not-found=true");
 
-    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    public override async Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         Dictionary<string, JsonNode> sets = await SetsAsync(plan).ConfigureAwait(false);
         if (ReplicasOf(sets, SetOf(server)) > server.Number)
             await ScaleAsync(plan, SetOf(server), server.Number).ConfigureAwait(false);
         await WaitUntilGoneAsync(plan, (name, _) => name == NameOf(server)).ConfigureAwait(false);
+        return true;
     }
 
     public override async Task<ProgramResult> RunClientAsync(

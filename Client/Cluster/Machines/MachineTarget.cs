@@ -78,7 +78,8 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     public override Task PublishAsync(ClusterPlan plan) =>
         plan.IsSecure ? new CredentialCopier(context, this, plan).UpdateAsync(needed: []) : Task.CompletedTask;
 
-    /// <summary>Refuses keys that are not this folder's to replace. Returns the machines that did not say.</summary>
+    /// <summary>Refuses a folder that may not replace the machines' keys.</summary>
+    /// <returns>The machines that did not respond, or that another cluster has taken.</returns>
     public virtual Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan) =>
         Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
@@ -104,7 +105,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     {
         ClusterPlan plan = Volumes.Restrict(rollout.Plan);
         ClusterPlan contacts = plan.Where(one => !one.Process.IsLogger && one.Standing != ServerStanding.Outside
-            && rollout.Servers.Any(server => server.Group == one.Process.Group));
+            && !IsTaken(one.Host) && rollout.Servers.Any(server => server.Group == one.Process.Group));
         IReadOnlyList<Observation> seen = await FindAsync(contacts).ConfigureAwait(false);
         HashSet<ServerProcess> running =
             [.. seen.Where(one => one.State == ProcessState.Running).Select(one => one.Process)];
@@ -128,10 +129,11 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         await StartAsync(new Rollout(RolloutKind.Launch, plan, plan, [process])).ConfigureAwait(false);
     }
 
-    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    public override async Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         if (await StopAsync(plan, server, StopKind.ForGood).ConfigureAwait(false) && server.IsLogger)
             await WarnOfUnfinishedUploadAsync(plan, server).ConfigureAwait(false);
+        return true;
     }
 
     public override Task<ProgramResult> RunClientAsync(ClusterPlan plan, int group, IReadOnlyList<string> arguments) =>
@@ -224,6 +226,9 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         string.Join(' ', ServerFlags.VariablesOf(plan, process));
 
     protected abstract ServerPaths PathsOf(ServerProcess process);
+
+    /// <summary>Whether <see cref="InspectKeysAsync"/> has found another cluster on a machine.</summary>
+    protected virtual bool IsTaken(ClusterHost? host) => false;
 
     /// <summary>The executable of a program, on the servers' machines.</summary>
     protected abstract string PathOf(ClusterPlan plan, string program);

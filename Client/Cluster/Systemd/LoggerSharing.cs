@@ -43,7 +43,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         string rest = isOwner
             ? "its cluster keeps it as a member"
             : "its Logger keeps serving what it has recorded to the present callers";
-        await launcher.ConfirmStopAsync($"removes {recording.Name}. Without -of, {rest}").ConfigureAwait(false);
+        launcher.Target.Confirm($"removes {recording.Name}. Without -of, {rest}");
+        await launcher.Target.RequireOwnAsync(launcher.Plan, needed: []).ConfigureAwait(false);
         await (isOwner ? EvictAsync(launcher, recording) : LeaveAsync(launcher, recording.Name)).ConfigureAwait(false);
         launcher.Context.Warn($"{rest}. To end that, run remove {recording.Name} -dir {recording.OtherFolder} too");
     }
@@ -98,7 +99,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             owner.Plan.HostOf(recording.Logger) == recording.Host, $"{name} is not in a Logger of {OwnerPath}",
             $"Name {recording.OtherFolder} with -of, or leave -of out if that Logger is gone");
         guest.Target.Confirm($"removes {name}, and restarts {recording.Logger.Name} of {OwnerPath}");
-        await owner.Target.RequireOwnAsync(owner.Plan).ConfigureAwait(false);
+        await owner.Target.RequireOwnAsync(owner.Plan, needed: []).ConfigureAwait(false);
         await ServicesOf(guest).InspectKeysAsync(guest.Plan with { Attachments = [recording] }).ConfigureAwait(false);
         // This step goes first, because the cluster may refuse it.
         await RemoveMemberAsync(guest, name).ConfigureAwait(false);
@@ -123,6 +124,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         ClusterPlan plan = owner.Plan with { Guests = Except(owner.Plan.Guests, recording.Name) };
         try
         {
+            await owner.Target.RequireOwnAsync(plan, needed: [recording.Host]).ConfigureAwait(false);
             await ServicesOf(owner).ReconfigureAsync(plan, recording.Logger).ConfigureAwait(false);
             // The keys go only when no start of the Logger can need them any more.
             owner.Store(plan);
@@ -133,6 +135,11 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             owner.Store(plan);
             owner.Context.Warn($"{error.Message}. If that machine returns, it serves the old recording "
                 + $"until the owner's next upgrade. Then delete {ServiceFiles.GuestFolder}/{recording.Name} there");
+        }
+        catch (ChorusException error) when (ServiceFiles.IsTaken(error))
+        {
+            owner.Store(plan);
+            owner.Context.Warn($"{error.Message}, so its services were left alone");
         }
         await owner.Target.PublishAsync(plan).ConfigureAwait(false);
     }

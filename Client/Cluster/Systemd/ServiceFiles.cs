@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -37,26 +38,33 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         ],
     });
 
+    /// <summary>Whether an error says that a machine has the services of another cluster.</summary>
+    public static bool IsTaken(ChorusException error) => error.Code is "other_cluster" or "place_in_use";
+
     /// <inheritdoc cref="MachineTarget.InspectKeysAsync"/>
-    public Task<IReadOnlyList<MachineFailure>> InspectAsync() => ForEachAsync(Parts, async part =>
+    /// <remarks>
+    /// A lost machine may return in another cluster. That must not keep the operator from replacing it, or from
+    /// revoking a caller on the others. But unless one machine knows this folder, it may simply be the wrong folder.
+    /// </remarks>
+    public async Task<IReadOnlyList<MachineFailure>> InspectAsync()
     {
-        string[] lines = await ShellOf(part.Host).CallAsync(["look_at_folder", part.Path]).ConfigureAwait(false);
-        if (lines is ["by hand"])
+        bool isKnown = false;
+        ConcurrentQueue<MachineFailure> taken = [];
+        IReadOnlyList<MachineFailure> unreachable = await ForEachAsync(Parts, async part =>
         {
-            throw ChorusException.Failed(
-                "place_in_use", $"{part.Host.Host} has Chorus services that were installed by hand",
-                "Choose another machine, or disable them and remove their units from /etc/systemd/system");
-        }
-        if (lines is not [var first, var last])
-            return;
-        if (part.Path != Folder && !_revisions.Has(first))
-        {
-            throw ChorusException.Failed(
-                "other_cluster", $"{part.Path} on {part.Host.Host} belongs to another cluster",
-                "Give attach another -name");
-        }
-        _revisions.Check(part.Host, first, last);
-    });
+            try
+            {
+                if (await HasRevisionAsync(part).ConfigureAwait(false))
+                    isKnown = true;
+            }
+            catch (ChorusException error) when (IsTaken(error) && part.Path == Folder)
+            {
+                taken.Enqueue(new MachineFailure(part.Host, error));
+            }
+        }).ConfigureAwait(false);
+        MachineFailure[] failures = [.. plan.Machines.SelectMany(host => taken.Where(one => one.Host == host))];
+        return isKnown || failures is [] ? [.. unreachable, .. failures] : throw failures[0].Error;
+    }
 
     /// <summary>Makes the machines' folders equal to their parts, and so deletes the grants that are gone.</summary>
     public Task<IReadOnlyList<MachineFailure>> CopyAsync(IEnumerable<ClusterHost> except)
@@ -94,6 +102,28 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
     }
 
     private static string Lines(IEnumerable<string> lines) => string.Concat(lines.Select(line => $"{line}\n"));
+
+    // False if the machine has none at all. Throws if it has one that this folder lacks.
+    private async Task<bool> HasRevisionAsync(FolderPart part)
+    {
+        string[] lines = await ShellOf(part.Host).CallAsync(["look_at_folder", part.Path]).ConfigureAwait(false);
+        if (lines is ["by hand"])
+        {
+            throw ChorusException.Failed(
+                "place_in_use", $"{part.Host.Host} has Chorus services that were installed by hand",
+                "Choose another machine, or disable them and remove their units from /etc/systemd/system");
+        }
+        if (lines is not [var first, var last])
+            return false;
+        if (part.Path != Folder && !_revisions.Has(first))
+        {
+            throw ChorusException.Failed(
+                "other_cluster", $"{part.Path} on {part.Host.Host} belongs to another cluster",
+                "Give attach another -name");
+        }
+        _revisions.Check(part.Host, first, last);
+        return true;
+    }
 
     private MachineShell ShellOf(ClusterHost host) =>
         new(context, host, plan.Rsh, "machine.sh", "credentials.sh") { NeedsRoot = true };

@@ -7,6 +7,8 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
 {
     private const string DataFolder = "/var/lib/chorus";
 
+    private readonly HashSet<ClusterHost?> _taken = [];
+
     public override bool IsSupervised => true;
 
     /// <summary>Makes a text one argument of <c>ExecStart</c>, in which systemd expands nothing.</summary>
@@ -37,14 +39,19 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         Context.IsConfirmed, $"{Context.Folder.Path} is a cluster of systemd services, and this command {effect}",
         "If you mean that, repeat it with -yes (before any --)");
 
-    public override Task RequireOwnAsync(ClusterPlan plan) => InspectKeysAsync(plan with { Attachments = [] });
+    public override async Task RequireOwnAsync(ClusterPlan plan, IEnumerable<ClusterHost>? needed = null)
+    {
+        IReadOnlyList<MachineFailure> failures =
+            await InspectKeysAsync(plan with { Attachments = [] }).ConfigureAwait(false);
+        MachineFailure.ThrowIfAmong(failures.Where(one => IsTaken(one.Host)), needed ?? plan.Machines);
+    }
 
     public override async Task<ClusterPlan> PlaceAsync(ClusterPlan plan, ServerProcess server, ClusterHost? host)
     {
         FlagChecks.Require(host is not null, $"{server.Name} needs a machine", "Name it with -host");
         ClusterPlan placed = ServerPlacement.With(plan, server, host!);
         Validate(placed);
-        await RequireOwnAsync(placed).ConfigureAwait(false);
+        await RequireOwnAsync(placed, needed: [placed.HostOf(server)!]).ConfigureAwait(false);
         // Such data may be another cluster's, whose server would then start and respond under this name.
         if (await CallAsync(placed, server, "probe").ConfigureAwait(false) is not ["absent"])
         {
@@ -67,29 +74,33 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
             await AllowFoundingAsync(rollout, group).ConfigureAwait(false);
     }
 
-    public override Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan)
+    public override async Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan)
     {
         // A command without -dir is meant for a trial cluster.
         FlagChecks.Require(
             !Context.IsDefaultFolder, "a cluster of systemd services cannot use the default folder",
             "Give it a folder of its own, as in -dir prod");
-        return new ServiceFiles(Context, plan).InspectAsync();
+        IReadOnlyList<MachineFailure> failures =
+            await new ServiceFiles(Context, plan).InspectAsync().ConfigureAwait(false);
+        _taken.UnionWith(failures.Where(one => ServiceFiles.IsTaken(one.Error)).Select(one => one.Host));
+        return failures;
     }
 
     public override Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
         ClusterPlan plan, IEnumerable<ClusterHost> except) => new ServiceFiles(Context, plan).CopyAsync(except);
 
     // Its key ends too, so that a machine that is down now cannot rejoin later.
-    public override async Task RetireAsync(ClusterPlan plan, ServerProcess server)
+    public override async Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server)
     {
+        bool hasStopped = false;
         try
         {
             // A lost machine may have returned in another cluster, whose services have the same names.
             ClusterPlan alone = plan.Where(one => one.Process == server) with { Attachments = [] };
             MachineFailure.ThrowIfAmong(await InspectKeysAsync(alone).ConfigureAwait(false), alone.Machines);
-            await base.RetireAsync(plan, server).ConfigureAwait(false);
+            hasStopped = await base.RetireAsync(plan, server).ConfigureAwait(false);
         }
-        catch (ChorusException error) when (error.Code is "other_cluster" or "place_in_use")
+        catch (ChorusException error) when (ServiceFiles.IsTaken(error))
         {
             Context.Warn($"{error.Message}, so its services were left alone");
         }
@@ -99,6 +110,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
                 $"{error.Message}. If that machine returns, run there: systemctl disable --now {UnitOf(server)}");
         }
         new ClusterKeys(Context.Folder.Keys).Discard(server.Name);
+        return hasStopped;
     }
 
     /// <summary>Gives a server the command line of a changed plan. One that is stopped stays so.</summary>
@@ -113,6 +125,8 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         Context.Report($"restarting {server.Name}");
         await RestartAsync(plan, server).ConfigureAwait(false);
     }
+
+    protected override bool IsTaken(ClusterHost? host) => _taken.Contains(host);
 
     protected override bool ReplacesPrograms(Rollout rollout) =>
         rollout.Kind == RolloutKind.Upgrade || rollout is { Kind: RolloutKind.Boot, Plan.HasFormed: false };
