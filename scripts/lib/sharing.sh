@@ -81,12 +81,15 @@ test_taken_machine() {
 
   step "so does that of the first node and the shared Logger"
   pid=$(logger_pid)
-  ssh host0 "mv $revisions /opt && echo '1 of another cluster' >$revisions" || fail "cannot prepare host0"
+  # Its node still runs here, and must not lead without the new keys.
+  { Client members demote node0 -keyring kv/keys && ssh host0 "mv $revisions /opt && echo '1 of another cluster' >$revisions"; } ||
+    fail "cannot prepare host0"
   refused 0 'left alone' Client cluster launch log1 -dir kv -host root@host1
   ssh host1 'grep -rq "join. .host1:" /etc/systemd/system/chorus-logger@log1*' || fail "log1 joins through the wrong machine"
   refused 0 'left alone' Client cluster remove disk-log0 -of kv -dir disk -yes
   [ "$(logger_pid)" = "$pid" ] || fail "the other cluster's Logger was restarted"
-  { ssh host0 "mv /opt/revisions $revisions" && Client cluster attach log0 -of kv -dir disk -yes; } || fail "the guest cannot return"
+  { ssh host0 "mv /opt/revisions $revisions && systemctl stop chorus-logger@log0" &&
+    Client cluster attach log0 -of kv -dir disk -yes; } || fail "the guest cannot return"
   refused 0 'log2 was removed; its data' Client cluster remove log2 -dir kv -yes
   Client cluster remove log1 -dir kv -yes || fail "cannot remove log1"
   { ssh host3 'systemctl is-enabled chorus-logger@log1 && systemctl is-enabled chorus-logger@log2' &&
