@@ -36,7 +36,11 @@ compile_native() {
     # An interrupted compiler leaves a part of this file, which MSBuild would take for up to date.
     object=$native/obj/$program/release_$native_rid/native/$program.o
     [ "$(native_path "$program")" -nt "$object" ] || rm -f "$object"
+    # So does an interrupted linker, with the program itself.
+    [ ! -e "$native/unfinished" ] || rm -f "$(native_path "$program")"
   done
+  mkdir -p "$native" && touch "$native/unfinished"
   # One build for all, because the compiler uses only one core for much of its time.
   stage "compile natively" native_dotnet publish "$root/scripts/lib/programs.slnf" -r "$native_rid" || exit 1
+  rm "$native/unfinished"
 }
