@@ -66,7 +66,7 @@ interrupt_attach() {
 # test_taken_machine: host3 has two Loggers of kv, and then returns with the keys of disk.
 test_taken_machine() {
   step "a machine that another cluster has taken counts as lost"
-  local before pid revisions=/etc/chorus-launch/keys/revisions files='find /etc/chorus-launch -type f -exec cksum {} + | sort'
+  local before pid files='find /etc/chorus-launch -type f -exec cksum {} + | sort'
   { ssh host3 'mv /etc/chorus-launch /opt/of-disk && rm -r /etc/systemd/system/chorus*' &&
     Client cluster launch log1 -dir kv -host root@host3 && Client cluster launch log2 -dir kv -host root@host3 &&
     ssh host3 'rm -r /etc/chorus-launch && mv /opt/of-disk /etc/chorus-launch' &&
@@ -79,16 +79,15 @@ test_taken_machine() {
   ! recovers 14500 kv-audit '.*' || fail "the revocation has not reached the other machines"
   wait_for 60 Client members remove log1 -keyring kv/keys || fail "log1 stays a member"
 
-  step "so does that of the first node and the shared Logger"
+  step "so does that of the first node and the shared Logger, with services that seem installed by hand"
   pid=$(logger_pid)
   # Its node still runs here, and must not lead without the new keys.
-  { Client members demote node0 -keyring kv/keys && ssh host0 "mv $revisions /opt && echo '1 of another cluster' >$revisions"; } ||
-    fail "cannot prepare host0"
+  { Client members demote node0 -keyring kv/keys && ssh host0 mv /etc/chorus-launch /etc/of-kv; } || fail "cannot prepare host0"
   refused 0 'left alone' Client cluster launch log1 -dir kv -host root@host1
   ssh host1 'grep -rq "join. .host1:" /etc/systemd/system/chorus-logger@log1*' || fail "log1 joins through the wrong machine"
   refused 0 'left alone' Client cluster remove disk-log0 -of kv -dir disk -yes
   [ "$(logger_pid)" = "$pid" ] || fail "the other cluster's Logger was restarted"
-  { ssh host0 "mv /opt/revisions $revisions && systemctl stop chorus-logger@log0" &&
+  { ssh host0 'mv /etc/of-kv /etc/chorus-launch && systemctl stop chorus-logger@log0' &&
     Client cluster attach log0 -of kv -dir disk -yes; } || fail "the guest cannot return"
   refused 0 'log2 was removed; its data' Client cluster remove log2 -dir kv -yes
   Client cluster remove log1 -dir kv -yes || fail "cannot remove log1"

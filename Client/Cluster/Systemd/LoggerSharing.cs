@@ -124,7 +124,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         ClusterPlan plan = owner.Plan with { Guests = Except(owner.Plan.Guests, recording.Name) };
         try
         {
-            await owner.Target.RequireOwnAsync(plan, needed: [recording.Host]).ConfigureAwait(false);
+            await ServicesOf(owner).RequireMachineAsync(plan, recording.Logger).ConfigureAwait(false);
             await ServicesOf(owner).ReconfigureAsync(plan, recording.Logger).ConfigureAwait(false);
             // The keys go only when no start of the Logger can need them any more.
             owner.Store(plan);

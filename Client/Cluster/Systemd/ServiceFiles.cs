@@ -57,12 +57,13 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
                 if (await HasRevisionAsync(part).ConfigureAwait(false))
                     isKnown = true;
             }
-            catch (ChorusException error) when (IsTaken(error) && part.Path == Folder)
+            // The folder of another guest under the same name says nothing about the machine.
+            catch (ChorusException error) when (part.Path == Folder ? IsTaken(error) : error.Code == "place_in_use")
             {
                 taken.Enqueue(new MachineFailure(part.Host, error));
             }
         }).ConfigureAwait(false);
-        MachineFailure[] failures = [.. plan.Machines.SelectMany(host => taken.Where(one => one.Host == host))];
+        MachineFailure[] failures = [.. Parts.SelectMany(part => taken.Where(one => one.Host == part.Host))];
         return isKnown || failures is [] ? [.. unreachable, .. failures] : throw failures[0].Error;
     }
 

@@ -89,15 +89,21 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     public override Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
         ClusterPlan plan, IEnumerable<ClusterHost> except) => new ServiceFiles(Context, plan).CopyAsync(except);
 
+    /// <summary>Throws unless a server's machine is seen to be this cluster's.</summary>
+    /// <remarks>A lost machine may have returned in another cluster, whose services have the same names.</remarks>
+    public async Task RequireMachineAsync(ClusterPlan plan, ServerProcess server)
+    {
+        ClusterPlan alone = plan.Where(one => one.Process == server) with { Attachments = [] };
+        MachineFailure.ThrowIfAmong(await InspectKeysAsync(alone).ConfigureAwait(false), alone.Machines);
+    }
+
     // Its key ends too, so that a machine that is down now cannot rejoin later.
     public override async Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server)
     {
         bool hasStopped = false;
         try
         {
-            // A lost machine may have returned in another cluster, whose services have the same names.
-            ClusterPlan alone = plan.Where(one => one.Process == server) with { Attachments = [] };
-            MachineFailure.ThrowIfAmong(await InspectKeysAsync(alone).ConfigureAwait(false), alone.Machines);
+            await RequireMachineAsync(plan, server).ConfigureAwait(false);
             hasStopped = await base.RetireAsync(plan, server).ConfigureAwait(false);
         }
         catch (ChorusException error) when (ServiceFiles.IsTaken(error))
@@ -118,7 +124,8 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     {
         if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"])
         {
-            string[] settings = SettingsOf(plan, server, plan.NodesOf(server.Group).First());
+            ServerProcess contact = plan.NodesOf(server.Group).OrderBy(node => IsTaken(plan.HostOf(node))).First();
+            string[] settings = SettingsOf(plan, server, contact);
             await CallAsync(plan, server, "configure", settings).ConfigureAwait(false);
             return;
         }
