@@ -191,6 +191,9 @@ test_alert() {
   kill "$(cat minio.pid)" && wait "$(cat minio.pid)"
   start_minio another-secret
   wait_for 300 prometheus_finds 'ALERTS{alertname="ChorusBucketLags",alertstate="firing"}' || fail "no alert"
+  printf 'AWS_ACCESS_KEY_ID=half-a-key\nAWS_SECRET_ACCESS_KEY=\n' >half.env
+  refused 1 'incomplete key' Client cluster upgrade -dir prod -logger-env half.env
+  ! grep -q half-a-key prod/logger.env || fail "the refused key was stored"
   write_bucket_key
   guide 'upgrade -dir prod -logger-env'
   wait_for 180 prometheus_finds 'chorus_bucket_impaired == 0' || fail "the new key does not end the alert"

@@ -17,9 +17,6 @@ internal static partial class LoggerVariables
 
     private const string Form = "Write one NAME=value on each line. Put a value with spaces, $ or \\ in single quotes";
 
-    private const string KeyId = "AWS_ACCESS_KEY_ID";
-    private const string KeySecret = "AWS_SECRET_ACCESS_KEY";
-
     public static FlagOption<string?> NewFlag() => Flag.Text(
         "logger-env", "FILE", "with systemd: lines of NAME=value for the Loggers, such as the key of the bucket");
 
@@ -32,11 +29,7 @@ internal static partial class LoggerVariables
         // A failed export of the key must not replace the key that works.
         FlagChecks.Require(
             !string.IsNullOrWhiteSpace(text), $"{name} is empty", "To set no variables, write a # comment into it");
-        string variables = Normalize(text, name);
-        // With an empty id, the Logger ignores the secret, and the key may come from a role.
-        if (ValueOf(KeyId, variables) is { Length: > 0 } && ValueOf(KeySecret, variables) is "")
-            throw ChorusException.Usage($"{name}: {KeySecret} is empty", "Give both parts of the key, or neither");
-        return variables;
+        return Normalize(text, name);
     }
 
     /// <summary>Rewrites the assignments in a form that systemd and a shell read alike.</summary>
@@ -70,11 +63,6 @@ internal static partial class LoggerVariables
         if (variables is not null)
             KeyFile.Write(folder.PathOf(FileName), variables);
     }
-
-    // The last assignment counts.
-    private static string? ValueOf(string name, string variables) => variables.Split('\n')
-        .Select(line => Assignment().Match(line))
-        .LastOrDefault(match => match.Groups["name"].Value == name)?.Groups["value"].Value;
 
     [GeneratedRegex(
         """

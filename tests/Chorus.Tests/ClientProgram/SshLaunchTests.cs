@@ -237,21 +237,9 @@ public sealed class SshLaunchTests : IDisposable
     }
 
     [Fact]
-    public void Half_a_key_of_a_bucket_is_refused()
+    public void Half_a_key_is_left_to_the_logger_which_needs_none_without_a_bucket()
     {
         File.WriteAllText(PathOf("bucket.env"), "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=\n");
-
-        Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
-        Assert.Contains("AWS_SECRET_ACCESS_KEY is empty", _program.Error);
-    }
-
-    [Theory]
-    [InlineData("AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=unused\n")]
-    [InlineData("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=\nAWS_SECRET_ACCESS_KEY=b\n")]
-    [InlineData("AWS_ACCESS_KEY_ID=a\nAWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=\n")]
-    public void Variables_that_work_are_not_taken_for_half_a_key(string variables)
-    {
-        File.WriteAllText(PathOf("bucket.env"), variables);
 
         Assert.Equal(2, Run("upgrade -logger-env bucket.env"));
         Assert.Contains("applies only to a cluster that is booted with -on systemd", _program.Error);
