@@ -85,7 +85,8 @@ test_taken_machine() {
   { Client members demote node0 -keyring kv/keys && ssh host0 mv /etc/chorus-launch /etc/of-kv; } || fail "cannot prepare host0"
   refused 0 'left alone' Client cluster launch log1 -dir kv -host root@host1
   ssh host1 'grep -rq "join. .host1:" /etc/systemd/system/chorus-logger@log1*' || fail "log1 joins through the wrong machine"
-  refused 0 'left alone' Client cluster remove disk-log0 -of kv -dir disk -yes
+  Client cluster remove disk-log0 -of kv -dir disk -yes >said 2>&1 || fail "cannot remove the guest: $(cat said)"
+  { grep -q 'left alone' said && grep -q 'disk-log0 was removed; its data' said; } || fail "a wrong report: $(cat said)"
   [ "$(logger_pid)" = "$pid" ] || fail "the other cluster's Logger was restarted"
   { ssh host0 'mv /etc/of-kv /etc/chorus-launch && systemctl stop chorus-logger@log0' &&
     Client cluster attach log0 -of kv -dir disk -yes; } || fail "the guest cannot return"

@@ -179,14 +179,14 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
         {
             GuestRecording removed =
                 await LoggerSharing.RunAsync(context, owner, both => both.RemoveAsync(word)).ConfigureAwait(false);
-            return new Removal(word, PlaceOf(removed));
+            return new Removal(word, PlaceOf(removed), HasStopped: false);
         }
         await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
         ClusterPlan plan = launcher.Plan;
         if (plan.Attachments.Concat(plan.Guests).FirstOrDefault(one => one.Name == word) is { } recording)
         {
             await LoggerSharing.RemoveHalfAsync(launcher, recording).ConfigureAwait(false);
-            return new Removal(word, PlaceOf(recording), HasStopped: plan.Guests.Contains(recording));
+            return new Removal(word, PlaceOf(recording), HasStopped: false);
         }
         int group = plan.GroupNumbers.FirstOrDefault(number => GroupPlan.NameOf(number) == word, -1);
         if (group >= 0)
