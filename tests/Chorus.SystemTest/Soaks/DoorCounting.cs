@@ -20,7 +20,10 @@ internal sealed class DoorCounting(Run run, Cluster cluster, Counters counters)
                 [memcached.IncrementAsync, key => ByHttpAsync(node, key), key => ByCs733Async(node, key)];
             // The pause lets those succeed that read first and then write.
             foreach ((string name, var door) in Counts.Zip(doors))
-                callers.Repeat(name, 100, () => counters.IncrementAsync(name, Random.Shared, door));
+            {
+                Random random = run.RandomFor($"{name} {node.Name}");
+                callers.Repeat(name, 100, () => counters.IncrementAsync(name, random, door));
+            }
         }
     }
 
