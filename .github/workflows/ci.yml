@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         # At night each part of the long checks gets a machine of its own.
-        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "machines", "soaks", "search"]' || '["tests"]') }}
+        part: ${{ fromJSON(github.event_name == 'schedule' && '["tests", "simulation", "bucket", "drivers", "packages", "soaks", "search"]' || '["tests"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ github.event_name == 'schedule' && 360 || 90 }}
     steps:
@@ -43,6 +43,40 @@ jobs:
         if: failure()
         with:
           name: logs-${{ matrix.part }}
+          path: artifacts/logs
+
+  # The emulated machines are built from the packages of the host, which must be a Debian.
+  machines:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged --init
+    timeout-minutes: 360
+    steps:
+      - name: Install what the other steps need
+        run: |
+          apt-get update
+          apt-get install -y bzip2 ca-certificates curl git libicu72 procps xz-utils
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - name: Test
+        run: scripts/test --long machines
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: logs-machines
           path: artifacts/logs
 
   # scripts/test needs Linux. Here the libraries and Client work against one local replica.
