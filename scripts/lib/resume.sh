@@ -1,0 +1,83 @@
+# Sourced by scripts/test, in the root of the tree: which checks have passed, and with which inputs.
+# shellcheck shell=bash
+
+# This file has a line for each check that has passed: its title, how many tests it had, the hash of its inputs, and the
+# seconds that the run waited for it.
+: "${record:?scripts/test sets it}"
+touch "$record"
+
+# hash_files FIND-TEST...: one short hash over those files of the tree, without what tools make.
+hash_files() {
+  find . \( -name .git -o -name bin -o -name obj -o -name artifacts -o -name runs -o -name data -o -name .native \
+    -o -name __pycache__ -o -name TestResults \) -prune -o -type f "$@" -print0 | LC_ALL=C sort -z | digest | cut -c 1-12
+}
+
+# kind_of TITLE: which sources a check depends on. Some unit tests inspect the whole tree.
+kind_of() {
+  case $1 in
+    simulation* | mutants | "tests: Chorus.SimulationTests"*) echo simulation ;;
+    "system test"* | *" soak" | "door trial") echo system ;;
+    "tests: Chorus.CoreTests" | "tests: Chorus.Tests over "*) echo unit ;;
+    tests:*) echo all ;;
+    *) echo script ;;
+  esac
+}
+
+# hash_sources KIND: leaves out what checks of this kind do not use. A new folder therefore counts for all of them.
+hash_sources() {
+  local prefix others=(-name '*.md') used=(-path './tests/Chorus.Tests/Fixtures/*')
+  local unused=(.github/ bench/ docs/ scripts/{checks/,test-})
+  case $1 in
+    all) hash_files; return ;;
+    simulation) unused+=(tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
+    unit) unused+=(tests/Chorus.{ExampleTests,SystemTest}/ tests/Mutants/) ;;
+    system | script) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
+  esac
+  if [ "$1" = script ]; then
+    unused+=(tests/Chorus.SystemTest/)
+    # Scripts run the commands of the guides, but not those of the pages of figures.
+    used+=(-o -path './docs/*.md' ! -path './docs/*/*' ! -name performance.md -o -path './examples/*')
+  fi
+  for prefix in "${unused[@]}"; do others+=(-o -path "./$prefix*"); done
+  hash_files \( "${used[@]}" -o ! \( "${others[@]}" \) \)
+}
+
+# hash_own [PROGRAM]: the files that count only for the checks that run this program.
+hash_own() {
+  case ${1:-} in
+    scripts/test-image) hash_files \( -path "./$1" -o -path ./scripts/test-docs -o -path ./README.md -o -path './tests/Chorus.SystemTest/*' \) ;;
+    scripts/test-docs | scripts/test-machines | scripts/checks/test-packages) hash_files \( -path "./$1" -o -path ./README.md \) ;;
+    scripts/test-* | scripts/checks/*) hash_files -path "./$1" ;;
+  esac
+}
+
+declare -A sources
+for kind in all unit simulation system script; do sources[$kind]=$(hash_sources "$kind"); done
+
+# inputs_of TITLE [PROGRAM]: the hash under which a check is recorded.
+inputs_of() { echo "${sources[$(kind_of "$1")]}$(hash_own "${2:-}")"; }
+
+# recorded TITLE [PROGRAM]: prints its count and its seconds; fails if the check has to run.
+recorded() {
+  ((${resume:?})) || return 1
+  awk -F '\t' -v title="$1" -v inputs="$(inputs_of "$@")" '
+    $1 == title && $3 == inputs { print $2, $4; found = 1; exit }
+    END { exit !found }' "$record"
+}
+
+# forget TITLE: before a check runs, so that an earlier pass cannot hide its failure.
+forget() {
+  local rest=$record.$BASHPID
+  awk -F '\t' -v title="$1" '$1 != title' "$record" >"$rest"
+  # A line that another stage adds meanwhile is lost, which only repeats that stage.
+  mv "$rest" "$record"
+}
+
+# note_passed TITLE COUNT START INPUTS: the last two are the values of SECONDS and of inputs_of before the check.
+note_passed() {
+  local kind
+  kind=$(kind_of "$1")
+  # Some checks build from the tree, which may have been edited during the run.
+  [ "$(hash_sources "$kind")" = "${sources[$kind]}" ] || return 0
+  printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$4" $((SECONDS - $3)) >>"$record"
+}
