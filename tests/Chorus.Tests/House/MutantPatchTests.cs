@@ -9,6 +9,7 @@ public sealed class MutantPatchTests
     private const string Folder = "tests/Mutants";
 
     [Fact]
+    [Trait("Needs", "git")]
     public async Task Every_patch_applies()
     {
         var start = new ProcessStartInfo("git", ["apply", "--check", .. FilesEndingIn(".patch")])
