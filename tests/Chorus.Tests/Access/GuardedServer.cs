@@ -49,7 +49,9 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
             Keys = Keys.Open("client"),
             Timeout = TimeSpan.FromSeconds(60),
         });
-        Store.SetAsync("own/k", "1").AsTask().Result.EnsureAnswered();
+        ClientResult first = Store.SetAsync("own/k", "1").AsTask().Result;
+        if (first.Code != Code.Ok)
+            Waiting.Fail($"the first write, which ended with {first}");
     }
 
     internal KeyFolder Keys { get; }

@@ -1,3 +1,4 @@
+using Chorus.Tests.Access;
 using Chorus.Tests.Log;
 
 namespace Chorus.Tests.Fixtures;
@@ -26,6 +27,21 @@ public sealed class FrameworkTests : IDisposable
 
     [LinuxFact]
     public void A_tool_that_is_installed_is_found() => Assert.Null(TestNeeds.OfMachine.ReasonToSkip(("Needs", "sh")));
+
+    // CI has libzmq, so a forgotten trait would show only on a contributor's machine.
+    [Fact]
+    public void The_tests_of_the_guarded_server_declare_that_they_need_libzmq()
+    {
+        Type[] users = [.. typeof(GuardedServer).Assembly.GetTypes()
+            .Where(type => Has<CollectionAttribute>(type, GuardedServer.Collection))];
+
+        Assert.NotEmpty(users);
+        Assert.All(users, type => Assert.True(Has<TraitAttribute>(type, "Needs", "libzmq")));
+
+        static bool Has<T>(Type type, params object[] arguments) => type.CustomAttributes.Any(attribute =>
+            attribute.AttributeType == typeof(T)
+            && attribute.ConstructorArguments.Select(argument => argument.Value).SequenceEqual(arguments));
+    }
 
     [Fact]
     public async Task A_failed_wait_shows_the_logs_of_the_servers_of_its_own_test()

@@ -7,6 +7,7 @@ namespace Chorus.Tests.Kafka;
 
 /// <summary>The roles try every request of Kafka's protocol that names a topic, a group or an id.</summary>
 [Collection(GuardedServer.Collection)]
+[Trait("Needs", "libzmq")]
 public sealed class KafkaAccessTableTests(GuardedServer server)
 {
     private const string Writers = "writer";
