@@ -2,7 +2,8 @@
 # shellcheck shell=bash
 
 # This file has a line for each check that has passed: its title, how many tests it had, the hash of its inputs, and the
-# seconds that the run waited for it.
+# seconds that the run waited for it. A line with only a title withdraws the passes before it. Lines are only appended,
+# because stages run side by side.
 : "${record:?scripts/test sets it}"
 touch "$record"
 
@@ -44,11 +45,18 @@ hash_sources() {
 
 # hash_own [PROGRAM]: the files that count only for the checks that run this program.
 hash_own() {
+  local file others=() paths=(-path "./${1:-}")
   case ${1:-} in
-    scripts/test-image) hash_files \( -path "./$1" -o -path ./scripts/test-docs -o -path ./README.md -o -path './tests/Chorus.SystemTest/*' \) ;;
-    scripts/test-docs | scripts/test-machines | scripts/checks/test-packages) hash_files \( -path "./$1" -o -path ./README.md \) ;;
-    scripts/test-* | scripts/checks/*) hash_files -path "./$1" ;;
+    scripts/test-docs | scripts/test-machines) others=(README.md) ;;
+    scripts/test-image) others=(README.md scripts/test-docs 'tests/Chorus.SystemTest/*') ;;
+    scripts/checks/test-packages) others=(README.md NOTICE.md) ;;
+    scripts/checks/test-profiles) others=('bench/*.py') ;;
+    scripts/checks/test-systemd) others=(CHANGELOG.md) ;;
+    scripts/test-* | scripts/checks/*) ;;
+    *) return ;;
   esac
+  for file in "${others[@]}"; do paths+=(-o -path "./$file"); done
+  hash_files \( "${paths[@]}" \)
 }
 
 declare -A sources
@@ -57,20 +65,14 @@ for kind in all unit simulation system script; do sources[$kind]=$(hash_sources 
 # inputs_of TITLE [PROGRAM]: the hash under which a check is recorded.
 inputs_of() { echo "${sources[$(kind_of "$1")]}$(hash_own "${2:-}")"; }
 
-# recorded TITLE [PROGRAM]: prints its count and its seconds; fails if the check has to run.
+# recorded TITLE [PROGRAM]: prints its count and its seconds, or fails if the check has to run.
+# It then withdraws any earlier pass, which would otherwise hide a failure from the next --resume.
 recorded() {
-  ((${resume:?})) || return 1
-  awk -F '\t' -v title="$1" -v inputs="$(inputs_of "$@")" '
-    $1 == title && $3 == inputs { print $2, $4; found = 1; exit }
-    END { exit !found }' "$record"
-}
-
-# forget TITLE: before a check runs, so that an earlier pass cannot hide its failure.
-forget() {
-  local rest=$record.$BASHPID
-  awk -F '\t' -v title="$1" '$1 != title' "$record" >"$rest"
-  # A line that another stage adds meanwhile is lost, which only repeats that stage.
-  mv "$rest" "$record"
+  ((${resume:?})) && awk -F '\t' -v title="$1" -v inputs="$(inputs_of "$@")" '
+    $1 == title { pass = ($3 "" == inputs) ? $2 " " $4 : "" }
+    END { if (pass == "") exit 1; print pass }' "$record" && return
+  echo "$1" >>"$record"
+  return 1
 }
 
 # note_passed TITLE COUNT START INPUTS: the last two are the values of SECONDS and of inputs_of before the check.
