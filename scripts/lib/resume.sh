@@ -18,6 +18,7 @@ kind_of() {
   case $1 in
     simulation* | mutants | "tests: Chorus.SimulationTests"*) echo simulation ;;
     "system test"* | *" soak" | "door trial") echo system ;;
+    "partition trial" | "chaos test" | "the alerts" | *" under Wine") echo programs ;;
     "tests: Chorus.CoreTests" | "tests: Chorus.Tests over "*) echo unit ;;
     tests:*) echo all ;;
     *) echo script ;;
@@ -30,12 +31,12 @@ hash_sources() {
   local unused=(.github/ bench/ docs/ scripts/{checks/,test-})
   case $1 in
     all) hash_files; return ;;
-    simulation) unused+=(tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
+    simulation) unused+=(clients/ tests/Packages/ tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
     unit) unused+=(tests/Chorus.{ExampleTests,SystemTest}/ tests/Mutants/) ;;
-    system | script) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
+    system) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
+    programs | script) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation,SystemTest/} tests/Mutants/) ;;
   esac
   if [ "$1" = script ]; then
-    unused+=(tests/Chorus.SystemTest/)
     # Scripts run the commands of the guides, but not those of the pages of figures.
     used+=(-o -path './docs/*.md' ! -path './docs/*/*' ! -name performance.md -o -path './examples/*')
   fi
@@ -48,10 +49,11 @@ hash_own() {
   local file others=() paths=(-path "./${1:-}")
   case ${1:-} in
     scripts/test-docs | scripts/test-machines) others=(README.md) ;;
-    scripts/test-image) others=(README.md scripts/test-docs 'tests/Chorus.SystemTest/*') ;;
+    scripts/test-image) others=(README.md scripts/test-docs) ;;
     scripts/checks/test-packages) others=(README.md NOTICE.md) ;;
     scripts/checks/test-profiles) others=('bench/*.py') ;;
-    scripts/checks/test-systemd) others=(CHANGELOG.md) ;;
+    # It upgrades from the last release that the changelog names.
+    scripts/checks/test-systemd) grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;
     scripts/test-* | scripts/checks/*) ;;
     *) return ;;
   esac
@@ -60,10 +62,15 @@ hash_own() {
 }
 
 declare -A sources
-for kind in all unit simulation system script; do sources[$kind]=$(hash_sources "$kind"); done
+for kind in all unit simulation system programs script; do sources[$kind]=$(hash_sources "$kind"); done
 
 # inputs_of TITLE [PROGRAM]: the hash under which a check is recorded.
-inputs_of() { echo "${sources[$(kind_of "$1")]}$(hash_own "${2:-}")"; }
+inputs_of() {
+  local built=''
+  # This check also runs the system test, as it was built at the start of the run.
+  [ "$1" != "the archive without .NET" ] || built=${sources[system]}
+  echo "${sources[$(kind_of "$1")]}$built$(hash_own "${2:-}")${CHORUS_ZMQ:-}"
+}
 
 # recorded TITLE [PROGRAM]: prints its count and its seconds, or fails if the check has to run.
 # It then withdraws any earlier pass, which would otherwise hide a failure from the next --resume.
@@ -75,11 +82,15 @@ recorded() {
   return 1
 }
 
-# note_passed TITLE COUNT START INPUTS: the last two are the values of SECONDS and of inputs_of before the check.
+# note_failed TITLE: withdraws its passes in the records of both the short and the long run, which share many checks.
+note_failed() { echo "$1" | tee -a "${record%-long}" >>"${record%-long}-long"; }
+
+# note_passed TITLE COUNT START INPUTS [PROGRAM]: START and INPUTS are the values of SECONDS and of inputs_of before the check.
 note_passed() {
   local kind
   kind=$(kind_of "$1")
   # Some checks build from the tree, which may have been edited during the run.
   [ "$(hash_sources "$kind")" = "${sources[$kind]}" ] || return 0
+  [ "$(inputs_of "$1" "${5:-}")" = "$4" ] || return 0
   printf '%s\t%s\t%s\t%s\n' "$1" "$2" "$4" $((SECONDS - $3)) >>"$record"
 }

@@ -9,12 +9,15 @@ public sealed class ResumeTests
     private const string Script = """
         set -eu
         . "$1/scripts/lib/stages.sh"
-        mkdir -p artifacts bench Common docs scripts/checks
+        unset CHORUS_ZMQ
+        mkdir -p artifacts bench Common docs scripts/checks tests/Chorus.{Tests,SystemTest,PlatformCheck} tests/Mutants
         touch Common/A.cs scripts/checks/test-profiles
-        record=artifacts/passed resume=1 check=(profiles scripts/checks/test-profiles)
+        record=artifacts/passed resume=1 check=("$2" "$3")
         . "$1/scripts/lib/resume.sh"
-        note_passed profiles 1 0 "$(inputs_of "${check[@]}")"
-        eval "$2"
+        inputs=$(inputs_of "${check[@]}")
+        eval "$4"
+        note_passed "$2" 1 0 "$inputs" "$3"
+        eval "$5"
         . "$1/scripts/lib/resume.sh"
         if recorded "${check[@]}" >/dev/null; then echo skipped; else echo repeated; fi
         """;
@@ -29,17 +32,52 @@ public sealed class ResumeTests
     [InlineData("echo >docs/performance.md", "skipped")]
     [InlineData("resume=0 recorded another || true", "skipped")]
     [InlineData("resume=0 recorded profiles || true", "repeated")]
-    public void A_pass_lasts_until_its_inputs_change_or_its_check_starts_again(string change, string expected)
+    [InlineData("record=artifacts/passed-long note_failed another", "skipped")]
+    [InlineData("record=artifacts/passed-long note_failed profiles", "repeated")]
+    [InlineData("CHORUS_ZMQ=native", "repeated")]
+    public void A_pass_lasts_until_its_inputs_change_or_its_check_starts_again(string change, string expected) =>
+        Assert.Equal(expected, Resume("profiles", "scripts/checks/test-profiles", afterPass: change));
+
+    [LinuxTheory]
+    [InlineData("mutants", "scripts/simulate", "tests/Mutants/a.patch", "tests/Chorus.Tests/A.cs")]
+    [InlineData("kill soak", "scripts/system-test", "tests/Chorus.SystemTest/A.cs", "docs/tutorial.md")]
+    [InlineData("tests: Chorus.Tests over NetMQ", "", "tests/Chorus.Tests/A.cs", "docs/tutorial.md")]
+    [InlineData("tests: Chorus.Tests", "", "docs/performance.md", "artifacts/a.log")]
+    [InlineData("a build under Wine", "scripts/test-wine", "tests/Chorus.PlatformCheck/A.cs", "docs/tutorial.md")]
+    [InlineData("partition trial", "scripts/partition-trial", "Common/A.cs", "tests/Chorus.SystemTest/A.cs")]
+    [InlineData("docs", "scripts/test-docs", "README.md", "tests/Chorus.SystemTest/A.cs")]
+    [InlineData("the archive without .NET", "scripts/test-image", "tests/Chorus.SystemTest/A.cs", "NOTICE.md")]
+    [InlineData("packages", "scripts/checks/test-packages", "NOTICE.md", "CHANGELOG.md")]
+    public void A_check_is_repeated_only_for_its_own_files(string title, string program, string used, string unused)
+    {
+        Assert.Equal("repeated", Resume(title, program, afterPass: $"echo >{used}"));
+        Assert.Equal("skipped", Resume(title, program, afterPass: $"echo >{unused}"));
+    }
+
+    [LinuxTheory]
+    [InlineData("echo '- Another change.' >CHANGELOG.md", "skipped")]
+    [InlineData("echo '## 1.0.0 (commit abc123)' >CHANGELOG.md", "repeated")]
+    public void The_upgrade_under_systemd_is_repeated_after_a_release(string change, string expected) =>
+        Assert.Equal(expected, Resume("systemd", "scripts/checks/test-systemd", afterPass: change));
+
+    [LinuxTheory]
+    [InlineData("echo >tests/Chorus.SystemTest/A.cs", "")]
+    [InlineData("echo >README.md", "rm README.md")]
+    [InlineData("echo >Common/B.cs", "rm Common/B.cs")]
+    public void A_pass_does_not_count_if_its_sources_were_edited_during_the_run(string duringRun, string afterPass) =>
+        Assert.Equal("repeated", Resume("the archive without .NET", "scripts/test-image", afterPass, duringRun));
+
+    private static string Resume(string title, string program, string afterPass, string duringRun = "")
     {
         using var tree = new TemporaryDirectory();
-        var start = new ProcessStartInfo("bash", ["-c", Script, "bash", Repository.Root, change])
+        string[] arguments = ["-c", Script, "bash", Repository.Root, title, program, duringRun, afterPass];
+        var start = new ProcessStartInfo("bash", arguments)
         {
             WorkingDirectory = tree.Path,
             RedirectStandardOutput = true,
         };
 
         using Process bash = Process.Start(start)!;
-
-        Assert.Equal(expected, bash.StandardOutput.ReadToEnd().Trim());
+        return bash.StandardOutput.ReadToEnd().Trim();
     }
 }
