@@ -12,6 +12,8 @@ internal sealed class HttpWorker(HttpClient client, string[] servers)
 {
     private const int Loops = 4;
 
+    private readonly Random _random = new(1);
+
     public static async Task<int> RunAsync(string servers, string pem, string token)
     {
         using X509Certificate2 own = X509Certificate2.CreateFromPem(await File.ReadAllTextAsync(pem));
@@ -57,10 +59,16 @@ internal sealed class HttpWorker(HttpClient client, string[] servers)
         await Task.WhenAll(PostAsync("ack", body), PostAsync("ack", body));
     }
 
+    private string AnyServer()
+    {
+        lock (_random)
+            return servers[_random.Next(servers.Length)];
+    }
+
     // Null if the server or the cluster is down.
     private async Task<JsonNode?> PostAsync(string action, JsonObject body)
     {
-        string url = $"https://{servers[Random.Shared.Next(servers.Length)]}/topic/"
+        string url = $"https://{AnyServer()}/topic/"
             + $"{Uri.EscapeDataString(QueueJob.Topic)}/consumer/{QueueJob.Consumer}/{action}";
         try
         {

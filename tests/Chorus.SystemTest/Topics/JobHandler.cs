@@ -49,7 +49,7 @@ internal sealed class JobHandler(IKeyValueStore store) : IMessageHandler<Job>
             return;
         }
         if (kind == JobKind.Slow)
-            await Run.WorkAsync(Random.Shared.Next(1_200));
+            await Run.WorkAsync(new Random(number).Next(1_200));
         // One counter for all partitions, so that their commits conflict.
         string key = DoneOf(topic);
         VersionedValue<int>? count = await store.GetVersionedAsync<int>(key, cancellation);
@@ -57,7 +57,8 @@ internal sealed class JobHandler(IKeyValueStore store) : IMessageHandler<Job>
             .Set(key, (count?.Value ?? 0) + 1).Publish(DoneOf(topic), number, new() { Key = message.Key });
         if (kind == JobKind.InAnotherSlot)
             effects.Set("elsewhere", number);
-        if (kind == JobKind.Failing || (kind == JobKind.Flaky && Random.Shared.Next(2) == 0))
+        // A flaky job fails up to three times, so some of them use up their tries.
+        if (kind == JobKind.Failing || (kind == JobKind.Flaky && message.Attempt <= new Random(number).Next(4)))
             throw new InvalidOperationException($"job {number} has failed");
     }
 }

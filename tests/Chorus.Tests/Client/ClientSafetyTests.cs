@@ -16,6 +16,7 @@ public sealed class ClientSafetyTests
     private readonly ConcurrentDictionary<long, int> _applied = new();
     private readonly FakeServer?[] _servers = new FakeServer?[ServerCount];
     private readonly Endpoint[] _endpoints = new Endpoint[ServerCount];
+    private readonly Random _random = new(1);
     private volatile int _leader;
     private volatile int _term = 1;
 
@@ -77,12 +78,18 @@ public sealed class ClientSafetyTests
     {
         if (number != _leader)
             return FakeServer.NotLeader(request.Id % 3 == 0 ? "" : _endpoints[_leader].ToString())(request);
-        if (Random.Shared.Next(20) == 0)
+        if (HappensOnceIn(20))
             return FakeServer.Refuse(Code.Overloaded, "busy")(request);
         _applied.AddOrUpdate(BitConverter.ToInt64(request.Write.Span), 1, static (_, times) => times + 1);
-        return Random.Shared.Next(40) == 0
+        return HappensOnceIn(40)
             ? FakeServer.Refuse(Code.OutcomeUnknown, "?")(request)
             : FakeServer.Ok(request);
+    }
+
+    private bool HappensOnceIn(int times)
+    {
+        lock (_random)
+            return _random.Next(times) == 0;
     }
 
     private void KillTheLeader()
