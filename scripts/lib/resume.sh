@@ -28,14 +28,16 @@ kind_of() {
 # hash_sources KIND: leaves out what checks of this kind do not use. A new folder therefore counts for all of them.
 hash_sources() {
   local prefix others=(-name '*.md') used=(-path './tests/Chorus.Tests/Fixtures/*')
-  local unused=(.github/ bench/ docs/ scripts/{checks/,test-})
+  local unused=(.github/ bench/ docs/ scripts/{checks/,test-} tests/Packages/ clients/{javascript/test,python/tests}/)
   case $1 in
     all) hash_files; return ;;
-    simulation) unused+=(clients/ tests/Packages/ tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
+    simulation) unused+=(clients/ tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
     unit) unused+=(tests/Chorus.{ExampleTests,SystemTest}/ tests/Mutants/) ;;
     system) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
     programs | script) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation,SystemTest/} tests/Mutants/) ;;
   esac
+  # Among the tests of the clients are programs that the system test and the deployments run.
+  [ "$1" = simulation ] || used+=(-o -path './clients/*' \( -name 'shop*' -o -name 'admitted.*' \))
   if [ "$1" = script ]; then
     # Scripts run the commands of the guides, but not those of the pages of figures.
     used+=(-o -path './docs/*.md' ! -path './docs/*/*' ! -name performance.md -o -path './examples/*')
@@ -50,7 +52,8 @@ hash_own() {
   case ${1:-} in
     scripts/test-docs | scripts/test-machines) others=(README.md) ;;
     scripts/test-image) others=(README.md scripts/test-docs) ;;
-    scripts/checks/test-packages) others=(README.md NOTICE.md) ;;
+    scripts/checks/test-packages) others=(README.md NOTICE.md 'tests/Packages/*') ;;
+    scripts/checks/test-clients | scripts/checks/test-keyring | scripts/checks/test-frameworks) others=('clients/*') ;;
     scripts/checks/test-profiles) others=('bench/*.py') ;;
     # It upgrades from the last release that the changelog names.
     scripts/checks/test-systemd) grep -s -m 1 -o '(commit .*)$' CHANGELOG.md | tr -d '\n' ;;

@@ -11,6 +11,7 @@ public sealed class ResumeTests
         . "$1/scripts/lib/stages.sh"
         unset CHORUS_ZMQ
         mkdir -p artifacts bench Common docs scripts/checks tests/Chorus.{Tests,SystemTest,PlatformCheck} tests/Mutants
+        mkdir -p clients/python/tests clients/javascript/test tests/Packages
         touch Common/A.cs scripts/checks/test-profiles
         record=artifacts/passed resume=1 check=("$2" "$3")
         . "$1/scripts/lib/resume.sh"
@@ -48,6 +49,13 @@ public sealed class ResumeTests
     [InlineData("docs", "scripts/test-docs", "README.md", "tests/Chorus.SystemTest/A.cs")]
     [InlineData("the archive without .NET", "scripts/test-image", "tests/Chorus.SystemTest/A.cs", "NOTICE.md")]
     [InlineData("packages", "scripts/checks/test-packages", "NOTICE.md", "CHANGELOG.md")]
+    [InlineData("packages", "scripts/checks/test-packages", "tests/Packages/A.cs", "clients/python/tests/model.py")]
+    [InlineData("a client", "scripts/checks/test-clients", "clients/python/tests/model.py", "tests/Packages/A.cs")]
+    [InlineData("a client", "scripts/checks/test-clients", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
+    [InlineData("keyring", "scripts/checks/test-keyring", "clients/javascript/test/a.js", "tests/Packages/A.cs")]
+    [InlineData("pytest", "scripts/checks/test-frameworks", "clients/python/tests/a.py", "tests/Packages/A.cs")]
+    [InlineData("system test", "scripts/system-test", "clients/python/tests/shop.py", "clients/python/tests/a.py")]
+    [InlineData("ssh", "scripts/test-ssh", "clients/javascript/test/admitted.mjs", "clients/javascript/test/a.js")]
     public void A_check_is_repeated_only_for_its_own_files(string title, string program, string used, string unused)
     {
         Assert.Equal("repeated", Resume(title, program, afterPass: $"echo >{used}"));
