@@ -58,7 +58,8 @@ def jobs(table: Table) -> Iterator[Comparison]:
 
 def distant_logger(table: Table) -> Iterator[Comparison]:
     direct, own = (figure(table, place, faraway.P50) for place in (faraway.VOTER, faraway.LOGGER))
-    yield Comparison("delivery through a Logger 40 ms away", "reading from Chorus' one voter across that link", direct, own, is_encrypted=True)
+    peer = "reading from a single Chorus voter across that link"
+    yield Comparison("median delay through a Logger 40 ms away", peer, direct, own, is_encrypted=True)
 
 
 def key_reads(table: Table) -> Iterator[Comparison]:
@@ -75,12 +76,19 @@ def verdict(ratio: float) -> str:
 
 def speed_table(tables: dict[str, list[Table]]) -> Table:
     """What was not measured is left out."""
-    sources = {"encrypted": encrypted_writes, "queue": jobs, "faraway": distant_logger, "stream": streams, "keys": key_reads}
+    sources = (
+        ("encrypted", "encryption", encrypted_writes),
+        ("queue", "work-queues", jobs),
+        ("faraway", "loggers", distant_logger),
+        ("stream", "a-stream-beside-kafka", streams),
+        ("keys", "reads-by-key", key_reads),
+    )
     rows = [["load", "encrypted", "against", "ratio", "Chorus is"]]
-    for command, comparisons in sources.items():
+    for command, section, comparisons in sources:
         for one in comparisons(tables[command][0]):
             if MISSING in (one.dividend, one.divisor):
                 continue
             ratio = median(one.dividend) / median(one.divisor)
-            rows.append([one.load, "yes" if one.is_encrypted else "no", one.peer, f"{ratio:.1f}", verdict(ratio)])
+            load = f"[{one.load}](docs/performance.md#{section})"
+            rows.append([load, "yes" if one.is_encrypted else "no", one.peer, f"{ratio:.1f}", verdict(ratio)])
     return rows
