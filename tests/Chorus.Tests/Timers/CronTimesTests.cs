@@ -2,10 +2,12 @@ using System.Globalization;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
 using Chorus.Tests.Recovery;
+using Cronos;
 
 namespace Chorus.Tests.Timers;
 
 /// <summary>What the guide says about cron expressions and time zones.</summary>
+/// <remarks>All times lie in the past, because new time zone data may change future rules.</remarks>
 public sealed class CronTimesTests
 {
     private readonly CronTimes _times = new(CronTimes.FindSystemZone, new ManualClock());
@@ -16,11 +18,11 @@ public sealed class CronTimesTests
     [InlineData("0 9 * * MON#1", "", "02-01T00:00:00", "02-04T09:00:00", "03-04T09:00:00")]
     [InlineData("*/10 * * * * *", "", "02-01T00:00:09.999999", "02-01T00:00:10", "02-01T00:00:20")]
     [InlineData("@daily", "Asia/Kolkata", "02-01T00:00:00", "02-01T18:30:00", "02-02T18:30:00")]
-    // In Berlin, 02:30 is skipped on 31 March 2030, and comes twice on 27 October.
+    // In Berlin, 02:30 is skipped on 31 March 2019, and comes twice on 27 October.
     [InlineData("30 2 * * *", "Europe/Berlin", "03-30T12:00:00", "03-31T01:00:00", "04-01T00:30:00")]
     [InlineData("30 2 * * *", "Europe/Berlin", "10-26T12:00:00", "10-27T00:30:00", "10-28T01:30:00")]
     [InlineData("30 2 * * *", "Europe/Berlin", "10-27T01:10:00", "10-28T01:30:00", "10-29T01:30:00")]
-    [InlineData("30 2 * * *", "Africa/Casablanca", "02-09T12:00:00", "02-10T02:00:00", "02-11T01:30:00")]
+    [InlineData("30 2 * * *", "Africa/Casablanca", "06-08T12:00:00", "06-09T02:00:00", "06-10T01:30:00")]
     public void The_next_two_runs_are_found(string cron, string zone, string after, string first, string second)
     {
         Assert.Null(_times.FindNext(cron, zone, MicrosOf(after), out long firstMicros));
@@ -46,23 +48,62 @@ public sealed class CronTimesTests
     public void A_refusal_names_its_cause(string cron, string zone, string cause) =>
         Assert.Contains(cause, _times.FindNext(cron, zone, MicrosOf("01-01T00:00:00"), out _)?.Cause);
 
-    // Their clocks agree, but the data of Dublin has winter time as the exception.
+    // Cronos is right for ordinary summer time. The data of Dublin has London's clocks, with winter as the exception.
     [Theory]
-    [InlineData("30 1 * * *")]
-    [InlineData("0 1,2 * * *")]
-    [InlineData("30 0 * * *")]
-    [InlineData("30 * * * *")]
-    [InlineData("*/20 * * * *")]
-    public void Dublin_has_the_runs_of_London_when_the_clocks_change(string cron)
+    [InlineData("Europe/London", "Europe/London")]
+    [InlineData("Europe/Dublin", "Europe/London")]
+    [InlineData("America/New_York", "America/New_York")]
+    [InlineData("America/Santiago", "America/Santiago")]
+    [InlineData("Australia/Lord_Howe", "Australia/Lord_Howe")]
+    public void The_runs_are_those_of_Cronos_when_summer_time_begins_and_ends(string name, string sameClocks)
     {
-        foreach (string start in (string[])["03-30T22:00:00", "10-26T22:00:00"])
+        TimeZoneInfo zone = CronTimes.FindSystemZone(sameClocks)!;
+        string[] expressions =
+        [
+            "30 1 * * *", "15 2 * * *", "0 1,2 * * *", "0,30 0,23 * * *", "30 * * * *", "*/20 * * * *", "0 1-3 * * *",
+            "@hourly", "@daily", "*/30 30 1 * * *", "0 0 1 1 *",
+        ];
+        DateTime[] changes = [.. HoursOfChanges(zone, 2019, 2020)];
+        Assert.Equal(2, changes.Length);
+        foreach (string cron in expressions)
         {
-            for (long minutes = 0; minutes < 360; minutes += 10)
+            bool hasSeconds = cron.Split(' ').Length == 6;
+            var expression = CronExpression.Parse(cron, hasSeconds ? CronFormat.IncludeSeconds : CronFormat.Standard);
+            foreach (DateTime after in changes.SelectMany(TimesAround))
             {
-                long afterMicros = MicrosOf(start) + (minutes * 60_000_000);
-                Assert.Null(_times.FindNext(cron, "Europe/London", afterMicros, out long london));
-                Assert.Null(_times.FindNext(cron, "Europe/Dublin", afterMicros, out long dublin));
-                Assert.Equal((minutes, TimerRules.TextOf(london)), (minutes, TimerRules.TextOf(dublin)));
+                Assert.Null(_times.FindNext(cron, name, TimerRules.MicrosOf(after), out long micros));
+                DateTime run = TimerRules.TimeOf(micros).UtcDateTime;
+                Assert.Equal((cron, after, expression.GetNextOccurrence(after, zone)), (cron, after, run));
+            }
+        }
+
+        static IEnumerable<DateTime> TimesAround(DateTime change) =>
+            Enumerable.Range(-18, 36).Select(step => change.AddMinutes(10 * step));
+    }
+
+    // These have changed their standard time, or their clocks for Ramadan.
+    [Theory]
+    [InlineData("Africa/Casablanca")]
+    [InlineData("Africa/Sao_Tome")]
+    [InlineData("America/Caracas")]
+    [InlineData("Asia/Almaty")]
+    [InlineData("Asia/Pyongyang")]
+    [InlineData("Europe/Volgograd")]
+    public void A_daily_timer_runs_once_on_each_day_of_any_other_change(string name)
+    {
+        TimeZoneInfo zone = CronTimes.FindSystemZone(name)!;
+        DateTime[] changes = [.. HoursOfChanges(zone, 2015, 2025)];
+        Assert.NotEmpty(changes);
+        foreach (DateTime change in changes)
+        {
+            for (int hour = 0; hour < 23; hour++)
+            {
+                DateTime[] days =
+                [
+                    .. CronTimes.RunsFrom(TimerRules.MicrosOf(change.AddDays(-3)), $"45 {hour} * * *", zone)
+                        .Skip(1).Take(6).Select(run => TimeZoneInfo.ConvertTime(TimerRules.TimeOf(run), zone).Date),
+                ];
+                Assert.Equal(Enumerable.Range(0, 6).Select(day => days[0].AddDays(day)), days);
             }
         }
     }
@@ -83,6 +124,16 @@ public sealed class CronTimesTests
         }
     }
 
+    private static IEnumerable<DateTime> HoursOfChanges(TimeZoneInfo zone, int fromYear, int untilYear)
+    {
+        var time = new DateTime(fromYear, 1, 1, 0, 0, 0, DateTimeKind.Utc);
+        for (; time.Year < untilYear; time = time.AddHours(1))
+        {
+            if (zone.GetUtcOffset(time) != zone.GetUtcOffset(time.AddHours(1)))
+                yield return time.AddHours(1);
+        }
+    }
+
     private static long MicrosOf(string time) =>
-        TimerRules.MicrosOf(DateTimeOffset.Parse($"2030-{time}Z", CultureInfo.InvariantCulture));
+        TimerRules.MicrosOf(DateTimeOffset.Parse($"2019-{time}Z", CultureInfo.InvariantCulture));
 }

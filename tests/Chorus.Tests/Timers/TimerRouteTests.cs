@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
@@ -19,7 +20,8 @@ public sealed class TimerRouteTests(DoorServers servers)
         await SendAsync("POST", "messages?cron=0+9+1+1+*&zone=Europe/Berlin&timer=b", 202);
 
         Assert.True((bool)(await SendAsync("GET", "timers?limit=1"))["more"]!);
-        Assert.EndsWith("01-01T08:00:00.000Z", $"{(await SendAsync("GET", "timers?after=a/1"))["timers"]![0]!["due"]}");
+        var due = (DateTimeOffset)(await SendAsync("GET", "timers?after=a/1"))["timers"]![0]!["due"]!;
+        Assert.Equal("01-01 09:00:00", InZone(due, "Europe/Berlin", "MM-dd HH:mm:ss"));
         Assert.True((bool)(await SendAsync("DELETE", "timer/a/1"))["cancelled"]!);
         Assert.False((bool)(await SendAsync("DELETE", "timer/a%2F1"))["cancelled"]!);
     }
@@ -50,7 +52,9 @@ public sealed class TimerRouteTests(DoorServers servers)
         JsonNode set = await SendAsync("POST", $"messages?cron=0+9+*+*+Monday&zone={zone}&timer=a@b.example", 202);
 
         Assert.Equal(5, set["next_runs"]!.AsArray().DistinctBy(run => $"{run}").Count());
-        Assert.All(set["next_runs"]!.AsArray(), run => Assert.Matches(@"^Mon \S+ 09:00:00 \+09:00$", $"{run}"));
+        Assert.All(set["next_runs"]!.AsArray(), run => Assert.Matches(@"^Mon \S+ 09:00:00 \+\d\d:\d\d$", $"{run}"));
+        string first = InZone((DateTimeOffset)set["due"]!, "Asia/Tokyo", "ddd yyyy-MM-dd HH:mm:ss zzz");
+        Assert.Equal(first, $"{set["next_runs"]![0]}");
         JsonNode listed = (await SendAsync("GET", "timers"))["timers"]![0]!;
         Assert.Equal("0 9 * * Mon Asia/Tokyo", $"{listed["cron"]} {listed["zone"]}");
         Assert.True((bool)(await SendAsync("DELETE", "timer/a@b.example"))["cancelled"]!);
@@ -77,6 +81,10 @@ public sealed class TimerRouteTests(DoorServers servers)
         await SendAsync("GET", "timers", 404);
         await SendAsync("DELETE", "timer/a", 404);
     }
+
+    // The offset comes from the machine's time zone data, since a zone's future rules may change.
+    private static string InZone(DateTimeOffset time, string zone, string format) =>
+        TimeZoneInfo.ConvertTimeBySystemTimeZoneId(time, zone).ToString(format, CultureInfo.InvariantCulture);
 
     private async Task<JsonNode> SendAsync(string method, string path, int status = 200, string body = "")
     {

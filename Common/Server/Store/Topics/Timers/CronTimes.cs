@@ -98,7 +98,7 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
         if (Parse(cron, out CronExpression? expression) is { } mistake)
             return mistake;
         DateTime after = TimerRules.TimeOf(afterMicros).UtcDateTime;
-        if (after.Year >= YearMax || NextRun(cron, expression!, after, zone) is not { } next)
+        if (after.Year >= YearMax || ZonedRuns.NextRun(cron, expression!, after, zone) is not { } next)
             return Invalid(cron, "never occurs", "Check its day and month");
         // Apply would take such a time for the end of the timer.
         if (next <= after)
@@ -106,11 +106,6 @@ internal sealed partial class CronTimes(Func<string, TimeZoneInfo?> findZone, IC
         nextMicros = TimerRules.MicrosOf(next - DateTime.UnixEpoch);
         return null;
     }
-
-    private static DateTime? NextRun(string cron, CronExpression expression, DateTime after, TimeZoneInfo zone) =>
-        InvertedZones.Contains(zone)
-            ? InvertedZones.NextRun(cron, expression, after, zone)
-            : expression.GetNextOccurrence(after, zone);
 
     private static TimerObstacle? Parse(string cron, out CronExpression? expression)
     {

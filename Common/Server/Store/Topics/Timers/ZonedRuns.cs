@@ -1,23 +1,16 @@
-using System.Collections.Concurrent;
 using Cronos;
 
 namespace Chorus.Common.Store;
 
-/// <summary>
-/// Cron times in the zones whose exception is winter time and not summer time, such as Dublin and Casablanca.
-/// </summary>
+/// <summary>Finds the runs of a cron expression in a time zone, from the zone's offsets alone.</summary>
 /// <remarks>
-/// There <see cref="TimeZoneInfo"/> has the right offsets, but misjudges which local times are skipped or repeated,
-/// and Cronos relies on that. This follows the rules of Cronos with the offsets alone. A run that is skipped takes
-/// place at the jump, and one whose time comes twice is repeated only if the expression is for an interval.
+/// <see cref="TimeZoneInfo"/> has the right offsets, but misjudges which local times are skipped or repeated unless the
+/// change is one to or from ordinary summer time, and Cronos relies on that. It is wrong in Dublin, whose exception is
+/// winter time, and where a country changes its standard time. This follows the rules of Cronos: a run that is skipped
+/// takes place at the jump, and one whose time comes twice is repeated only if the expression is for an interval.
 /// </remarks>
-internal static class InvertedZones
+internal static class ZonedRuns
 {
-    private static readonly ConcurrentDictionary<string, bool> Known = new();
-
-    public static bool Contains(TimeZoneInfo zone) =>
-        Known.GetOrAdd(zone.Id, _ => zone.GetAdjustmentRules().Any(rule => rule.DaylightDelta < TimeSpan.Zero));
-
     /// <summary>The first run after a time. Both are in UTC.</summary>
     public static DateTime? NextRun(string cron, CronExpression expression, DateTime after, TimeZoneInfo zone)
     {
