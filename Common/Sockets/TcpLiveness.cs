@@ -34,16 +34,22 @@ internal readonly record struct TcpLiveness(int TimeoutSeconds)
             socket.SetRawSocketOption(TcpLevel, UserTimeoutOption, BitConverter.GetBytes(milliseconds));
     }
 
+    /// <summary>Switches on the keepalive probes of a socket of .NET, with the times that the system can set.</summary>
+    internal static void SetKeepAlive(Socket socket, int idleSeconds, int intervalSeconds, int probes)
+    {
+        socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        if (KeepAliveSupport.HasIdle)
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, idleSeconds);
+        if (KeepAliveSupport.HasInterval)
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, intervalSeconds);
+        if (KeepAliveSupport.HasCount)
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, probes);
+    }
+
     /// <summary>Applies it to a listening socket of .NET; accepted connections inherit it.</summary>
     internal void Apply(Socket listener)
     {
-        listener.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+        SetKeepAlive(listener, IdleSeconds, IntervalSeconds, Probes);
         SetUserTimeout(listener, TimeoutSeconds * 1_000);
-        if (KeepAliveSupport.HasIdle)
-            listener.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, IdleSeconds);
-        if (KeepAliveSupport.HasInterval)
-            listener.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, IntervalSeconds);
-        if (KeepAliveSupport.HasCount)
-            listener.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, Probes);
     }
 }

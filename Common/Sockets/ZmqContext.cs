@@ -164,6 +164,7 @@ public sealed class ZmqContext : IDisposable
         ISocketDriver socket = _library switch
         {
             ZmqLibrary.Direct => new DirectSocket(this, type),
+            ZmqLibrary.Managed when Keys is not null => new RelayedSocket(this, type),
             ZmqLibrary.Managed => new ManagedSocket(this, type),
             _ => new NativeSocket(_handle, type),
         };

@@ -32,7 +32,10 @@ internal static class FrameFormat
     ];
 
     /// <summary>Whether these can be the first bytes of a greeting that is understood here.</summary>
-    internal static bool IsGreeting(ReadOnlySpan<byte> begin)
+    internal static bool IsGreeting(ReadOnlySpan<byte> begin) => IsGreeting(begin, "NULL"u8);
+
+    /// <summary>Whether these can be the first bytes of a greeting of ZMTP 3 that names a security mechanism.</summary>
+    internal static bool IsGreeting(ReadOnlySpan<byte> begin, ReadOnlySpan<byte> mechanism)
     {
         if (begin.Length > 0 && begin[0] != 0xff)
             return false;
@@ -40,7 +43,7 @@ internal static class FrameFormat
             return false;
         if (begin.Length > SignatureBytes && begin[SignatureBytes] < Version)
             return false;
-        return begin.Length < GreetingBytes || begin[12..32].SequenceEqual(Greeting[12..32]);
+        return begin.Length < GreetingBytes || begin[12..32].TrimEnd((byte)0).SequenceEqual(mechanism);
     }
 
     /// <summary>Writes what stands before the body of a frame.</summary>

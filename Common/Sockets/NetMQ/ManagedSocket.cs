@@ -441,9 +441,9 @@ internal sealed class ManagedSocket : ISocketDriver
         return Environment.TickCount64 >= untilMs;
     }
 
-    private static bool IsExpected(Exception error) => error is NetMQException or SocketException;
+    internal static bool IsExpected(Exception error) => error is NetMQException or SocketException;
 
-    private static ZmqException Explain(string doing, Exception error) => ZmqException.Last(doing, NumberOf(error));
+    internal static ZmqException Explain(string doing, Exception error) => ZmqException.Last(doing, NumberOf(error));
 
     private static int NumberOf(Exception error) => error switch
     {

@@ -11,15 +11,15 @@ internal sealed record KeyFault(string Message, string Cure, bool IsFinal);
 
 /// <summary>
 /// Finds out whether the handshakes of a connecting socket fail because of CURVE keys. The drivers do not say: NetMQ
-/// reports no handshakes, and the others use one event for several causes. So after a failure this reads the server's
+/// reports no handshakes without keys, and one event has several causes. So after a failure this reads the server's
 /// greeting, which names its security mechanism. Owned by the socket's thread.
 /// </summary>
 /// <param name="context">Has the keys, and hears of a fault.</param>
 /// <param name="server">The address as the user knows it.</param>
 internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
 {
-    /// <summary>NetMQ: a connection that ends this soon has failed its handshake.</summary>
-    internal const int HandshakeMsMax = 1_000;
+    // NetMQ without keys: a connection that ends this soon has failed its handshake.
+    private const int HandshakeMsMax = 1_000;
 
     // While the cluster's key is rotated, a client fails with one server key before it tries the next.
     private const int RotationMsMax = 400;
@@ -55,7 +55,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
     public void Note(SocketEventKind happened)
     {
         long nowMs = Environment.TickCount64;
-        bool reportsHandshakes = context.Library != ZmqLibrary.Managed;
+        bool reportsHandshakes = context.Library != ZmqLibrary.Managed || context.Keys is not null;
         switch (happened)
         {
             case SocketEventKind.HandshakeSucceeded when !reportsHandshakes:
@@ -123,8 +123,7 @@ internal sealed class KeyDiagnosis(ZmqContext context, Endpoint server)
             IsFinal: true),
         ({ Mechanism: Mechanism.Curve, IsLasting: true }, { } keys) => new KeyFault(
             $"{server} closed the connection during the handshake: its CURVE key differs from the one in {keys.Folder}"
-                + ", or that port has another purpose"
-                + (context.Library == ZmqLibrary.Managed ? $", or it does not trust the key of {keys.Name}" : ""),
+                + ", or that port has another purpose",
             Keyring.OtherKeyCure, IsFinal: false),
         _ => null,
     };

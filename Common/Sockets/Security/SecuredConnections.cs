@@ -12,7 +12,6 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
     private readonly List<string> _addresses = [];
     private int _turn;
     private bool _mayHaveOtherKey;
-    private long _connectedAtMs;
 
     /// <summary>When <see cref="Tend"/> has something to do, in milliseconds of the system's uptime.</summary>
     internal long DueMs { get; private set; } = long.MaxValue;
@@ -32,11 +31,6 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
     /// <summary>Hears what became of a connection.</summary>
     internal void Note(SocketEventKind happened)
     {
-        if (socket.Context.Library == ZmqLibrary.Managed)
-        {
-            NoteOfNetMQ(happened);
-            return;
-        }
         if (happened == SocketEventKind.HandshakeSucceeded)
             DueMs = long.MaxValue;
         if (happened is not (SocketEventKind.HandshakeFailed or SocketEventKind.HandshakeFailedProtocol
@@ -62,22 +56,6 @@ internal sealed class SecuredConnections(ZmqSocket socket, Keyring keys)
             Close(address);
             Open(address);
         }
-    }
-
-    // NetMQ reports success when TCP connects, and a failed handshake only as an early end. Its own next attempt is
-    // stopped at once, because the events of that one could not be told from those of an attempt with the next key.
-    private void NoteOfNetMQ(SocketEventKind happened)
-    {
-        long nowMs = Environment.TickCount64;
-        if (happened == SocketEventKind.HandshakeSucceeded)
-            _connectedAtMs = nowMs;
-        if (happened != SocketEventKind.Disconnected || nowMs - _connectedAtMs > KeyDiagnosis.HandshakeMsMax
-            || DueMs != long.MaxValue)
-            return;
-        (_mayHaveOtherKey, DueMs) = (true, nowMs + PauseMs);
-        keys.BeginRefresh();
-        socket.Touch();
-        _addresses.ForEach(Close);
     }
 
     private void Close(string address)

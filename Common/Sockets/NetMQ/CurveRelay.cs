@@ -1,0 +1,197 @@
+using System.Net;
+using System.Net.Sockets;
+
+namespace Chorus.Common.Messaging;
+
+/// <summary>
+/// Carries the connections of a NetMQ socket to one server, and lets only a server that uses CURVE speak to it.
+/// </summary>
+/// <remarks>
+/// If a peer greets with a protocol older than ZMTP 3, NetMQ ignores its keys and sends its messages unencrypted. It
+/// has no option against that, and no hook between a connect and the greeting. So NetMQ connects to this relay on
+/// loopback, and the relay connects to the server. NetMQ sends nothing but its greeting until it has received one,
+/// and it receives only what <see cref="CurveHandshake"/> has checked on this very connection. The relay has no keys.
+/// <para>
+/// Each direction has a thread of its own, because a client must renew its leases while the thread pool is starved.
+/// </para>
+/// </remarks>
+internal sealed class CurveRelay : IDisposable
+{
+    private const int BufferBytes = 64 * 1024;
+
+    private readonly IPEndPoint _server;
+    private readonly RelaySettings _settings;
+    private readonly Action<SocketEvent> _report;
+    private readonly Socket _listener;
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Lock _reporting = new();
+    private bool _isDisposed;
+    private volatile bool _isConnected;
+
+    /// <summary>Listens for NetMQ.</summary>
+    /// <param name="server">Where its connections lead.</param>
+    /// <param name="settings">Apply to the connections to the server.</param>
+    /// <param name="report">Receives the events that libzmq would report, on a thread of the relay.</param>
+    /// <exception cref="SocketException">No port on loopback can be opened.</exception>
+    public CurveRelay(IPEndPoint server, RelaySettings settings, Action<SocketEvent> report)
+    {
+        _server = server;
+        _settings = settings;
+        _report = report;
+        _listener = Open(AddressFamily.InterNetwork);
+        try
+        {
+            _listener.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+            _listener.Listen();
+        }
+        catch (SocketException)
+        {
+            _listener.Dispose();
+            throw;
+        }
+        Address = $"tcp://{_listener.LocalEndPoint}";
+        Start(Run);
+    }
+
+    /// <summary>The address to which NetMQ connects in place of the server's.</summary>
+    public string Address { get; }
+
+    /// <summary>Whether a connection to the server has completed its handshake, and has not ended.</summary>
+    public bool IsConnected => _isConnected;
+
+    /// <summary>Closes the port and the connections. No event is reported after this.</summary>
+    public void Dispose()
+    {
+        lock (_reporting)
+            _isDisposed = true;
+        _stop.Cancel();
+        _listener.Dispose();
+    }
+
+    private void Run()
+    {
+        while (!_stop.IsCancellationRequested)
+        {
+            try
+            {
+                using Socket local = _listener.Accept();
+                using CancellationTokenRegistration closing = _stop.Token.Register(local.Dispose);
+                local.NoDelay = true;
+                Serve(local);
+            }
+            catch (Exception error) when (IsBroken(error))
+            {
+                Pause(_settings.ReconnectIntervalMaxMs);
+            }
+        }
+    }
+
+    // NetMQ waits for a greeting without a limit, so its connection is kept while the server cannot be reached.
+    private void Serve(Socket local)
+    {
+        int pauseMs = _settings.ReconnectIntervalMs;
+        while (!_stop.IsCancellationRequested && !TryCarry(local))
+        {
+            Report(SocketEventKind.ConnectRetried, pauseMs);
+            Pause(pauseMs);
+            pauseMs = Math.Max(pauseMs, Math.Min(2 * pauseMs, _settings.ReconnectIntervalMaxMs));
+        }
+    }
+
+    // Returns false if no connection to the server was made, and otherwise when that connection has ended.
+    private bool TryCarry(Socket local)
+    {
+        using Socket server = Open(_server.AddressFamily);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+        using CancellationTokenRegistration closing = deadline.Token.Register(server.Dispose);
+        int descriptor;
+        try
+        {
+            deadline.CancelAfter(_settings.ConnectTimeoutMs);
+            _settings.Apply(server);
+            server.Connect(_server);
+            descriptor = OperatingSystem.IsLinux() ? (int)server.SafeHandle.DangerousGetHandle() : -1;
+        }
+        catch (Exception error) when (IsBroken(error))
+        {
+            return false;
+        }
+        Report(SocketEventKind.Connected, descriptor);
+
+        deadline.CancelAfter(_settings.HandshakeTimeoutMs);
+        Thread sending = Start(() =>
+        {
+            Copy(local, server);
+            server.Dispose();
+        });
+        SocketEventKind outcome = CurveHandshake.Forward(server, local);
+        deadline.CancelAfter(Timeout.Infinite);
+        _isConnected = outcome == SocketEventKind.HandshakeSucceeded;
+        Report(outcome);
+        if (_isConnected)
+            Copy(server, local);
+
+        // NetMQ reads the server's last messages, and then closes its end, which ends the other thread.
+        _isConnected = false;
+        server.Dispose();
+        EndStream(local);
+        sending.Join();
+        Report(SocketEventKind.Disconnected);
+        return true;
+    }
+
+    private static void Copy(Socket source, Socket target)
+    {
+        var buffer = new byte[BufferBytes];
+        try
+        {
+            int count;
+            while ((count = source.Receive(buffer)) > 0)
+                target.Send(buffer.AsSpan(0, count));
+        }
+        catch (Exception error) when (IsBroken(error))
+        {
+            // The connection has ended, as it does with the end of the stream.
+        }
+    }
+
+    private static void EndStream(Socket local)
+    {
+        try
+        {
+            local.Shutdown(SocketShutdown.Send);
+        }
+        catch (Exception error) when (IsBroken(error))
+        {
+            // NetMQ has closed its end first.
+        }
+    }
+
+    private void Report(SocketEventKind kind, int value = 0)
+    {
+        lock (_reporting)
+        {
+            if (!_isDisposed)
+                _report(new SocketEvent(kind, value));
+        }
+    }
+
+    private void Pause(int milliseconds)
+    {
+        using var stopped = new ManualResetEventSlim();
+        using CancellationTokenRegistration waking = _stop.Token.Register(stopped.Set);
+        stopped.Wait(Math.Max(1, milliseconds));
+    }
+
+    private static Thread Start(ThreadStart work)
+    {
+        var thread = new Thread(work) { IsBackground = true, Name = "chorus-relay" };
+        thread.UnsafeStart();
+        return thread;
+    }
+
+    private static Socket Open(AddressFamily family) =>
+        new(family, System.Net.Sockets.SocketType.Stream, ProtocolType.Tcp);
+
+    private static bool IsBroken(Exception error) => error is SocketException or ObjectDisposedException;
+}
