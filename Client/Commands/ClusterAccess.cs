@@ -66,7 +66,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>Whether the store has shown that it is sharded.</summary>
     public Func<bool> IsSharded { get; init; } = () => false;
 
-    /// <summary>The servers whose members are meant; set by <see cref="CommandContext.OpenGroupAsync"/>.</summary>
+    /// <summary>The servers whose members are meant; set by <see cref="CommandContext"/>.</summary>
     public IReadOnlyList<string> Servers { get; init; } = [];
 
     public required Func<ValueTask> Close { get; init; }

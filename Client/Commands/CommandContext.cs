@@ -60,16 +60,19 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         parsed.GetResult(Timeout) is not { Implicit: false } && parsed.GetValue(Timeout) == TimeoutSecDefault;
 
     /// <summary>Opens a connection to the servers that flags, environment, keyring or file name.</summary>
-    public ClusterAccess Open(ParseResult parsed, CancellationToken stop) =>
-        Connect(
-            ServersOf(parsed), TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop);
+    public ClusterAccess Open(ParseResult parsed, CancellationToken stop) => Open(parsed, ServersOf(parsed), stop);
 
-    /// <summary>The same for a command about members, which may be those of the group that a flag names.</summary>
+    /// <summary>Opens a connection to some servers, with the flags of a command.</summary>
+    public ClusterAccess Open(ParseResult parsed, IReadOnlyList<string> servers, CancellationToken stop) =>
+        Connect(servers, TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop)
+            with { Servers = servers };
+
+    /// <summary>Opens a connection for a command about members, perhaps of the group that a flag names.</summary>
     public async Task<ClusterAccess> OpenGroupAsync(ParseResult parsed, CancellationToken stop)
     {
-        ClusterAccess cluster = Open(parsed, stop) with { Servers = ServersOf(parsed) };
         if (parsed.GetValue(Group) is not { } name)
-            return cluster;
+            return Open(parsed, ServersOfOneGroup(parsed), stop);
+        ClusterAccess cluster = Open(parsed, stop);
         ClusterAccess? ofGroup = null;
         try
         {
@@ -92,13 +95,12 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
     }
 
     /// <summary>The servers that a flag or a variable names, else those of the keyring, else the default.</summary>
-    public IReadOnlyList<string> ServersOf(ParseResult parsed)
-    {
-        bool areNamed = parsed.GetValue(Servers) is not null || parsed.GetValue(Configuration) is not null;
-        return !areNamed && Keyring.ChosenFolder is { } keyring && KeyringAddresses.ExistIn(keyring)
-            ? KeyringAddresses.ReadServers(keyring)
-            : ServersUnderTest(parsed);
-    }
+    public IReadOnlyList<string> ServersOf(ParseResult parsed) =>
+        KeyringWithServers(parsed) is { } keyring ? KeyringAddresses.ReadServers(keyring) : ServersUnderTest(parsed);
+
+    /// <summary>The same, but only the first group if the keyring names all those of a sharded store.</summary>
+    public IReadOnlyList<string> ServersOfOneGroup(ParseResult parsed) =>
+        KeyringWithServers(parsed) is { } keyring ? KeyringAddresses.ReadFirstGroup(keyring) : ServersUnderTest(parsed);
 
     /// <summary>
     /// The same without the keyring, for loads and faults. They must not reach a production cluster only because
@@ -122,7 +124,16 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
         if (named is null && !File.Exists(path))
             return null;
         if (!File.Exists(path))
-            throw ChorusException.Usage($"-config: there is no file '{named}'", "Name an existing TOML file.");
+        {
+            throw ChorusException.Usage(
+                $"-config: there is no file '{named}'", "Name an existing TOML file, or write one with Client init.");
+        }
         return TomlDocument.Parse(File.ReadAllBytes(path), named ?? DefaultFile);
+    }
+
+    private string? KeyringWithServers(ParseResult parsed)
+    {
+        bool areNamed = parsed.GetValue(Servers) is not null || parsed.GetValue(Configuration) is not null;
+        return !areNamed && Keyring.ChosenFolder is { } keyring && KeyringAddresses.ExistIn(keyring) ? keyring : null;
     }
 }

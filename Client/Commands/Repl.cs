@@ -363,7 +363,7 @@ internal static class ReplCommand
         var history = new LineHistory(
             terminal.Keyboard is null ? null : LineHistory.PathOf(historyFile, terminal.Folder, terminal.Variable));
         Answer answer = context.AnswerFor(parsed);
-        IReadOnlyList<string> servers = context.ServersOf(parsed);
+        IReadOnlyList<string> servers = context.ServersOfOneGroup(parsed);
         await using ClusterAccess cluster = context.Open(parsed, stop);
         return await new Repl(terminal, cluster, answer, context.KeyTextFor(parsed), servers, history)
             .RunAsync(stop).ConfigureAwait(false);

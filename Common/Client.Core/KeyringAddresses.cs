@@ -6,6 +6,10 @@ namespace Chorus.Common.Client;
 /// <summary>Reads <c>addresses.json</c>, by which the keyring of an application names its cluster.</summary>
 internal static class KeyringAddresses
 {
+    /// <summary>The list with the servers of the first group, which only the file of a sharded store has.</summary>
+    public const string FirstGroup = "first_group";
+
+    private const string Servers = "servers";
     private const string FileName = "addresses.json";
     private const int FileBytesMax = 1 << 20;
 
@@ -16,13 +20,21 @@ internal static class KeyringAddresses
 
     /// <summary>The client addresses of the servers; at least one.</summary>
     /// <exception cref="KeyringException">The file is missing or invalid.</exception>
-    public static IReadOnlyList<string> ReadServers(string folder)
+    public static IReadOnlyList<string> ReadServers(string folder) => Read(folder, Servers);
+
+    /// <summary>The same for a request about members, which concerns one group of a sharded store.</summary>
+    /// <exception cref="KeyringException">The file is missing or invalid.</exception>
+    public static IReadOnlyList<string> ReadFirstGroup(string folder) => Read(folder, FirstGroup);
+
+    private static List<string> Read(string folder, string name)
     {
         string path = Path.Combine(folder, FileName);
         try
         {
             using var document = JsonDocument.Parse(UserText.Read(path, FileBytesMax));
-            return ServersOf(document.RootElement, path);
+            JsonElement root = document.RootElement;
+            bool hasList = root.ValueKind == JsonValueKind.Object && root.TryGetProperty(name, out _);
+            return ServersOf(root, hasList ? name : Servers, path);
         }
         catch (JsonException error)
         {
@@ -34,11 +46,11 @@ internal static class KeyringAddresses
         }
     }
 
-    private static List<string> ServersOf(JsonElement root, string path)
+    private static List<string> ServersOf(JsonElement root, string name, string path)
     {
-        if (root.ValueKind != JsonValueKind.Object || !root.TryGetProperty("servers", out JsonElement list)
+        if (root.ValueKind != JsonValueKind.Object || !root.TryGetProperty(name, out JsonElement list)
             || list.ValueKind != JsonValueKind.Array || list.GetArrayLength() == 0)
-            throw new KeyringException($"{path} has no list \"servers\" with an address", Cure);
+            throw new KeyringException($"{path} has no list \"{name}\" with an address", Cure);
         List<string> servers = [];
         foreach (JsonElement item in list.EnumerateArray())
         {

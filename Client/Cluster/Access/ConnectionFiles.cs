@@ -1,4 +1,5 @@
 using System.Text.Json.Nodes;
+using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
@@ -22,6 +23,11 @@ internal sealed class ConnectionFiles(ClusterPlan plan, string folder, IEnumerab
             ["http"] = List(http.Select(endpoint => $"https://{endpoint}")),
             ["kafka"] = List(Endpoints(ports => ports.Kafka)),
         };
+        if (nodes.Any(node => node.Group > 0))
+        {
+            addresses[KeyringAddresses.FirstGroup] =
+                List(nodes.Where(node => node.Group == 0).Select(node => plan.EndpointOf(node, ports => ports.Client)));
+        }
         KeyFile.Write(Path.Combine(folder, Addresses), $"{addresses}\n");
     }
 

@@ -165,15 +165,13 @@ internal static class BackupCommand
         CommandContext context, ParseResult parsed, IReadOnlyList<SurveyedSource> listed, CancellationToken stop)
     {
         if (listed.Count == 0 || parsed.GetValue(context.Servers) is not null)
-            return context.Open(parsed, stop);
+            return context.Open(parsed, context.ServersOfOneGroup(parsed), stop);
         string[] servers =
         [
             .. listed.First(source => source.Description is not null).Description!.Members
                 .Select(member => member.ClientAddress).Where(address => HostEndpoint.TryParse(address, out _, out _)),
         ];
-        return servers.Length == 0 ? null : context.Connect(
-            servers, context.TimeoutOf(parsed), completeInline: false, session: true, context.Reads.ChoiceOf(parsed),
-            stop);
+        return servers.Length == 0 ? null : context.Open(parsed, servers, stop);
     }
 
     // Null also if that cannot be told: a cluster without a leader can be backed up all the same.
@@ -197,8 +195,8 @@ internal static class BackupCommand
     public static async Task<IReadOnlyList<HostEndpoint>> MembersAsync(
         CommandContext context, ParseResult parsed, CancellationToken stop)
     {
-        await using ClusterAccess cluster = context.Open(parsed, stop);
-        IReadOnlyList<string> servers = context.ServersOf(parsed);
+        IReadOnlyList<string> servers = context.ServersOfOneGroup(parsed);
+        await using ClusterAccess cluster = context.Open(parsed, servers, stop);
         ClusterStatus status = await ClusterStatus.AskAsync(cluster.Status, servers, only: true).ConfigureAwait(false);
         Status newest = status.Answered.MaxBy(node => node.Status!.ConfigurationIndex)?.Status ?? throw status.Silence;
         return

@@ -1,5 +1,6 @@
 using System.Security.Cryptography.X509Certificates;
 using Chorus.Client.Cluster;
+using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
@@ -116,6 +117,21 @@ public sealed class LaunchFolderTests : IDisposable
 
         Assert.Contains(":11020", Read("out/addresses.json"));
         Assert.DoesNotContain(":11040", Read("out/addresses.json"));
+    }
+
+    [Theory]
+    [InlineData(1, "127.0.0.1:11000 127.0.0.1:11001")]
+    [InlineData(2, "127.0.0.1:11000 127.0.0.1:11001 127.0.0.1:11020 127.0.0.1:11021")]
+    public void Commands_about_members_get_only_the_first_group_from_an_admitted_folder(int groups, string all)
+    {
+        ClusterPlan plan = new BootRequest(2) { Groups = groups }.NewPlan() with { JoinedGroups = groups - 1 };
+        Keys.EnsureAll(plan);
+        string admitted = _folder.PathOf("out");
+
+        new ApplicationFolder(_folder, "probe", admitted).Admit(plan, Writer);
+
+        Assert.Equal(all, string.Join(' ', KeyringAddresses.ReadServers(admitted)));
+        Assert.Equal(["127.0.0.1:11000", "127.0.0.1:11001"], KeyringAddresses.ReadFirstGroup(admitted));
     }
 
     private static string CodeOf(Action action) => Assert.Throws<ChorusException>(action).Code;
