@@ -40,19 +40,6 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
         return launcher;
     }
 
-    /// <summary>The servers whose standing a leader contradicts. Without a leader, nothing follows.</summary>
-    public static IEnumerable<PlannedServer> Corrections(ClusterPlan plan, IReadOnlyList<Observation> seen)
-    {
-        foreach (PlannedServer server in plan.Servers.Where(server => server.Process.Group <= plan.JoinedGroups))
-        {
-            if (Observation.LeaderOf(seen, server.Process.Group) is not { } leader)
-                continue;
-            bool isListed = leader.Members.Any(one => one.Member.Id == server.Process.Name);
-            if (isListed != (server.Standing == ServerStanding.Member))
-                yield return server with { Standing = isListed ? ServerStanding.Member : ServerStanding.Outside };
-        }
-    }
-
     public GroupClient ClientOf(int group) => new(Target, Plan, group);
 
     /// <summary>Refuses to stop servers without <c>-yes</c> in production, or those of another folder.</summary>
@@ -105,13 +92,8 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
     public async Task<IReadOnlyList<Observation>> LookAsync()
     {
         IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
-        PlannedServer[] corrections = [.. Corrections(Plan, seen)];
-        if (corrections.Length > 0 || (!Plan.HasFormed && seen.Any(one => one.ShowsLeader)))
-        {
-            await UpdateAsync(stored => corrections.Aggregate(
-                stored with { HasFormed = true }, (next, server) => next.WithStanding(server.Process, server.Standing)))
-                .ConfigureAwait(false);
-        }
+        if (Standings.Update(Plan, seen) != Plan)
+            await UpdateAsync(stored => Standings.Update(stored, seen)).ConfigureAwait(false);
         return seen;
     }
 

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
@@ -31,6 +32,9 @@ internal sealed record Observation(ServerProcess Process, ProcessState State)
 
     /// <summary>The node's response; null if there was none, or the target cannot ask.</summary>
     public Status? Status { get; init; }
+
+    /// <summary>The id of the node's cluster; empty if it has not responded, or has none yet.</summary>
+    public string ClusterId => ClusterStatus.HasCluster(Status) ? StatusJson.ClusterIdText(Status!.ClusterId) : "";
 
     /// <summary>Whether it responds to requests.</summary>
     public bool Responds { get; init; }

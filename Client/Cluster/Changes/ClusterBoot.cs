@@ -16,6 +16,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             rollout = await StartAsync(await KeptPlanAsync().ConfigureAwait(false)).ConfigureAwait(false);
         await using var launcher = new Launcher(context, rollout.Plan);
         await WaitAsync(launcher, rollout).ConfigureAwait(false);
+        await StartFormerOutsidersAsync(launcher, rollout).ConfigureAwait(false);
         if (!launcher.Plan.HasUnjoinedGroup)
             return;
         await launcher.LockAsync().ConfigureAwait(false);
@@ -55,13 +56,31 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         return request.Continue(target.IsSupervised ? plan : WithFoundersIfEmpty(plan, seen));
     }
 
-    // After the removal of a founder, nodes can only join. With -inmem or without any data, they would wait for ever.
+    // Only a leader shows that the data is that of another cluster, from which no server was removed.
+    private async Task StartFormerOutsidersAsync(Launcher launcher, Rollout first)
+    {
+        if (first.Plan.Servers.All(server => server.Standing != ServerStanding.Outside))
+            return;
+        await launcher.LookAsync().ConfigureAwait(false);
+        if (!launcher.Plan.InService().Processes.Except(first.Servers).Any())
+            return;
+        await launcher.LockAsync().ConfigureAwait(false);
+        Rollout second = await StartAsync(launcher.Plan).ConfigureAwait(false);
+        launcher.Unlock();
+        await WaitAsync(launcher, second).ConfigureAwait(false);
+    }
+
+    // With -inmem or without any data, a group begins a new cluster with all its servers. After the removal of a
+    // founder, nodes can only join, so they would wait for ever.
     private static ClusterPlan WithFoundersIfEmpty(ClusterPlan plan, IReadOnlyList<Observation> seen)
     {
         foreach (var nodes in seen.Where(one => !one.Process.IsLogger).GroupBy(one => one.Process.Group))
         {
+            if (!nodes.All(one => one is { State: ProcessState.Stopped, HasData: false }))
+                continue;
+            plan = plan.WithOtherCluster(nodes.Key, id: "");
             GroupPlan group = plan.Groups[nodes.Key];
-            if (group.Founders == 0 && nodes.All(one => one is { State: ProcessState.Stopped, HasData: false }))
+            if (group.Founders == 0)
                 plan = plan.WithGroup(nodes.Key, group with { Founders = plan.NextNumber(nodes.First().Process) });
         }
         return plan;

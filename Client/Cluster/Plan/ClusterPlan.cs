@@ -16,6 +16,9 @@ internal enum TargetKind
 /// <param name="Hosts">The machines that new servers take in turn; empty unless they are started by ssh.</param>
 internal sealed record GroupPlan(int Founders, IReadOnlyList<ClusterHost> Hosts)
 {
+    /// <summary>The cluster to which the standings of its servers refer; empty until a leader was seen.</summary>
+    public string ClusterId { get; init; } = "";
+
     public static string NameOf(int group) => $"g{group}";
 
     public ClusterHost? HostAt(int turn) => Hosts.Count == 0 ? null : Hosts[turn % Hosts.Count];
@@ -204,6 +207,14 @@ internal sealed record ClusterPlan
 
     public ClusterPlan WithStanding(ServerProcess process, ServerStanding standing) =>
         Find(process) is { } server && server.Standing != standing ? With(server with { Standing = standing }) : this;
+
+    /// <summary>This plan once a group holds another cluster, from which none of its servers was removed.</summary>
+    /// <param name="group">The group.</param>
+    /// <param name="id">The id of that cluster; empty if it has yet to be founded.</param>
+    public ClusterPlan WithOtherCluster(int group, string id) => Processes
+        .Where(process => process.Group == group)
+        .Aggregate(this, (plan, process) => plan.WithStanding(process, ServerStanding.Expected))
+        .WithGroup(group, Groups[group] with { ClusterId = id });
 
     public ClusterPlan Without(ServerProcess process)
     {

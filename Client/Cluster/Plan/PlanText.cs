@@ -46,6 +46,8 @@ internal sealed class PlanText
             if (isCounted)
                 One($"{PrefixOf(number)}count", counts[number]);
             One($"{PrefixOf(number)}founders", group.Founders);
+            if (group.ClusterId.Length > 0)
+                One($"{PrefixOf(number)}cluster_id", group.ClusterId);
             Many($"{PrefixOf(number)}machines", group.Hosts.Select(host => host.Host));
             Many($"{PrefixOf(number)}addresses", group.Hosts.Select(host => host.Address));
         }
@@ -157,7 +159,10 @@ internal sealed class PlanText
     private GroupPlan ReadGroup(string prefix) => new(
         Number(Required($"{prefix}founders")),
         [.. Words($"{prefix}machines").Zip(
-            Words($"{prefix}addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))]);
+            Words($"{prefix}addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))])
+    {
+        ClusterId = Optional($"{prefix}cluster_id"),
+    };
 
     private ClusterPlan ReadPlan()
     {

@@ -26,11 +26,12 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
     ];
 
     // A folder that is collected from the machines must never take their data for that of a failed boot. And a server
-    // that has merely joined since the last copy is no reason for a new revision.
+    // that has merely joined since the last copy is no reason for a new revision, nor is the id of the cluster.
     private string MachinePlan => PlanText.Of(plan with
     {
         HasFormed = true,
         IsAbandoned = false,
+        Groups = [.. plan.Groups.Select(group => group with { ClusterId = "" })],
         Servers =
         [
             .. plan.Servers.Select(

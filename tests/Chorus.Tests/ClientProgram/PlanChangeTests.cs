@@ -1,5 +1,6 @@
 using Chorus.Client.Cluster;
 using Chorus.Common.Protocol;
+using Google.Protobuf;
 
 namespace Chorus.Tests.ClientProgram;
 
@@ -59,7 +60,39 @@ public sealed class PlanChangeTests
             status.Members.Add(new MemberStatus { Member = new Member { Id = member.Name } });
         Observation seen = new(ServerProcess.Node(1), ProcessState.Running) { Status = status, ShowsLeader = leads };
 
-        Assert.Equal(after, Launcher.Corrections(plan, [seen]).SingleOrDefault()?.Standing.ToString());
+        ClusterPlan updated = Standings.Update(plan, [seen, new(ServerProcess.Logger(0), ProcessState.Running)]);
+
+        Assert.Equal(after, updated.Servers.Except(plan.Servers).SingleOrDefault()?.Standing.ToString());
+    }
+
+    [Theory]
+    [InlineData(1, 1, "Member Outside Outside Outside")]
+    [InlineData(1, 2, "Member Expected Expected Expected")]
+    [InlineData(0, 2, "Member Outside Outside Outside")]
+    public void A_server_is_removed_only_from_the_cluster_that_has_listed_it(int known, int found, string standings)
+    {
+        ClusterPlan plan = Formed.WithStanding(ServerProcess.Node(2), ServerStanding.Outside);
+        if (known > 0)
+            plan = Standings.Update(plan, [NodeOf(known, 0, [.. plan.WithoutOutsiders().Processes])]);
+        Observation[] stopped = [.. plan.Processes.Skip(1).Select(one => new Observation(one, ProcessState.Stopped))];
+        Observation alone = NodeOf(found, 0, ServerProcess.Node(0));
+
+        plan = Standings.Update(PlanText.Parse(PlanText.Of(plan)), [alone, .. stopped]);
+
+        Assert.Equal(standings, string.Join(' ', plan.Servers.Select(server => server.Standing)));
+        Assert.Equal(alone.ClusterId, plan.Groups[0].ClusterId);
+        Assert.Same(plan, Standings.Update(plan, [alone, .. stopped]));
+    }
+
+    [Fact]
+    public void A_node_that_leads_another_cluster_changes_nothing_while_the_known_one_responds()
+    {
+        Observation known = NodeOf(1, 0, [.. Formed.Processes]);
+        ClusterPlan plan = Standings.Update(Formed, [known]);
+
+        Observation stray = NodeOf(2, 1, ServerProcess.Node(1));
+
+        Assert.Same(plan, Standings.Update(plan, [known with { ShowsLeader = false }, stray]));
     }
 
     [Theory]
@@ -85,5 +118,12 @@ public sealed class PlanChangeTests
 
         Assert.Equal(
             "-keep 1G -bucket s3://a/b -logger-nice=5 -logger-keep=2G", string.Join(' ', upgrade.Apply(plan).Flags));
+    }
+
+    private static Observation NodeOf(int cluster, int node, params ServerProcess[] members)
+    {
+        var status = new Status { ClusterId = ByteString.CopyFrom([(byte)cluster, .. new byte[15]]) };
+        status.Members.AddRange(members.Select(one => new MemberStatus { Member = new Member { Id = one.Name } }));
+        return new(ServerProcess.Node(node), ProcessState.Running) { Status = status, ShowsLeader = true };
     }
 }
