@@ -19,7 +19,7 @@ kind_of() {
     simulation* | mutants | "tests: Chorus.SimulationTests"*) echo simulation ;;
     "system test"* | *" soak" | "door trial") echo system ;;
     "partition trial" | "chaos test" | "the alerts" | *" under Wine") echo programs ;;
-    "tests: Chorus.CoreTests" | "tests: Chorus.Tests over "*) echo unit ;;
+    "tests: Chorus.CoreTests" | "tests: Chorus.LibraryTests" | "tests: Chorus.Tests over "*) echo unit ;;
     tests:*) echo all ;;
     *) echo script ;;
   esac
@@ -31,10 +31,10 @@ hash_sources() {
   local unused=(.github/ bench/ docs/ scripts/{checks/,test-} tests/Packages/ clients/{javascript/test,python/tests}/)
   case $1 in
     all) hash_files; return ;;
-    simulation) unused+=(clients/ tests/Chorus.{Tests,ExampleTests,SystemTest}/) ;;
+    simulation) unused+=(clients/ tests/Chorus.{Tests,LibraryTests,ExampleTests,SystemTest}/) ;;
     unit) unused+=(tests/Chorus.{ExampleTests,SystemTest}/ tests/Mutants/) ;;
-    system) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
-    programs | script) unused+=(tests/Chorus.{Tests/,CoreTests/,ExampleTests/,Simulation,SystemTest/} tests/Mutants/) ;;
+    system) unused+=(tests/Chorus.{Tests/,CoreTests/,LibraryTests/,ExampleTests/,Simulation} tests/Mutants/) ;;
+    programs | script) unused+=(tests/Chorus.{Tests/,CoreTests/,LibraryTests/,ExampleTests/,Simulation,SystemTest/} tests/Mutants/) ;;
   esac
   # Among the tests of the clients are programs that the system test and the deployments run.
   [ "$1" = simulation ] || used+=(-o -path './clients/*' \( -name 'shop*' -o -name 'admitted.*' \))

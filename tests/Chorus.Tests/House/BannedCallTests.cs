@@ -18,7 +18,7 @@ public sealed class BannedCallTests
         @"\b(Thread\.Sleep|Task\.Delay)\b",
         // The system test paces its load and lets faults last; none of its checks waits that way.
         file => Repository.IsIn(file, "tests")
-            && file is not ("tests/Chorus.SystemTest/Run.cs" or "tests/Chorus.Tests/Waiting.cs"));
+            && file is not ("tests/Chorus.SystemTest/Run.cs" or "tests/Chorus.LibraryTests/Waiting.cs"));
 
     [Fact]
     public void Nobody_asks_for_local_time() => Expect(

@@ -10,8 +10,8 @@ public sealed class ResumeTests
         set -eu
         . "$1/scripts/lib/stages.sh"
         unset CHORUS_ZMQ
-        mkdir -p artifacts bench Common docs scripts/checks tests/Chorus.{Tests,SystemTest,PlatformCheck} tests/Mutants
-        mkdir -p clients/python/tests clients/javascript/test tests/Packages
+        mkdir -p artifacts bench Common docs scripts/checks tests/Chorus.{Tests,LibraryTests,SystemTest,PlatformCheck}
+        mkdir -p tests/Mutants clients/python/tests clients/javascript/test tests/Packages
         touch Common/A.cs scripts/checks/test-profiles
         record=artifacts/passed resume=1 check=("$2" "$3")
         . "$1/scripts/lib/resume.sh"
@@ -43,6 +43,7 @@ public sealed class ResumeTests
     [InlineData("mutants", "scripts/simulate", "tests/Mutants/a.patch", "tests/Chorus.Tests/A.cs")]
     [InlineData("kill soak", "scripts/system-test", "tests/Chorus.SystemTest/A.cs", "docs/tutorial.md")]
     [InlineData("tests: Chorus.Tests over NetMQ", "", "tests/Chorus.Tests/A.cs", "docs/tutorial.md")]
+    [InlineData("tests: Chorus.LibraryTests", "", "tests/Chorus.LibraryTests/A.cs", "docs/tutorial.md")]
     [InlineData("tests: Chorus.Tests", "", "docs/performance.md", "artifacts/a.log")]
     [InlineData("a build under Wine", "scripts/test-wine", "tests/Chorus.PlatformCheck/A.cs", "docs/tutorial.md")]
     [InlineData("partition trial", "scripts/partition-trial", "Common/A.cs", "tests/Chorus.SystemTest/A.cs")]
