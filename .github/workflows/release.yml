@@ -12,6 +12,10 @@ jobs:
     # The native programs need a glibc as new as the one they are built with, and docs/packages.md promises 2.34.
     runs-on: ubuntu-24.04
     container: ubuntu:22.04
+    # In a container the default is sh.
+    defaults:
+      run:
+        shell: bash
     timeout-minutes: 90
     permissions:
       contents: write
