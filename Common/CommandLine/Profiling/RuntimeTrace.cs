@@ -10,7 +10,8 @@ internal sealed class RuntimeTrace : IDisposable
     private const long DefaultKeywords = 0x14c14fccbd;
     private const long LoaderKeyword = 0x8;
     private const int BufferMb = 256;
-    private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
+    // At the end of a trace the runtime lists all compiled methods, which can take a minute on an overloaded machine.
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(2);
 
     private readonly EventPipeSession _session;
     private readonly Thread _copier;
