@@ -64,8 +64,10 @@ internal sealed record CommandContext(Terminal Terminal, ConnectCluster Connect)
 
     /// <summary>Opens a connection to some servers, with the flags of a command.</summary>
     public ClusterAccess Open(ParseResult parsed, IReadOnlyList<string> servers, CancellationToken stop) =>
-        Connect(servers, TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop)
-            with { Servers = servers };
+        Connect(servers, TimeoutOf(parsed), completeInline: false, session: true, Reads.ChoiceOf(parsed), stop) with
+        {
+            Servers = servers,
+        };
 
     /// <summary>Opens a connection for a command about members, perhaps of the group that a flag names.</summary>
     public async Task<ClusterAccess> OpenGroupAsync(ParseResult parsed, CancellationToken stop)

@@ -77,11 +77,22 @@ public sealed class SshLaunchTests : IDisposable
     public void Boot_starts_neither_a_former_member_nor_a_group_that_has_not_joined()
     {
         _folder.Write(_plan.WithNewGroup(1, []).WithStanding(ServerProcess.Node(0), ServerStanding.Outside));
+        StoreIdentity("node1", Guid.NewGuid());
 
         Assert.Equal(1, Run("boot 1"));
 
         Assert.Contains("node1 has ended", _program.Error);
         Assert.Equal([PathOf("chorus-launch/node1.log")], Directory.GetFiles(PathOf("chorus-launch"), "*.log"));
+    }
+
+    [Fact]
+    public void Boot_without_any_data_starts_a_former_member_too()
+    {
+        _folder.Write(_plan.WithStanding(ServerProcess.Node(0), ServerStanding.Outside));
+
+        Assert.Equal(1, Run("boot 2"));
+
+        Assert.Equal(2, Directory.GetFiles(PathOf("chorus-launch"), "*.log").Length);
     }
 
     [Theory]
