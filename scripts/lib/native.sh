@@ -27,9 +27,11 @@ native_dotnet() {
 # native_path PROGRAM: where compile_native leaves it. Its symbols have the ending .dbg.
 native_path() { echo "$native/bin/$1/release_$native_rid/native/$1"; }
 
-# compile_native: all programs, or ends the script.
+# compile_native [PROGRAM]: that program or all of them, or ends the script.
+# shellcheck disable=SC2120 # the argument is optional
 compile_native() {
-  local obstacle program object
+  local obstacle program object project=$root/scripts/lib/programs.slnf
+  [ -z "${1:-}" ] || project=$root/$1/$1.csproj
   obstacle=$(native_obstacle)
   [ -z "$obstacle" ] || { echo "$(basename "$0"): $obstacle" >&2; exit 1; }
   for program in "${programs[@]}"; do
@@ -41,6 +43,6 @@ compile_native() {
   done
   mkdir -p "$native" && touch "$native/unfinished"
   # One build for all, because the compiler uses only one core for much of its time.
-  stage "compile natively" native_dotnet publish "$root/scripts/lib/programs.slnf" -r "$native_rid" || exit 1
+  stage "compile natively" native_dotnet publish "$project" -r "$native_rid" || exit 1
   rm "$native/unfinished"
 }

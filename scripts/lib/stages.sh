@@ -23,26 +23,47 @@ now_ms() { date +%s%3N 2>/dev/null | grep -E '^[0-9]+$' || echo "$(date +%s)000"
 # seconds MS: "12.3 s".
 seconds() { printf '%d.%d s' $(($1 / 1000)) $(($1 % 1000 / 100)); }
 
+# measure_cpu: sets cpu_ms to the processor time of this shell's children that have ended.
+# In a pipe or a substitution, times would report those of a new shell, so its output goes through a file.
+measure_cpu() {
+  local file=$logs/.times-${BASHPID:-$$}
+  times >"$file"
+  cpu_ms=$(LC_ALL=C awk -F '[ms ]+' 'END { gsub(",", "."); printf "%d", 1000 * (60 * ($1 + $3) + $2 + $4) }' "$file")
+  rm -f "$file"
+}
+
 # stage TITLE COMMAND...: runs a command quietly; prints its last lines when it fails, and returns its code.
 # No process of the command keeps our output open: build servers outlive the build.
+#
+# Its line has the time that has passed, and the processor time of the processes that have ended meanwhile. That leaves out
+# the compiler's server. Where stages run side by side, set side_by_side, so that a line is printed whole when it is complete.
 stage() {
-  local title=$1 log code=0 start ticker
+  local title=$1 log code=0 start start_cpu_ms ticker='' heading took
   shift
   log=$logs/$(printf '%s' "$title" | tr -cs 'A-Za-z0-9' '-' | sed 's/-*$//').log
   start=$(now_ms)
-  printf '%-36s' "$title"
-  # A dot every ten seconds shows that it goes on. What it leaves behind must keep neither our output nor a lock open.
-  (while sleep 10 >/dev/null 2>&1; do printf .; done) 9>&- &
-  ticker=$!
+  measure_cpu
+  start_cpu_ms=$cpu_ms
+  heading=$(printf '%-36s' "$title")
+  if [ -z "${side_by_side:-}" ]; then
+    printf '%s' "$heading"
+    heading=''
+    # A dot every ten seconds shows that it goes on. What it leaves behind must keep neither our output nor a lock open.
+    (while sleep 10 >/dev/null 2>&1; do printf .; done) 9>&- &
+    ticker=$!
+  fi
   "$@" >"$log" 2>&1 </dev/null 8>&- || code=$?
-  kill "$ticker" 2>/dev/null
-  wait "$ticker" 2>/dev/null || true
+  if [ -n "$ticker" ]; then
+    kill "$ticker" 2>/dev/null
+    wait "$ticker" 2>/dev/null || true
+  fi
+  measure_cpu
+  took="$(seconds $(($(now_ms) - start))), CPU $(seconds $((cpu_ms - start_cpu_ms)))"
   if ((code == 0)); then
-    printf ' ok      %s\n' "$(seconds $(($(now_ms) - start)))"
+    printf '%s ok      %s\n' "$heading" "$took"
   else
-    printf ' FAILED  %s (exit code %d)\n' "$(seconds $(($(now_ms) - start)))" "$code"
-    tail -n "${STAGE_TAIL_LINES:-60}" "$log" | sed 's/^/    /'
-    printf '    the whole output: %s\n' "${log#"$root"/}"
+    printf '%s FAILED  %s (exit code %d)\n%s\n    the whole output: %s\n' "$heading" "$took" "$code" \
+      "$(tail -n "${STAGE_TAIL_LINES:-60}" "$log" | sed 's/^/    /')" "${log#"$root"/}"
   fi
   return "$code"
 }
