@@ -181,5 +181,3 @@ def measure_all(options: Options) -> None:
     found = [{"this version": runner.Results(runner.note(options, step(options, keys)) for _ in range(repeats))}
              for step, repeats in ((publishes, options.reps), (memory, 1), (files, 1), (logger, 1))]
     runner.print_versions(*found)
-    print("Targets: files at rest at most 3 times the live data, and no records then; publishes during a pass 0.7 times as fast;\n"
-          "at most 1.3 times the memory with ten times the keys.")

@@ -44,7 +44,6 @@ def compare_rebalances(options: Options, generator: list[str]) -> None:
     # Kafka is not warmed up, because the time to settle is spent waiting for heartbeats.
     names = [CHORUS, kafka_peer.DEFAULT] if os.environ.get("KAFKA_HOME") else [CHORUS]
     runner.print_versions(runner.repeat(options, names, measure))
-    print("Targets of rebalances: a join and a leave settle no later than with Kafka, and partitions that stay do not pause.")
 
 
 class Member:
@@ -149,11 +148,9 @@ def compare_heartbeats(options: Options) -> None:
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     runner.print_versions(runner.repeat(options, PROTOCOLS, measure))
-    print("Targets of heartbeats: no more CPU than classic members, and no records.")
 
 
 def measure_planning() -> None:
     lines = subprocess.check_output([*build_project("Cost"), "planning"], text=True, timeout=300).splitlines()
     cases = (line.split("\t") for line in lines)
     runner.print_table(["16,384 partitions for 1,024 members", "ms:"], ([name, f"{float(ms):.1f}"] for name, ms in cases))
-    print("Target of planning: under 20 ms.")

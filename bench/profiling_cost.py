@@ -27,4 +27,3 @@ def measure(options: Options, callers: int, size: int) -> None:
     runner.print_table([f"{callers} callers, {size} B", "writes/s:", "ratio:", "CPU of the replicas, µs per write:", "ratio:"], (
         [name, own.spread("ops_s"), own.ratio(base, "ops_s"), own.spread("cpu_s_10k", 1, 100), own.ratio(base, "cpu_s_10k")]
         for name, own in found.items()))
-    print("Target: with both profiles, the median reaches 0.95 of the writes.")

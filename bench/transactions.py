@@ -103,5 +103,3 @@ def measure_all(options: Options) -> None:
         return result
 
     runner.print_versions(runner.repeat(options, [CHORUS, *kafka_peer.warm_variants(measure)], measure))
-    print("Targets of transactions: both rates at least those of flushing Kafka, and 0.85 times the idempotent rate; from commit to\n"
-          "reader no longer than default Kafka; beside large commits no election, and key writes under 250 ms.")
