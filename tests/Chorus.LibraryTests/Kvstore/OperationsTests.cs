@@ -73,6 +73,40 @@ public sealed class OperationsTests
         }
     }
 
+    // KvSize takes what it does not know for no growth, so a new operation or step would pass a full quota.
+    [Fact]
+    public void Every_operation_and_step_that_creates_a_key_is_counted_against_the_memory_quota()
+    {
+        byte[][] commands =
+        [
+            .. Left.Keys.Select(Command),
+            .. Enum.GetValues<KvEdit>().Select(step => new KvCommand
+            {
+                Operation = Operation.Edit,
+                Key = ByteString.CopyFromUtf8("3"),
+                Value = ByteString.CopyFromUtf8("7"),
+                Edit = step,
+            }.ToByteArray()),
+        ];
+        int growing = 0;
+        foreach ((byte[] command, bool exists) in commands.SelectMany(one => new[] { (one, false), (one, true) }))
+        {
+            IStateMachine machine = Make(inFile: false);
+            IStateSize size = machine.Find<IStateSize>()!;
+            if (exists)
+                Apply(machine, 1, SessionWorld.Set("3", "4").ToByteArray());
+            long boundBytes = size.UsedBytes + size.GrowthBytesMax(command);
+            long beforeBytes = size.UsedBytes;
+
+            machine.Apply(new LogIndex(2), 0, command, new ArrayBufferWriter<byte>());
+
+            string named = KvCommand.Parser.ParseFrom(command).ToString();
+            Assert.True(size.UsedBytes <= boundBytes, $"KvSize.Growth does not count {named}");
+            growing += size.UsedBytes > beforeBytes ? 1 : 0;
+        }
+        Assert.True(growing > 3);
+    }
+
     [Fact]
     public void DiskStorage_names_itself_when_it_refuses_an_operation_of_Kvstore()
     {
