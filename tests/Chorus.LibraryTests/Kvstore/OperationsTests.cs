@@ -3,6 +3,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.State;
 using Chorus.Raft;
 using Chorus.Tests.Replica;
 using Google.Protobuf;
