@@ -652,8 +652,10 @@ public sealed class ReplicaHost(
     {
         if (clusterId == Guid.Empty || stateBase == options.StateBase)
             return;
+        static string Describe(string? text) => string.IsNullOrEmpty(text) ? "an empty store of keys" : $"'{text}'";
         throw ChorusException.Usage(
-            $"the data in {options.DataDirectory} started from '{stateBase}', not from '{options.StateBase}'",
+            $"the data in {options.DataDirectory} started from {Describe(stateBase)}, not from "
+                + Describe(options.StateBase),
             "Use the same program, and the same -preload or -slots and -slotsize, as at the first start; or use "
                 + "another -data, which begins without this data");
     }

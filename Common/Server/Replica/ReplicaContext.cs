@@ -18,7 +18,7 @@ internal sealed record ReplicaContext(
     public IStateMachine Machine => Applier.State.Machine;
 
     /// <summary>The nodes of other clusters that have called this one.</summary>
-    public ForeignCallers ForeignCallers { get; } = new(Ports.Clock, Logger);
+    public ForeignCallers ForeignCallers { get; } = new(Ports.Clock, Logger, () => Node.Configuration);
 
     /// <summary>Starts the core from a log that was just recovered.</summary>
     public static ReplicaContext Open(

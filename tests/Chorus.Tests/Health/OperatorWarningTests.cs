@@ -98,7 +98,7 @@ public sealed class OperatorWarningTests : IDisposable
     {
         var clock = new ManualClock();
         var heard = new Heard();
-        var callers = new ForeignCallers(clock, heard);
+        var callers = new ForeignCallers(clock, heard, () => Chorus.Raft.Configuration.Empty);
         callers.Note("two\nlines", "host:1");
         for (int i = 0; i < 100; i++)
             callers.Note($"n{i}", "host:1");
@@ -109,5 +109,20 @@ public sealed class OperatorWarningTests : IDisposable
         clock.MonotonicMicros += TimeSpan.MicrosecondsPerMinute;
 
         Assert.Equal(["n7 at host:1"], callers.Recent);
+    }
+
+    [Fact]
+    public void A_caller_of_another_cluster_is_forgotten_once_it_has_joined_and_until_it_calls_again()
+    {
+        Chorus.Raft.Configuration members = Chorus.Raft.Configuration.Empty;
+        var callers = new ForeignCallers(new ManualClock(), new Heard(), () => members);
+        callers.Note("log0", "host:1");
+        callers.Note("log0", "other:1");
+
+        members = members.With(new(new("log0"), 1, Chorus.Raft.MemberKind.Observer, "host:1", ""));
+        Assert.Equal(["log0 at other:1"], callers.Recent);
+
+        callers.Note("log0", "host:1");
+        Assert.Equal(["log0 at host:1", "log0 at other:1"], callers.Recent);
     }
 }
