@@ -2,6 +2,7 @@
 # Virtual Debian machines with real systemd, sshd and sudo, on which to follow docs/production.md and docs/systemd.md.
 #
 #   machines.sh image DIR       builds the image, once
+#   machines.sh tree DIR        builds only the files of such a machine, with libzmq, for tests that boot them as containers
 #   machines.sh up N            starts host0 to host(N-1), and waits until ssh works
 #   machines.sh run COMMAND...  runs a command at 10.0.0.254, where `ssh root@host0` and `ssh deploy@host0` work. Try `run bash`
 #   machines.sh libzmq I...     installs libzmq, which a fresh machine lacks
@@ -38,7 +39,7 @@ fail() { echo "machines: $*" >&2; exit 2; }
 need() { local tool; for tool; do command -v "$tool" >/dev/null || fail "$tool is missing; see -h"; done; }
 names() { local i; echo '127.0.0.1 localhost'; for i in {0..9}; do echo "10.0.0.1$i host$i"; done; }
 
-# bootstrap TREE: this machine's release of Debian, from the mirror that apt uses here.
+# bootstrap TREE [PACKAGE]: this machine's release of Debian, from the mirror that apt uses here.
 bootstrap() {
   local suite mirror proxy=''
   suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
@@ -48,7 +49,7 @@ bootstrap() {
   eval "$(apt-config shell proxy Acquire::http::Proxy)"
   [ -z "$proxy" ] || export http_proxy=$proxy
   unshare --mount debootstrap --variant=minbase \
-    --include=systemd,systemd-sysv,udev,dbus,libpam-systemd,openssh-server,sudo,iproute2,procps,kmod "$suite" "$1" "$mirror"
+    "--include=systemd,systemd-sysv,udev,dbus,libpam-systemd,openssh-server,sudo,iproute2,procps,kmod${2:+,$2}" "$suite" "$1" "$mirror"
 }
 
 # download TREE: the kernel, and the files of libzmq, which are set aside. Debian's cloud kernel boots from NVMe without an initrd.
@@ -123,6 +124,23 @@ image() {
   mkfs.ext4 -q -E lazy_itable_init=0 -d "$dir/tree" "$dir/disk.new" 8G
   mv "$dir/disk.new" "$dir/disk"
   rm -rf --one-file-system "$dir/tree"
+}
+
+# A container gets its address from outside, and has no devices.
+tree() {
+  local dir
+  need debootstrap ssh-keygen
+  dir=$(realpath -m "${1:?usage: machines.sh tree DIR}")
+  [ ! -e "$dir/known" ] || return 0
+  [ -z "$(ls -A "$dir" 2>/dev/null)" ] || fail "$dir is not empty"
+  umask 022
+  mkdir -p "$dir"
+  ssh-keygen -q -t ed25519 -N '' -C operator -f "$dir/key"
+  bootstrap "$dir/tree" libzmq5
+  configure "$dir/tree" "$dir/key.pub"
+  slim "$dir/tree"
+  rm "$dir"/tree/etc/systemd/system/{,multi-user.target.wants/}address.service
+  echo "* $(cut -d ' ' -f 1,2 "$dir/tree/etc/ssh/ssh_host_ed25519_key.pub")" >"$dir/known"
 }
 
 make_network() {
@@ -209,7 +227,7 @@ down() {
 }
 
 case ${1:--h} in
-  image | run | start | attach | erase | down) "$@" ;;
+  image | tree | run | start | attach | erase | down) "$@" ;;
   up) mapfile -t numbers < <(seq 0 $((${2:?usage: machines.sh up N} - 1))); start "${numbers[@]}" ;;
   libzmq) for i in "${@:2}"; do on "$i" 'cp -alf /var/cache/libzmq/usr/lib /usr && sync'; done ;;
   cut) power_off "${@:2}" ;;

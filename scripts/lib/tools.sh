@@ -46,6 +46,8 @@ has() {
     emulator)
       has namespaces && has linker && has qemu-system-x86_64 && has debootstrap && has mkfs.ext4 && has ssh &&
         apt-cache show linux-image-cloud-amd64 ;;
+    docker-engine) has image-tools && [ -x /usr/sbin/dockerd ] ;;
+    containers) has minio && has linker && has systemd-nspawn && has debootstrap && has ssh ;;
     linker) [ -z "$(native_obstacle)" ] ;;
     small-disk) unshare -m true || unshare -rm true ;;
     *) command -v "$1" ;;
@@ -97,6 +99,8 @@ install_tool() {
     image-tools) apt_install buildah debootstrap jq && { has kubernetes || install_tool kubernetes; } ;;
     browser) apt_install chromium nginx-light kcat openssl python3-jwt python3-cryptography ;;
     emulator) apt_install qemu-system-x86 debootstrap e2fsprogs openssh-client gcc libc6-dev && apt-get update ;;
+    docker-engine) bring image-tools && apt_install docker.io tini ;;
+    containers) bring minio linker && apt_install systemd-container debootstrap openssh-client ;;
     linker) apt_install gcc libc6-dev ;;
     go) apt_install golang-go ;;
     wine) apt_install wine wine64 ;;

@@ -1,0 +1,162 @@
+"""Containers that boot Debian's systemd and sshd. The caller has its own mounts, and a bridge named switch."""
+
+import os
+import shutil
+import socket
+import subprocess
+import time
+from pathlib import Path
+
+TREE = Path(os.environ["MACHINES_TREE"])
+CGROUPS = Path("/run/cgroups")
+PATIENCE_SECONDS = int(os.environ.get("P", 180))
+
+# systemd-nspawn takes the cgroup in which it runs for its own, and must see no other hierarchy.
+BOOT = """
+echo $$ >"$1/cgroup.procs" && exec unshare --mount --cgroup --pid --fork --mount-proc sh -c '
+  umount -l /sys/fs/cgroup; mount -t cgroup2 none /sys/fs/cgroup &&
+  exec systemd-nspawn -b -D "$1" -M "$2" --register=no --keep-unit --console=passive --resolv-conf=off \
+    --timezone=off --link-journal=no --network-namespace-path="/run/netns/$2"' - "$2" "$3"
+"""
+
+
+class Violation(Exception):
+    """An invariant does not hold."""
+
+
+def wait_until(find_problem, seconds=PATIENCE_SECONDS):
+    """Calls a function until it returns nothing. What it has returned last is the violation."""
+    deadline = time.monotonic() + seconds
+    pause = 0.1
+    while problem := find_problem():
+        if time.monotonic() > deadline:
+            raise Violation(problem)
+        time.sleep(pause)
+        pause = min(2 * pause, 2)
+
+
+def call(*words):
+    subprocess.run([str(word) for word in words], check=True)
+
+
+class Machine:
+    def __init__(self, number, network):
+        self.name = f"host{number}"
+        self.address = f"10.0.0.1{number}"
+        self.login = f"{'deploy' if number % 3 == 2 else 'root'}@{self.name}"
+        self.has_name = number % 2 == 0
+        self.root = Path(self.name, "root").absolute()
+        self._cgroup = network.cgroup / self.name
+        self._container = None
+        call("ip", "netns", "add", self.name)
+        call("ip", "link", "add", "name", self.name, "type", "veth", "peer", "name", "eth0", "netns", self.name)
+        call("ip", "link", "set", self.name, "master", "switch", "up")
+        self._ip("address", "add", f"{self.address}/24", "dev", "eth0")
+        self._ip("link", "set", "eth0", "up")
+        self._ip("link", "set", "lo", "up")
+        self._make_disk()
+
+    @property
+    def is_on(self):
+        return self._container is not None
+
+    @property
+    def line(self):
+        """How a file of hosts lists it."""
+        return self.login if self.has_name else f"{self.login} {self.address}"
+
+    @property
+    def host(self):
+        """How the servers call it."""
+        return self.name if self.has_name else self.address
+
+    def start(self):
+        if self.is_on:
+            return
+        self._cgroup.mkdir()
+        with Path(self.name, "console").open("a") as console:
+            command = ["sh", "-c", BOOT, "-", self._cgroup, self.root, self.name]
+            self._container = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=console, stderr=console)
+        wait_until(self._why_not_up)
+
+    def cut_power(self):
+        if not self.is_on:
+            return
+        (self._cgroup / "cgroup.kill").write_text("1")
+        self._container.wait()
+        self._container = None
+        events = self._cgroup / "cgroup.events"
+        wait_until(lambda: "populated 0" not in events.read_text() and f"{self.name} does not stop")
+        for folder, _, _ in os.walk(self._cgroup, topdown=False):
+            os.rmdir(folder)
+
+    def erase(self):
+        self.cut_power()
+        call("umount", self.root)
+        shutil.rmtree(self.name)
+        self._make_disk()
+
+    def change_address(self, address):
+        self._ip("address", "flush", "dev", "eth0")
+        self._ip("address", "add", f"{address}/24", "dev", "eth0")
+        self.address = address
+        self.login = f"{self.login.split('@')[0]}@{address}"
+        self.has_name = False
+
+    def run(self, command):
+        words = ["ssh", "-n", f"root@{self.address}", command]
+        return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE_SECONDS, check=False)
+
+    def files(self, *patterns):
+        """The contents of some files, also while the machine is off."""
+        found = {}
+        for path in (path for pattern in patterns for path in self.root.glob(pattern)):
+            try:
+                found[str(path.relative_to(self.root))] = path.read_bytes()
+            except (IsADirectoryError, FileNotFoundError):
+                continue
+        return found
+
+    def _why_not_up(self):
+        if self._container.poll() is not None:
+            raise Violation(f"{self.name} does not boot: {Path(self.name, 'console').read_text()}")
+        with socket.socket() as probe:
+            if probe.connect_ex((self.address, 22)) != 0:
+                return f"{self.name} does not listen for ssh"
+        return self.run("test ! -e /run/nologin").returncode != 0 and f"{self.name} admits no user"
+
+    def _make_disk(self):
+        for folder in ("root", "changes", "work"):
+            Path(self.name, folder).mkdir(parents=True)
+        # Nothing here outlives the test, so its flushes need not reach the disk.
+        layers = f"lowerdir={TREE}/tree,upperdir={self.name}/changes,workdir={self.name}/work,volatile"
+        call("mount", "-t", "overlay", "-o", layers, self.name, self.root)
+
+    def _ip(self, *words):
+        call("ip", "-n", self.name, *words)
+
+
+class Network:
+    """Some machines, and an ssh on the PATH that reaches them."""
+
+    def __init__(self, count):
+        CGROUPS.mkdir()
+        call("mount", "-t", "cgroup2", "none", CGROUPS)
+        self.cgroup = CGROUPS / Path.cwd().name
+        self.cgroup.mkdir()
+        self.machines = [Machine(number, self) for number in range(count)]
+        with Path("hosts").open("a") as hosts:
+            hosts.writelines(f"{machine.address} {machine.name}\n" for machine in self.machines)
+        settings = [f"IdentityFile {TREE}/key", f"UserKnownHostsFile {TREE}/known", "IdentityAgent none"]
+        settings += ["BatchMode yes", "UpdateHostKeys no", "KexAlgorithms curve25519-sha256", ""]
+        Path("ssh_config").write_text("\n".join(settings))
+        ssh = Path("tools", "ssh").absolute()
+        ssh.parent.mkdir()
+        ssh.write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F "{Path("ssh_config").absolute()}" "$@"\n')
+        ssh.chmod(0o755)
+        os.environ["PATH"] = f"{ssh.parent}:{os.environ['PATH']}"
+
+    def close(self):
+        for machine in self.machines:
+            machine.cut_power()
+        self.cgroup.rmdir()

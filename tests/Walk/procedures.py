@@ -1,0 +1,411 @@
+"""The procedures of docs/production.md. Each takes the world and a cluster; `when` says to which ones it applies."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import invariants
+from machines import Violation, wait_until
+from world import PROGRAMS, Cluster, Recording
+
+# All machines share this one's processors.
+FLAGS = ["-init-newest", "-history", "-election", "2000", "-heartbeat", "200"]
+BUCKET = "s3://chorus/shop"
+CLUSTERS_MAX = 3
+STEPS = []
+
+
+def when(applies, weight=1):
+    def register(step):
+        STEPS.append((step, applies, weight))
+        return step
+
+    return register
+
+
+def unit_of(server):
+    return f"{'chorus' if server.startswith('node') else 'chorus-logger'}@{server}"
+
+
+def forget_recordings_on(world, machine):
+    for cluster in world.living:
+        if cluster.recording and cluster.recording.machine is machine:
+            cluster.recording.is_current = False
+            cluster.oldest = cluster.trimmed
+
+
+def free(world, machine):
+    machine.start()
+    units = "$(ls /etc/systemd/system/multi-user.target.wants | grep ^chorus)"
+    world.ssh(
+        machine,
+        f"for unit in {units}; do systemctl disable --now $unit; done; rm -rf /etc/chorus-* "
+        f"/etc/systemd/system/chorus*; [ ! -e /var/lib/chorus ] || mv /var/lib/chorus /var/lib/{world.new_name('old')}",
+    )
+    forget_recordings_on(world, machine)
+    world.leftovers.remove(machine)
+
+
+def take_machines(world, count):
+    """Prefers those that other clusters have used."""
+    unused = world.unused()
+    world.random.shuffle(unused)
+    taken = sorted(unused, key=lambda machine: machine not in world.leftovers)[:count]
+    for machine in taken:
+        if machine in world.leftovers:
+            free(world, machine)
+        machine.start()
+    return taken
+
+
+def leave(world, cluster, machine):
+    """Notes that a machine no longer belongs to a cluster."""
+    for server in cluster.servers_on(machine):
+        for content in machine.files(f"etc/chorus-launch/keys/{server}.key").values():
+            cluster.left_keys[invariants.public_key_in(content.decode())] = f"the former {server} on {machine.name}"
+    world.leftovers.append(machine)
+
+
+def boot_on(world, cluster, machines, size, has_logger, *options):
+    cluster.servers = {f"node{number}": machines[number] for number in range(size)}
+    hosts = f"{cluster.name}.txt"
+    Path(hosts).write_text("".join(f"{machine.line}\n" for machine in machines))
+    world.say(f"printf '%s\\n' {' '.join(repr(machine.line) for machine in machines)} >{hosts}")
+    options = [size, "-on", f"systemd:{hosts}", "-programs", PROGRAMS, "-yes", "-wait", 300, *options]
+    flags = list(FLAGS)
+    if has_logger:
+        cluster.servers["log0"] = machines[size % len(machines)]
+        options += ["-loggers", 1]
+    if has_logger and cluster.has_bucket:
+        options += ["-logger-env", "bucket.env"]
+        flags += ["-bucket", BUCKET, "-bucket-every", "500ms"]
+    outcome = world.try_tool(cluster, "boot", *options, "--", *flags, may_interrupt=True)
+    if outcome.code != 0 and "without options continues it" in outcome.text:
+        outcome = world.try_tool(cluster, "boot", size, "-wait", 300)
+    if outcome.code != 0:
+        raise Violation(f"advice works: boot ends with {outcome.code}: {outcome.text}")
+    cluster.is_running = True
+    cluster.is_pushed = True
+    return outcome
+
+
+def found(world, size, has_logger):
+    cluster = Cluster(world.new_name("c"), {}, has_bucket=has_logger and world.random.random() < 0.4)
+    is_logger_apart = has_logger and len(world.unused()) > size and world.random.random() < 0.5
+    machines = take_machines(world, size + is_logger_apart)
+    world.clusters.append(cluster)
+    boot_on(world, cluster, machines, size, has_logger)
+    world.tool(cluster, "admit", "app", "-role", "writer", "-out", cluster.application)
+    write(world, cluster)
+    return cluster
+
+
+def hand_out(world, cluster):
+    """Brings the application's folder up to date, if a push says that it is not."""
+    outcome = world.try_tool(cluster, "push", "-wait", 5)
+    if advice := re.search(r"Run admit (app -out \S+),", outcome.text):
+        push(world, cluster, "admit", *advice[1].split())
+    else:
+        push(world, cluster)
+
+
+def accept_loss(cluster, outcome):
+    if cluster.oldest < cluster.trimmed and not cluster.has_bucket and "trimmed" not in outcome.text:
+        raise Violation(f"nothing is lost without a word: the history of {cluster.name} is gone after: {outcome.text}")
+    cluster.oldest = cluster.trimmed
+
+
+@when(lambda world, cluster: cluster is world.living[0] and len(world.living) < CLUSTERS_MAX and world.unused(), 3)
+def boot_another(world, _):
+    size = world.random.choice([1, 3]) if len(world.unused()) > 3 else 1
+    found(world, size, has_logger=all(cluster.logger is None for cluster in world.living))
+
+
+@when(lambda world, cluster: cluster.has_majority, 3)
+def write(world, cluster):
+    options = ["-keyring", cluster.application, "-timeout", 120]
+    key = world.new_name("key")
+    world.client("set", key, f"value-of-{key}", *options)
+    cluster.values[key] = f"value-of-{key}"
+    messages = [f"m{offset}" for offset in range(cluster.published, cluster.published + 3)]
+    world.client("publish", "orders", *options, text="".join(f"{message}\n" for message in messages))
+    cluster.published += len(messages)
+
+
+@when(lambda world, cluster: cluster.is_whole and cluster.is_recorded, 2)
+def trim(world, cluster):
+    world.client("wait", "-lag", 0, "-time", 180, *cluster.keyring)
+    world.client("topic", "trim", "orders", "-before", "end", *cluster.keyring, "-timeout", 120)
+    cluster.trimmed = cluster.published
+
+
+@when(lambda world, cluster: cluster.is_running, 2)
+def push(world, cluster, verb="push", *words):
+    """Returns whether it has succeeded, which it must if all machines are there."""
+    is_served = cluster.recording is None or cluster.is_recorded
+    is_sure = cluster.is_reachable and is_served
+    outcome = world.try_tool(cluster, verb, *words, "-wait", 120 if is_sure else 5, may_interrupt=is_sure)
+    if outcome.code != 0 and (is_sure or outcome.code != 1):
+        raise Violation(f"advice works: {verb} ends with {outcome.code}: {outcome.text}")
+    cluster.is_pushed = outcome.code == 0
+    return cluster.is_pushed
+
+
+@when(lambda world, cluster: cluster.is_running, 2)
+def admit(world, cluster):
+    caller = world.new_name("caller")
+    push(world, cluster, "admit", caller, "-role", "reader", "-out", f"{caller}-keys")
+    cluster.callers.append(caller)
+
+
+@when(lambda world, cluster: cluster.is_running and cluster.callers, 6)
+def revoke(world, cluster):
+    caller = cluster.callers.pop()
+    world.client("access", "revoke", caller, *cluster.keyring)
+    if push(world, cluster):
+        cluster.revoked.append(Path(f"{caller}-keys/token").read_text().strip())
+
+
+@when(lambda world, cluster: cluster.is_whole)
+def upgrade(world, cluster):
+    world.tool(cluster, "upgrade", "-set", f"snapshot={world.random.randrange(64, 128)}M", "-wait", 300)
+
+
+@when(lambda world, cluster: cluster.is_whole and (cluster.recording is None or cluster.is_recorded))
+def hand_over(world, cluster):
+    keys = Path(cluster.name, "keys")
+    for secret in sorted(keys.glob("*.key_secret")):
+        world.client("access", "rotate", secret.name.removesuffix(".key_secret"), *cluster.keyring)
+    if "revoked" in world.tool(cluster, "push", "-wait", 120).text:
+        raise Violation("success is true: a push that has succeeded speaks of a revoked key")
+    hand_out(world, cluster)
+    if cluster.recording:
+        attach_to(world, cluster, cluster.recording.owner)
+    world.tool(cluster, "upgrade", "-wait", 300)
+    world.say(f"rm {keys}/trusted/*.old.key {keys}/server.old.key")
+    for old in [*keys.glob("trusted/*.old.key"), keys / "server.old.key"]:
+        old.unlink()
+    push(world, cluster)
+
+
+@when(lambda world, cluster: cluster.is_whole)
+def shut_down(world, cluster):
+    before = invariants.settings_of(world, cluster.name)
+    if world.try_tool(cluster, "shutdown").code != 2 or invariants.settings_of(world, cluster.name) != before:
+        raise Violation("advice works: shutdown without -yes is not refused, or changes something")
+    world.tool(cluster, "shutdown", "-yes")
+    cluster.is_running = False
+
+
+@when(lambda world, cluster: not cluster.is_running and all(machine.is_on for machine in cluster.machines), 8)
+def boot_again(world, cluster):
+    world.tool(cluster, "boot", len(cluster.nodes), "-wait", 300)
+    cluster.is_running = True
+
+
+@when(lambda world, cluster: len(world.living) > 1 and all(machine.is_on for machine in cluster.machines))
+def retire(world, cluster):
+    world.tool(cluster, "shutdown", "-yes")
+    cluster.is_running = False
+    cluster.is_retired = True
+    world.leftovers += cluster.machines
+    cluster.servers = {}
+    if cluster.recording and cluster.recording.owner.is_whole:
+        remove(world, cluster.recording.owner, f"{cluster.name}-{cluster.recording.owner.logger}")
+
+
+def owner_for(world, guest):
+    if guest.recording:
+        owners = [guest.recording.owner] if guest.recording.machine in guest.recording.owner.machines else []
+    else:
+        owners = [cluster for cluster in world.living if cluster.logger and guest.logger is None]
+    return next((owner for owner in owners if owner.is_whole and guest.is_whole), None)
+
+
+def attach_to(world, guest, owner):
+    machine = owner.servers[owner.logger]
+    guest.recording = guest.recording or Recording(owner, machine, "", is_current=False)
+    outcome = world.tool(guest, "attach", owner.logger, "-of", owner.name, "-yes", "-wait", 300, "-o", "json")
+    if not guest.recording.is_current and "earlier cluster" in outcome.text:
+        guest.oldest = guest.trimmed
+    guest.recording = Recording(owner, machine, json.loads(outcome.output)["http"].removeprefix("https://"))
+
+
+@when(lambda world, cluster: not cluster.is_recorded and owner_for(world, cluster), 6)
+def attach(world, cluster):
+    attach_to(world, cluster, owner_for(world, cluster))
+
+
+def remove(world, cluster, name, *options):
+    outcome = world.try_tool(cluster, "remove", name, *options, "-yes", "-wait", 300, may_interrupt=True)
+    # A command that was killed at its very end has left nothing to remove.
+    if outcome.code != 0 and not re.search("there is no |no Logger of .* is attached", outcome.text):
+        raise Violation(f"advice works: remove ends with {outcome.code}: {outcome.text}")
+    return outcome
+
+
+def can_detach(guest):
+    owner = guest.recording.owner
+    return guest.is_whole and (owner.is_whole or guest.recording.machine not in owner.machines)
+
+
+@when(lambda world, cluster: cluster.recording and can_detach(cluster))
+def detach(world, cluster):
+    recording = cluster.recording
+    name = re.search(r"^attachment=\( '([^']*)'", Path(cluster.name, "plan").read_text(), re.MULTILINE)
+    if name is None:
+        raise Violation(f"success is true: the plan of {cluster.name} has forgotten its recording")
+    is_hosted = recording.machine in recording.owner.machines
+    outcome = remove(world, cluster, name[1], *(["-of", recording.owner.name] if is_hosted else []))
+    if not cluster.is_recorded:
+        cluster.oldest = cluster.trimmed
+    accept_loss(cluster, outcome)
+    cluster.recording = None
+
+
+def give_up(world, cluster, server):
+    """Tells the cluster that the data of a server is gone, which it refuses while it has recently heard from it."""
+    words = ["members", "replace" if server in cluster.nodes else "remove", server, *cluster.keyring]
+    world.say(f"Client {' '.join(words)}")
+    wait_until(lambda: (outcome := world.ask(*words, "-timeout", 30)).code != 0 and f"advice works: {outcome.text}")
+
+
+def replaceable(world, cluster):
+    """The machines whose loss the cluster survives."""
+    if not cluster.is_running:
+        return []
+    down = [machine for machine in cluster.machines if not machine.is_on]
+    return [
+        machine
+        for machine in down or cluster.machines
+        if len(down) <= 1 and (len(cluster.nodes) >= 3 or cluster.servers_on(machine) == [cluster.logger])
+    ]
+
+
+def relaunch(world, cluster, machine, new_machine):
+    for server in cluster.servers_on(machine):
+        give_up(world, cluster, server)
+        cluster.servers[server] = new_machine
+        world.tool(cluster, "launch", server, *(["-host", new_machine.line] * (new_machine != machine)), "-wait", 300)
+        if server == cluster.logger:
+            cluster.oldest = cluster.trimmed
+    world.client("wait", "-voters", len(cluster.nodes), "-time", 300, *cluster.keyring)
+
+
+@when(replaceable, 2)
+def replace_disk(world, cluster):
+    machine = world.random.choice(replaceable(world, cluster))
+    world.say(f"# {machine.name} gets a new disk")
+    machine.erase()
+    machine.start()
+    forget_recordings_on(world, machine)
+    relaunch(world, cluster, machine, machine)
+
+
+def movable(world, cluster):
+    # The guests of a Logger must be removed first, and need a leader for that.
+    can_leave = all(guest.is_whole for guest in world.guests_of(cluster))
+    machines = replaceable(world, cluster) if world.unused() else []
+    return [machine for machine in machines if can_leave or cluster.logger not in cluster.servers_on(machine)]
+
+
+def remove_guests(world, owner):
+    for guest in world.guests_of(owner):
+        if guest.recording.machine in owner.machines:
+            remove(world, guest, f"{guest.name}-{owner.logger}", "-of", owner.name)
+            guest.recording = None
+            guest.oldest = guest.trimmed
+    for name in re.findall(r"^guest=\( '([^']*)'", Path(owner.name, "plan").read_text(), re.MULTILINE):
+        remove(world, owner, name)
+
+
+@when(movable, 2)
+def replace_machine(world, cluster):
+    machine = world.random.choice(movable(world, cluster))
+    (new_machine,) = take_machines(world, 1)
+    world.say(f"# {machine.name} is lost")
+    machine.cut_power()
+    if cluster.logger in cluster.servers_on(machine):
+        remove_guests(world, cluster)
+    leave(world, cluster, machine)
+    relaunch(world, cluster, machine, new_machine)
+    hand_out(world, cluster)
+
+
+def can_change_address(world, cluster):
+    return cluster.is_whole and not world.guests_of(cluster) and "guest=" not in Path(cluster.name, "plan").read_text()
+
+
+@when(can_change_address)
+def change_address(world, cluster):
+    machine = world.random.choice(cluster.machines)
+    address = f"10.0.0.{100 + int(world.new_name(''))}"
+    world.say(f"# {machine.name} now has the address {address}")
+    machine.change_address(address)
+    world.tool(cluster, "launch", cluster.servers_on(machine)[0], "-host", machine.line, "-wait", 300)
+    hand_out(world, cluster)
+    if cluster.recording and len(cluster.nodes) == 1:
+        cluster.recording.is_current = False
+        if owner := owner_for(world, cluster):
+            attach_to(world, cluster, owner)
+
+
+@when(lambda world, cluster: cluster.is_reachable and (cluster.recording is None or cluster.is_recorded))
+def lose_folder(world, cluster):
+    world.say(f"rm -r {cluster.name}")
+    shutil.rmtree(cluster.name)
+    cluster.copies.clear()
+    line = world.random.choice(cluster.machines).line
+    outcome = world.try_tool(cluster, "collect", "-host", line, "-wait", 120, may_interrupt=True)
+    if "was interrupted, run push" in outcome.text:
+        world.tool(cluster, "push", "-wait", 120)
+    elif outcome.code != 0:
+        raise Violation(f"advice works: collect ends with {outcome.code}: {outcome.text}")
+    wait_until(lambda: invariants.find_untruth(world, cluster))
+    world.tool(cluster, "admit", "app", "-out", cluster.application, "-wait", 120)
+    world.tool(cluster, "push", "-renew", "-wait", 120)
+
+
+def find_upload_lag(world, cluster):
+    status = world.ask("status", *cluster.keyring).text
+    commit = re.search(r"^\S+ +leader +\d+ +(\d+)", status, re.MULTILINE)
+    uploaded = re.search(r"restorable up to.* (\d+)$", status, re.MULTILINE)
+    return not (commit and uploaded and int(uploaded[1]) >= int(commit[1])) and f"the bucket lags: {status}"
+
+
+@when(lambda world, cluster: cluster.is_whole and (cluster.logger is None or cluster.is_recorded), 2)
+def restore(world, cluster):
+    if cluster.has_bucket:
+        wait_until(lambda: find_upload_lag(world, cluster))
+        source = BUCKET
+    else:
+        source = world.new_name("backup")
+        world.client("backup", "-out", source, *cluster.keyring, "-timeout", 120)
+        cluster.oldest = cluster.trimmed
+    size = len(cluster.nodes)
+    has_logger = cluster.logger is not None
+    if len(world.unused()) >= size and world.random.random() < 0.5:
+        machines = take_machines(world, size)
+        for machine in cluster.machines:
+            world.say(f"# {machine.name} is lost")
+            machine.cut_power()
+            leave(world, cluster, machine)
+    else:
+        world.tool(cluster, "shutdown", "-yes")
+        machines = cluster.machines
+        for machine in machines:
+            aside = f"/var/lib/{world.new_name('old')}"
+            data = [f"log0/{name}" if name == "log0" else name for name in cluster.servers_on(machine)]
+            world.ssh(machine, f"mkdir {aside} && cd /var/lib/chorus && mv {' '.join(data)} {aside}")
+    world.say(f"mv {cluster.name}/plan {cluster.name}/plan.old")
+    Path(cluster.name, "plan").replace(Path(cluster.name, "plan.old"))
+    for guest in [cluster, *world.guests_of(cluster)]:
+        if guest.recording:
+            guest.recording.is_current = False
+    outcome = boot_on(world, cluster, machines, size, has_logger, "-from", source)
+    if cluster.recording:
+        cluster.recording.is_member = False
+        if "attach" not in outcome.text:
+            raise Violation(f"success is true: boot does not say that the recording has ended: {outcome.text}")
+    hand_out(world, cluster)

@@ -1,0 +1,73 @@
+"""walk.py SEED STEPS: takes random steps, and checks the invariants after each. scripts/checks/test-walk starts it."""
+
+import os
+import sys
+from pathlib import Path
+
+import events  # noqa: F401 (it registers its steps)
+import invariants
+import procedures
+import volumes
+from machines import Network, Violation
+from world import World
+
+MACHINES = 8
+
+
+def take(world, title, step):
+    world.announce(title)
+    secrets = invariants.secrets_on(world.machines)
+    step()
+    invariants.check(world, secrets)
+
+
+def begin(world):
+    owner = procedures.found(world, world.random.choice([1, 3]), has_logger=True)
+    guest = procedures.found(world, 1, has_logger=False)
+    procedures.attach_to(world, guest, owner)
+
+
+def walk(world, steps):
+    take(world, "two clusters with one Logger", lambda: begin(world))
+    for number in range(1, steps + 1):
+        choices = [
+            (step, cluster, weight)
+            for step, applies, weight in procedures.STEPS
+            for cluster in world.living
+            if applies(world, cluster)
+        ]
+        ((step, cluster, _),) = world.random.choices(choices, [weight for _, _, weight in choices])
+        take(world, f"{number}: {step.__name__} {cluster.name}", lambda step=step, one=cluster: step(world, one))
+
+
+def show_journals(machines):
+    for machine in machines:
+        if machine.is_on:
+            print(f"\n{machine.name}:\n{machine.run('journalctl -q -n 12 -o cat -u chorus*').stdout}")
+
+
+def main(seed, steps):
+    variables = [name for name in os.environ if name.startswith(("AWS_ACCESS", "AWS_SECRET", "AWS_END", "AWS_REGION"))]
+    settings = [f"{name}={os.environ[name]}\n" for name in variables] + ["CHORUS_BUCKET_INSECURE=true\n"]
+    Path("bucket.env").touch(mode=0o600)
+    Path("bucket.env").write_text("".join(settings))
+    network = Network(MACHINES)
+    try:
+        world = World(seed, network.machines)
+        if seed == "volumes":
+            for step in volumes.steps(world):
+                take(world, step.__name__, step)
+        else:
+            walk(world, steps)
+    except Violation as violation:
+        show_journals(network.machines)
+        print(f"seed {seed} has broken an invariant. {violation}")
+        return 1
+    finally:
+        network.close()
+    print(f"\nseed {seed}: all invariants held")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1], int(sys.argv[2])))
