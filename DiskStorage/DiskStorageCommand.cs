@@ -7,18 +7,16 @@ namespace Chorus.DiskStorage;
 /// <summary>The command line of DiskStorage.</summary>
 internal sealed class DiskStorageCommand
 {
-    private const int SlotsDefault = 1 << 20;
-    private const int SlotBytesDefault = 1024;
-
     private readonly ReplicaFlags _replica = new();
     private readonly FlagOption<string?> _file = Flag.Text(
         "file", "FILE", $"the slot file (default: {SlotFile.DefaultName} in the folder of -data)");
     private readonly FlagOption<int> _slots = Flag.Integer(
-        "slots", "N", "number of slots, for the keys 0 to N-1; must be the same on every replica", SlotsDefault, 1,
-        (int)SlotGeometry.SlotsMax);
+        "slots", "N", "number of slots, for the keys 0 to N-1; must be the same on every replica",
+        (int)SlotGeometry.Default.Slots, 1, (int)SlotGeometry.SlotsMax);
     private readonly FlagOption<int> _slotSize = Flag.Integer(
         "slotsize", "BYTES", $"size of a slot, including a header of {SlotHeader.SizeBytes} bytes; must be the same "
-            + "on every replica", SlotBytesDefault, SlotGeometry.SlotBytesUnit, SlotGeometry.SlotBytesMax);
+            + "on every replica", SlotGeometry.Default.SlotBytes, SlotGeometry.SlotBytesUnit,
+        SlotGeometry.SlotBytesMax);
 
     /// <summary>Builds the command.</summary>
     /// <param name="run">Runs a replica until it is stopped; returns the exit code.</param>

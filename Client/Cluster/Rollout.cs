@@ -39,6 +39,9 @@ internal sealed record Rollout(
 
     public IEnumerable<ClusterHost> Machines => Servers.Select(Plan.HostOf).OfType<ClusterHost>().Distinct();
 
+    /// <summary>The machines on which it may create the cluster's folder.</summary>
+    public IEnumerable<ClusterHost> NewMachines => Restarts ? [] : Machines;
+
     /// <summary>The error for a server whose <c>-check-flags</c> has failed with some output.</summary>
     public static ChorusException Refusal(ServerProcess server, string who, string output) => ChorusException.Failed(
         "process_ended", $"{who} would not start: {ProgramResult.LastLines(output).TrimEnd('.')}",

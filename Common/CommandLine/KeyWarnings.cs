@@ -17,6 +17,9 @@ internal static class KeyWarnings
             _ = PrintAsync(fault);
     };
 
+    /// <summary>For a command that expects refusals.</summary>
+    public static void Disable() => ZmqContext.UnloggedKeyFault = null;
+
     private static async Task PrintAsync(KeyFault fault)
     {
         if (fault.IsFinal)

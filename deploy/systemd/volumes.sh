@@ -28,5 +28,5 @@ was_wiped() {
     [ "$(systemctl show -p SubState -p Job "chorus@$1" | grep -cxE 'SubState=(dead|failed)|Job=0?')" = 2 ]
 }
 
-# wanted_by_volume NAME: prints the end of a drop-in. The units cannot escape a hyphen in the name of a mount unit.
-wanted_by_volume() { printf '[Install]\nWantedBy=var-lib-chorus-%s.mount\n' "$(echo "$1" | sed 's/-/\\x2d/g')"; }
+# unlink_from_volume UNIT: 0.10.0 had the volume start the server, even in rescue mode or after the operator had stopped it.
+unlink_from_volume() { rm -f /etc/systemd/system/var-lib-chorus*.mount.wants/"$1"; }

@@ -210,7 +210,7 @@ test_lost_folder() {
   refused 1 'was not started from' cluster boot 3 -on systemd:hosts.txt
   rm -r prod
   ssh host1 "echo 'printf Welcome' >/etc/ssh/sshrc"
-  guide 'mkdir -m 700 prod'
+  guide 'cluster collect'
   [ "$(http_status load-keys host1:18001) $(http_status moved-keys host1:18001)" = '200 401' ] || fail "the grants have changed"
   { cluster admit load && cluster push -renew && wait_for 60 serves_certificate host1 18001; } ||
     fail "the new authority does not take over"

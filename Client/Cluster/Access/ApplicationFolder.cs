@@ -28,6 +28,14 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
     /// <summary>Whether a key of this name may be one that the tool makes for itself or for a server.</summary>
     public static bool IsReserved(string name) => ReservedName().IsMatch(name);
 
+    /// <summary>Creates a folder that only its owner can enter, or closes one that exists.</summary>
+    public static void CreatePrivate(string path)
+    {
+        Directory.CreateDirectory(path);
+        if (!OperatingSystem.IsWindows())
+            File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
+    }
+
     /// <summary>Writes or updates the folder, and trusts its key and token. Returns their rights.</summary>
     /// <param name="plan">The cluster.</param>
     /// <param name="wanted">The rights; null to keep the present ones.</param>
@@ -45,7 +53,8 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
         CheckCredential(_keys.TrustedOf(name), key.Fingerprint);
         CheckCredential(_keys.TokenOf(name), tokenFile.Fingerprint);
 
-        CreateFolder();
+        if (!File.Exists(SecretPath))
+            CreatePrivate(path);
         key.WriteSecret(SecretPath);
         CopyServerKeys();
         KeyFile.Write(TokenPath, token + "\n");
@@ -61,6 +70,7 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
 
         key.Trust(_keys.TrustedOf(name), grant);
         tokenFile.Write(_keys.TokenOf(name));
+        new Admissions(cluster).Note(plan, name, path);
         return grant;
     }
 
@@ -112,13 +122,6 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
                 "key_exists", $"{name} is already admitted, with a key or token that is not in {path}",
                 $"Give -out its folder, use another name, or run Client access revoke {name} -keyring {cluster.Keys}");
         }
-    }
-
-    private void CreateFolder()
-    {
-        Directory.CreateDirectory(path);
-        if (!OperatingSystem.IsWindows() && !File.Exists(SecretPath))
-            File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute);
     }
 
     private void CopyServerKeys()

@@ -7,17 +7,24 @@ namespace Chorus.Client.Cluster;
 internal sealed class CredentialCopier(LaunchContext context, MachineTarget target, ClusterPlan plan)
 {
     private readonly ClusterKeys _keys = new(context.Folder.Keys);
-    private IReadOnlyList<MachineFailure> _unreachable = [];
+    private IReadOnlyList<MachineFailure> _leftOut = [];
+
+    /// <summary>
+    /// The machines on which the command may create the cluster's folder. Any other machine without one has been erased
+    /// or freed, and may serve another cluster by now, so it gets no secrets.
+    /// </summary>
+    public IEnumerable<ClusterHost> NewMachines { get; init; } = [];
 
     /// <summary>Checks that the folder is whole and current, and that some machines can be asked.</summary>
     public async Task CheckAsync(IEnumerable<ClusterHost> needed)
     {
         if (plan.HasFormed || File.Exists(context.Folder.PathOf(FolderRevisions.FileName)))
             _keys.RequireExisting();
-        _unreachable = await target.InspectKeysAsync(plan).ConfigureAwait(false);
+        IReadOnlyList<MachineFailure> failures = await target.InspectKeysAsync(plan).ConfigureAwait(false);
+        _leftOut = [.. failures.Where(failure => !(failure.LacksFolder && NewMachines.Contains(failure.Host)))];
         _keys.RequireReadable(plan);
         _keys.RequireTrustedClient();
-        MachineFailure.ThrowIfAmong(_unreachable, needed);
+        MachineFailure.ThrowIfAmong(_leftOut, needed);
     }
 
     /// <summary>Creates what the folder lacks, after <see cref="CheckAsync"/>. Changes no machine.</summary>
@@ -29,8 +36,12 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
             return;
         if (plan.MakesCertificates)
         {
+            // A folder that was collected by hand lacks the certificate of a shared Logger, which then keeps its own.
+            IEnumerable<ClusterHost> shared = plan.Attachments.Select(one => one.Host).Where(host => renews
+                || NewMachines.Contains(host)
+                || File.Exists(context.Folder.PathOf(ClusterCertificates.FileOf(host.Address))));
             IEnumerable<string> addresses =
-                plan.Processes.Select(plan.AddressOf).Union(plan.Attachments.Select(one => one.Host.Address));
+                plan.Processes.Select(plan.AddressOf).Union(shared.Select(one => one.Address));
             new ClusterCertificates(context, DateTimeOffset.UtcNow).Ensure(addresses, renews);
         }
         PrometheusFolder.Write(context.Folder, plan.InService());
@@ -41,8 +52,8 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
     /// <summary>Copies to all machines, after <see cref="Complete"/>. Returns those where that failed.</summary>
     public async Task<IReadOnlyList<MachineFailure>> CopyAsync() =>
     [
-        .. _unreachable,
-        .. await target.CopyKeysAsync(plan, _unreachable.Select(failure => failure.Host)).ConfigureAwait(false),
+        .. _leftOut,
+        .. await target.CopyKeysAsync(plan, _leftOut.Select(failure => failure.Host)).ConfigureAwait(false),
     ];
 
     /// <summary>Does all three steps for a command that needs only some machines, and warns of the others.</summary>

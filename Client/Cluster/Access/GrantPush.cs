@@ -30,7 +30,7 @@ internal sealed class GrantPush
     /// <summary>The members that have reported the grants.</summary>
     public SortedSet<string> Confirmed { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The members that the tool does not manage, and that may have other grants.</summary>
+    /// <summary>The members that the tool does not manage or has left out, and that may have other grants.</summary>
     public SortedSet<string> Unconfirmed { get; } = new(StringComparer.Ordinal);
 
     private LaunchContext Context => _launcher.Context;
@@ -52,6 +52,8 @@ internal sealed class GrantPush
             !renews || launcher.Plan.MakesCertificates,
             "-renew: the tool does not make the certificates of this cluster",
             "Replace the files of -tls-cert and -tls-key on the machines");
+        // The servers refuse a new key of the operator until this push has reached them.
+        KeyWarnings.Disable();
         await launcher.TryLookAsync().ConfigureAwait(false);
         var push = new GrantPush(launcher, target);
         await push._copier.CheckAsync(needed: []).ConfigureAwait(false);
@@ -65,7 +67,9 @@ internal sealed class GrantPush
     {
         IReadOnlyList<MachineFailure> failures = await _copier.CopyAsync().ConfigureAwait(false);
         ClusterHost[] needed = [.. Plan.InService().Machines, .. Plan.Attachments.Select(one => one.Host)];
-        MachineFailure.WarnOfOldKeys(failures.Where(failure => !needed.Contains(failure.Host)), Context);
+        // No server can run on a machine that lacks its folder.
+        MachineFailure[] missed = [.. failures.Where(one => needed.Contains(one.Host) && !one.LacksFolder)];
+        MachineFailure.WarnOfOldKeys(failures.Except(missed), Context);
         bool WasReached(ClusterHost? host) => failures.All(failure => failure.Host.Host != host?.Host);
         ClusterPlan reached = Plan.InService().Where(server => WasReached(server.Host));
         Recipient[] managed =
@@ -74,7 +78,9 @@ internal sealed class GrantPush
             .. Plan.Attachments.Where(one => WasReached(one.Host)).Select(RecipientOf),
         ];
         List<string> problems = [.. (await ConfirmAsync(managed, Context).ConfigureAwait(false)).Values];
-        problems.AddRange(failures.Where(one => needed.Contains(one.Host)).Select(one => one.Error.Message));
+        problems.AddRange(missed.Select(one => one.Error.Message));
+        Unconfirmed.UnionWith(Plan.InService().Processes.Except(reached.Processes).Select(one => one.Name));
+        Unconfirmed.UnionWith(Plan.Attachments.Where(one => !WasReached(one.Host)).Select(one => one.Name));
         await WarnOfOutsidersAsync(reached).ConfigureAwait(false);
         if (problems.Count > 0)
         {
@@ -152,7 +158,7 @@ internal sealed class GrantPush
             return null;
         }
         if (await AskAsync(recipient).ConfigureAwait(false) is not { } details)
-            return $"{name} does not respond at {recipient.Address}";
+            return $"{name} does not respond at {recipient.Address}, or refuses this folder's key";
         ServerDetails actual = FindingCodec.DecodeDetails(details);
         if (!actual.HasKeysDigest)
         {

@@ -1,5 +1,6 @@
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 
 namespace Chorus.Client.Cluster;
 
@@ -67,6 +68,28 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         return arguments;
     }
 
+    /// <summary>Restores the first node. Returns the plan with the flags that its data needs.</summary>
+    /// <param name="context">The command.</param>
+    /// <param name="target">Where the cluster is installed.</param>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="formerId">The id of the cluster that this folder has had; empty if that is unknown.</param>
+    public async Task<ClusterPlan> RunAsync(
+        LaunchContext context, ClusterTarget target, ClusterPlan plan, string formerId)
+    {
+        bool NamesFormer(ProgramResult result) => result.Output.Contains(formerId, StringComparison.Ordinal);
+        context.Report($"restoring {target.NameOf(plan.Nodes.First())} from {From}");
+        ProgramResult result = await target.RestoreAsync(plan, this).ConfigureAwait(false);
+        // A bucket with several clusters lists them. One that has only another cluster may be restored all the same.
+        if (!result.IsOk && !IsDirectory && Cluster is null && formerId.Length > 0 && NamesFormer(result))
+            result = await target.RestoreAsync(plan, this with { Cluster = formerId }).ConfigureAwait(false);
+        Report(result, context);
+        if (!NamesFormer(result))
+            context.Warn($"this is not the state of {formerId}, the cluster that {context.Folder.Path} has last had");
+        return plan.Program == ClusterPlan.DiskStorage && target is MachineTarget machines
+            ? await WithSlotsAsync(machines, plan).ConfigureAwait(false)
+            : plan;
+    }
+
     /// <summary>Passes on what the restore has said, without its progress and its advice on what to start.</summary>
     /// <exception cref="ChorusException">It has failed.</exception>
     public static void Report(ProgramResult result, LaunchContext context)
@@ -85,5 +108,20 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             else if (line.StartsWith("state of ", StringComparison.Ordinal) || line.Contains(", digest "))
                 context.Report(line);
         }
+    }
+
+    private static async Task<ClusterPlan> WithSlotsAsync(MachineTarget target, ClusterPlan plan)
+    {
+        string[] stateBase = await target.CallAsync(plan, plan.Nodes.First(), "say_base").ConfigureAwait(false);
+        if (stateBase is not [var text] || !SlotGeometry.TryParse(text, out SlotGeometry stored))
+            return plan;
+        List<string> flags = [.. plan.Flags];
+        if (stored.Slots != SlotGeometry.Default.Slots && !FlagList.Has(flags, "slots"))
+            flags.Add($"-slots={stored.Slots}");
+        if (stored.SlotBytes != SlotGeometry.Default.SlotBytes && !FlagList.Has(flags, "slotsize"))
+            flags.Add($"-slotsize={stored.SlotBytes}");
+        plan = plan with { Flags = flags };
+        await target.PublishAsync(plan).ConfigureAwait(false);
+        return plan;
     }
 }

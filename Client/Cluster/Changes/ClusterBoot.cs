@@ -119,15 +119,19 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         await using ClusterTarget target = context.TargetOf(plan);
         if (kept is null)
             plan = await LookAtPlaceAsync(target, plan).ConfigureAwait(false);
+        FormerCluster? former = request.Restore is null ? null : FormerCluster.Find(context);
+        if (former is not null)
+            plan = await former.LookAsync(target, plan).ConfigureAwait(false);
         Rollout rollout = RolloutOf(plan, kept);
         await target.CheckAsync(rollout).ConfigureAwait(false);
+        former?.Retire();
         await target.InstallAsync(rollout).ConfigureAwait(false);
         if (request.Restore is { } restore)
         {
             // The next boot sets aside whatever a failure leaves.
             Folder.Write(plan with { IsAbandoned = true });
-            context.Report($"restoring {target.NameOf(plan.Nodes.First())} from {restore.From}");
-            BootRestore.Report(await target.RestoreAsync(plan, restore).ConfigureAwait(false), context);
+            plan = await restore.RunAsync(context, target, plan, former?.Id ?? "").ConfigureAwait(false);
+            rollout = rollout with { Plan = plan };
         }
         // Stored before the first process starts, so that shutdown finds every one.
         Folder.Write(plan);

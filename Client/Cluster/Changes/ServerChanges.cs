@@ -25,6 +25,12 @@ internal sealed class ServerChanges(Launcher launcher)
         ServerProcess next = server with { Number = Plan.NextNumber(server) };
         FlagChecks.Require(
             server.Number <= next.Number, $"{name} would leave a gap: the next new node is {Target.NameOf(next)}");
+        if (host is not null && Target is SystemdTarget services
+            && await services.IsNewAddressAsync(Plan, server, host).ConfigureAwait(false))
+        {
+            await ChangeAddressAsync(server, host).ConfigureAwait(false);
+            return true;
+        }
         IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
         bool isPlaced = Plan.Find(server) is { } known && (host is null || host == known.Host);
         Observation? state = isPlaced ? seen.First(one => one.Process == server) : null;
@@ -95,6 +101,33 @@ internal sealed class ServerChanges(Launcher launcher)
         else if (endsBackup)
             Context.Warn("no Logger is left, so nothing is uploaded to the bucket until you launch one");
         return hasStopped;
+    }
+
+    // The members announce their new addresses themselves. This needs no leader, because all machines may have moved.
+    private async Task ChangeAddressAsync(ServerProcess server, ClusterHost host)
+    {
+        ServerProcess[] moving = [.. Plan.ProcessesOn(Plan.HostOf(server)!)];
+        Array.ForEach(moving, RequireNoGuests);
+        ClusterPlan plan = moving.Aggregate(Plan, (next, one) => ServerPlacement.With(next, one, host));
+        // Without another node to ask, a Logger finds the cluster only by its command line.
+        bool isOnlyContact = !plan.InService().NodesOf(0).Except(moving).Any();
+        ServerProcess[] restarting =
+            [.. plan.InService().Processes.Where(one => moving.Contains(one) || (one.IsLogger && isOnlyContact))];
+        var rollout = new Rollout(RolloutKind.Reconfigure, Plan, plan, restarting);
+        await Target.CheckAsync(rollout).ConfigureAwait(false);
+        await Target.InstallAsync(rollout).ConfigureAwait(false);
+        foreach (ServerProcess one in restarting)
+        {
+            Context.Report($"restarting {one.Name}");
+            await Target.RestartAsync(plan, one).ConfigureAwait(false);
+        }
+        // The plan is stored last, so that a repeated command restarts them too.
+        launcher.Store(plan);
+        launcher.Unlock();
+        static bool IsUp(Observation one) => one.Process.IsLogger ? !one.IsDown : one.Responds;
+        await launcher.WaitAsync(restarting, IsUp, needsLeader: false).ConfigureAwait(false);
+        foreach (GuestRecording one in isOnlyContact ? plan.Attachments : [])
+            Context.Warn($"{one.Name} records nothing until you run attach {one.Logger.Name} -of {one.OtherFolder}");
     }
 
     private void CheckRemoval(ServerProcess server)

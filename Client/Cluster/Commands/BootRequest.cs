@@ -8,7 +8,7 @@ namespace Chorus.Client.Cluster;
 internal sealed record BootRequest(int Count)
 {
     // Commands go on without a machine that is down, so they must not wait long for it.
-    private const string ServiceRsh = "ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=10";
+    public const string ServiceRsh = "ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=10";
 
     /// <summary>
     /// Whether this is <c>up</c>. It has other defaults for a new cluster, and continues one of any size.
@@ -121,6 +121,8 @@ internal sealed record BootRequest(int Count)
         if (Differs(Count, one => one.NodesOf(0)) && !IsUp)
             return ChorusException.Failed("other_cluster", $"{folder.Path} holds a cluster of {nodes}", cure);
         bool hostsDiffer = Hosts.Count > 0 && !Hosts.SequenceEqual(plan.Groups[0].Hosts);
+        if (hostsDiffer && plan.Target == TargetKind.Systemd)
+            cure = $"{command} without -on continues it, and launch -host gives a server another machine or address";
         (string Name, bool Differs)[] options =
         [
             ("-on", On is not null && ((plan with { On = On }).Target != plan.Target || hostsDiffer)),

@@ -6,7 +6,7 @@ using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary><c>cluster admit</c> and <c>cluster push</c>.</summary>
+/// <summary><c>cluster admit</c>, <c>cluster push</c> and <c>cluster collect</c>.</summary>
 internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
 {
     private const int WaitSecondsDefault = 60;
@@ -60,24 +60,53 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
             new Command(
                 "push", "Copies the folder's grants and certificates to the machines, and waits until the servers "
                     + "confirm the grants. It restarts nothing. The exit code is 1 if a machine was left out."),
-            async (parsed, context, answer) =>
-            {
-                await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
-                GrantPush push = await GrantPush.PrepareAsync(launcher, parsed.GetValue(renew)).ConfigureAwait(false);
-                await push.RunAsync().ConfigureAwait(false);
-                answer.Tell(
-                    push.Confirmed.Count > 0
-                        ? $"the grants are in force at {string.Join(", ", push.Confirmed)}"
-                        : "all machines have the grants",
-                    () => new JsonObject
-                    {
-                        ["confirmed"] = new JsonArray([.. push.Confirmed.Select(one => (JsonNode)one)]),
-                        ["unconfirmed"] = new JsonArray([.. push.Unconfirmed.Select(one => (JsonNode)one)]),
-                    });
-                return ExitCodes.Ok;
-            },
+            (parsed, context, answer) => PushAsync(context, answer, parsed.GetValue(renew)),
             renew, _wait).WithExamples(
                 new("Client cluster push -dir prod", "after Client access revoke shop -keyring prod/keys"),
                 new("Client cluster push -dir prod -renew", "new certificates"));
+    }
+
+    public Command Collect()
+    {
+        FlagOption<string?> host = Flag.Text(
+            "host", "MACHINE", "any machine of the cluster, as a line of the host file").WithoutVariable();
+        FlagOption<string?> rsh = Flag.Text(
+            "rsh", "COMMAND", "the command that reaches the machines, if boot had one").WithoutVariable();
+        return verbs.Define(
+            new Command(
+                "collect", "With systemd: rebuilds a lost folder from the machines, and then does what push does. That "
+                    + "creates a new key for the operator, and a new certificate authority."),
+            async (parsed, context, answer) =>
+            {
+                string line = parsed.Given(host) ?? throw ChorusException.Usage("-host is missing: -host MACHINE");
+                SystemdTarget.RequireNamedFolder(context);
+                await new FolderCollector(context, parsed.Given(rsh) ?? BootRequest.ServiceRsh)
+                    .RunAsync(HostFile.ParseOne(line, host.Name, context.Warn)).ConfigureAwait(false);
+                context.Report($"collected {context.Folder.Path}");
+                return await PushAsync(context, answer, renews: false).ConfigureAwait(false);
+            },
+            host, rsh, _wait).WithExamples(
+                new CommandExample("Client cluster collect -dir prod -host root@host1", "after prod was lost"));
+    }
+
+    private static async Task<int> PushAsync(LaunchContext context, Answer answer, bool renews)
+    {
+        await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
+        GrantPush push = await GrantPush.PrepareAsync(launcher, renews).ConfigureAwait(false);
+        (string Name, string Path)[] outdated = [.. new Admissions(context.Folder).Outdated(launcher.Plan)];
+        foreach ((string name, string path) in outdated)
+            context.Warn($"the folder of {name} is out of date. Run admit {name} -out {path}, and hand it out");
+        await push.RunAsync().ConfigureAwait(false);
+        answer.Tell(
+            push.Confirmed.Count > 0
+                ? $"the grants are in force at {string.Join(", ", push.Confirmed)}"
+                : "all machines have the grants",
+            () => new JsonObject
+            {
+                ["confirmed"] = new JsonArray([.. push.Confirmed.Select(one => (JsonNode)one)]),
+                ["unconfirmed"] = new JsonArray([.. push.Unconfirmed.Select(one => (JsonNode)one)]),
+                ["outdated"] = new JsonArray([.. outdated.Select(one => (JsonNode)one.Name)]),
+            });
+        return ExitCodes.Ok;
     }
 }

@@ -13,6 +13,10 @@ internal static partial class HostFile
     public static List<ClusterHost> Read(string name, string folder, Action<string> warn) =>
         Parse(SettingsFile.Read(Path.GetFullPath(name, folder)), name, warn);
 
+    /// <summary>Reads the value of a flag, which is one such line.</summary>
+    public static ClusterHost ParseOne(string line, string flag, Action<string> warn) =>
+        Parse(line.ReplaceLineEndings(" "), flag, warn)[0];
+
     /// <summary>Reads the text of a file.</summary>
     /// <param name="text">The content.</param>
     /// <param name="name">The file, for messages.</param>

@@ -20,7 +20,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             + "Kubernetes. It stops only processes that it started.")
     {
         Up(), Boot(), List(), Servers.Kill(), Servers.Launch(), Servers.Remove(), Servers.Attach(), AddGroup(),
-        Upgrade(), Grants.Admit(), Grants.Push(), Servers.ClientUrl(), Shutdown(),
+        Upgrade(), Grants.Admit(), Grants.Push(), Grants.Collect(), Servers.ClientUrl(), Shutdown(),
     }.WithExamples(
         new("Client cluster up", "three nodes and a Logger on this machine"),
         new("Client cluster boot 5", "five nodes"),

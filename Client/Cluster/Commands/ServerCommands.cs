@@ -58,7 +58,8 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
     {
         var number = new Argument<string>("N") { Description = "node number, or the name of a Logger such as log0" };
         FlagOption<string?> host = Flag.Text(
-            "host", "MACHINE", "with systemd: where a new or replaced server runs, as a line of the host file");
+            "host", "MACHINE",
+            "with systemd: where a new or replaced server runs, or its machine's new address; a line of the host file");
         FlagOption<string?> programs = Flag.Text(
             "programs", "FOLDER", "the programs for a new machine (default: where they were before)");
         return verbs.Define(
@@ -67,9 +68,8 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
             {
                 await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
                 ServerProcess node = ServerOf(parsed, parsed.GetRequiredValue(number), launcher);
-                ClusterHost? machine = parsed.Given(host) is { } line
-                    ? HostFile.Parse(line.ReplaceLineEndings(" "), host.Name, context.Warn)[0]
-                    : null;
+                ClusterHost? machine =
+                    parsed.Given(host) is { } line ? HostFile.ParseOne(line, host.Name, context.Warn) : null;
                 string? source = ExplicitFlags.FullPath(parsed.Given(programs), terminal.Folder);
                 FlagChecks.Require(source is null || launcher.Plan.UsesSsh, "-programs applies only to other machines");
                 bool started =
@@ -83,7 +83,8 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
             },
             host, programs, _group, verbs.Wait).WithExamples(
                 new("Client cluster launch 2", "restart node2"),
-                new("Client cluster launch 3 -dir prod -host delta", "add a fourth service, on that machine"));
+                new("Client cluster launch 3 -dir prod -host delta", "add a fourth service, on that machine"),
+                new("Client cluster launch 1 -dir prod -host 'beta 10.0.0.7'", "beta, its machine, has a new address"));
     }
 
     public Command Remove()

@@ -79,7 +79,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         plan.IsSecure ? new CredentialCopier(context, this, plan).UpdateAsync(needed: []) : Task.CompletedTask;
 
     /// <summary>Refuses a folder that may not replace the machines' keys.</summary>
-    /// <returns>The machines that did not respond, or that another cluster has taken.</returns>
+    /// <returns>The machines that did not respond, lack their folder, or belong to another cluster.</returns>
     public virtual Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan) =>
         Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
@@ -235,8 +235,11 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 
     /// <summary>Refuses a launch folder whose keys the rollout must not bring to the servers.</summary>
     protected virtual Task CheckFolderAsync(Rollout rollout) => rollout.Plan.IsSecure
-        ? new CredentialCopier(context, this, rollout.Plan).CheckAsync(rollout.Machines)
+        ? CopierOf(rollout).CheckAsync(rollout.Machines)
         : Task.CompletedTask;
+
+    protected CredentialCopier CopierOf(Rollout rollout) =>
+        new(context, this, rollout.Plan) { NewMachines = rollout.NewMachines };
 
     protected abstract Task CheckProgramsAsync(Rollout rollout);
 

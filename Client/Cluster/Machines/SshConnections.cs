@@ -72,8 +72,10 @@ internal sealed class SshConnections
             if (_folder is null)
                 return;
             _options.AddRange("-oControlMaster=auto", $"-oControlPersist={PersistSeconds}", $"-oControlPath={Socket}");
-            // Otherwise every call would wait on a connection whose machine has gone.
-            if (settings.Contains("serveraliveinterval 0"))
+            // Otherwise every call would wait on a connection whose machine has gone. With BatchMode, Debian's
+            // default is 300 seconds instead of none.
+            if (settings.Contains("serveraliveinterval 0")
+                || (settings.Contains("serveraliveinterval 300") && settings.Contains("batchmode yes")))
                 _options.Add("-oServerAliveInterval=10");
         }
 

@@ -94,6 +94,9 @@ look_at_data() {
   say "$(df -P "$nearest/" 2>/dev/null | sed -n '2s|^.*[%-]  */|/|p')"
 }
 
+# say_base DATA: the state with which its cluster began, such as the number of slots.
+say_base() { sed -n 's/^state-base //p' "$1/node" | say_input; }
+
 # set_aside DATA SUFFIX: says "yes" if there was data. It moves the contents, because DATA may be a mount point.
 set_aside() {
   [ -n "$(own_files "$1" -print)" ] || return 0

@@ -60,18 +60,19 @@ internal sealed class ClusterFolder(string path)
     }
 
     /// <summary>The plan; null if nothing was started here.</summary>
-    public ClusterPlan? Read()
+    /// <param name="name">The file, for a plan that was set aside.</param>
+    public ClusterPlan? Read(string name = "plan")
     {
-        if (new FileInfo(PlanPath) is not { Exists: true, Length: > 0 })
+        if (new FileInfo(PathOf(name)) is not { Exists: true, Length: > 0 })
             return null;
         try
         {
-            return PlanText.Parse(File.ReadAllText(PlanPath));
+            return PlanText.Parse(File.ReadAllText(PathOf(name)));
         }
         catch (Exception error) when (error is FormatException or OverflowException)
         {
             throw ChorusException.Failed(
-                "bad_plan", $"{PlanPath} is not a valid plan: {error.Message}", "Correct it, or name another -dir");
+                "bad_plan", $"{PathOf(name)} is not a valid plan: {error.Message}", "Correct it, or name another -dir");
         }
     }
 

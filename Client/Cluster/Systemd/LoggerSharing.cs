@@ -27,9 +27,13 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         await using var guest = new Launcher(context, Launcher.PlanOf(context.Folder));
         _ = ServicesOf(owner);
         _ = ServicesOf(guest);
+        const string Order = "Give -of the folder of the Logger, and -dir that of its guest";
+        Require(ownerFolder.Path != context.Folder.Path, "-of and -dir name the same cluster", Order);
+        ClusterHost? common =
+            owner.Plan.InService().Machines.Intersect(guest.Plan.InService().Machines).FirstOrDefault();
         Require(
-            !owner.Plan.InService().Machines.Intersect(guest.Plan.InService().Machines).Any(),
-            "-of and -dir name the same cluster", "Give -of the folder of the Logger, and -dir that of its guest");
+            common is null, $"the plans of -of and -dir both have {common?.Host}, which can serve only one cluster",
+            $"{Order}. If they are two clusters, replace that machine in the one that has lost it");
         Launcher[] both = [owner, guest];
         foreach (Launcher launcher in both.OrderBy(one => one.Context.Folder.Path, StringComparer.Ordinal))
             await launcher.LockAsync().ConfigureAwait(false);
@@ -78,9 +82,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             await Files.ClaimRecordingAsync(recording, clusterId).ConfigureAwait(false);
         guest.Store(ofGuest);
         new ClusterKeys(guest.Context.Folder.Keys).Ensure(recording.Name, KeyRole.Observer);
-        await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).UpdateAsync([recording.Host])
-            .ConfigureAwait(false);
-        // Only now, because every later start of the Logger needs the guest's keys.
+        await CopierOf(ofGuest, recording).UpdateAsync([recording.Host]).ConfigureAwait(false);
         owner.Store(ofOwner);
         await owner.Target.InstallAsync(rollout).ConfigureAwait(false);
         await RestartAsync(rollout, recording, clusterId).ConfigureAwait(false);
@@ -136,7 +138,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             owner.Context.Warn($"{error.Message}. If that machine returns, it serves the old recording "
                 + $"until the owner's next upgrade. Then delete {ServiceFiles.GuestFolder}/{recording.Name} there");
         }
-        catch (ChorusException error) when (ServiceFiles.IsTaken(error))
+        catch (ChorusException error) when (ServiceFiles.IsGone(error))
         {
             owner.Store(plan);
             owner.Context.Warn($"{error.Message}, so its services were left alone");
@@ -152,6 +154,9 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         await guest.Target.PublishAsync(plan).ConfigureAwait(false);
         guest.Store(plan);
     }
+
+    private CredentialCopier CopierOf(ClusterPlan ofGuest, GuestRecording recording) =>
+        new(guest.Context, ServicesOf(guest), ofGuest) { NewMachines = [recording.Host] };
 
     // After a restore, only the other cluster's plan still has the recording. It keeps its name and its ports.
     private GuestRecording Describe(ServerProcess logger, string? name, ServerProcess contact)
@@ -208,8 +213,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
             $"restarts {recording.Logger.Name} of {OwnerPath}, which then records both. The operators of both must be "
                 + $"root on {recording.Host.Host}, so each can read the other's keys and data there. The owner's "
                 + "bucket, retention, origins and client CA apply to both recordings");
-        await new CredentialCopier(guest.Context, ServicesOf(guest), ofGuest).CheckAsync([recording.Host])
-            .ConfigureAwait(false);
+        await CopierOf(ofGuest, recording).CheckAsync([recording.Host]).ConfigureAwait(false);
         await owner.Target.CheckAsync(rollout).ConfigureAwait(false);
     }
 

@@ -39,6 +39,6 @@ internal static class ServerPlacement
         return plan.WithGroup(server.Group, new GroupPlan(Founders: 0, hosts));
     }
 
-    private static bool IsSame(ClusterHost one, ClusterHost other) =>
+    public static bool IsSame(ClusterHost one, ClusterHost other) =>
         one.Host == other.Host || one.Address.Equals(other.Address, StringComparison.OrdinalIgnoreCase);
 }

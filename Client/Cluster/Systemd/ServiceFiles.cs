@@ -18,11 +18,14 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
     private readonly ClusterKeys _keys = new(context.Folder.Keys);
     private readonly FolderRevisions _revisions = new(context.Folder);
 
-    private IEnumerable<FolderPart> Parts =>
+    /// <summary>The folders that the machines should have.</summary>
+    /// <remarks>A machine belongs to one cluster, so one that this cluster has taken over has no recording.</remarks>
+    public IEnumerable<FolderPart> Parts =>
     [
         .. plan.Machines.Select(
             host => new FolderPart(host, Folder, [.. plan.ProcessesOn(host).Select(one => one.Name)])),
-        .. plan.Attachments.Select(one => new FolderPart(one.Host, $"{GuestFolder}/{one.Name}", [one.Name])),
+        .. plan.Attachments.Where(one => !plan.ProcessesOn(one.Host).Any())
+            .Select(one => new FolderPart(one.Host, $"{GuestFolder}/{one.Name}", [one.Name])),
     ];
 
     // A folder that is collected from the machines must never take their data for that of a failed boot. And a server
@@ -41,6 +44,9 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
 
     /// <summary>Whether an error says that a machine has the services of another cluster.</summary>
     public static bool IsTaken(ChorusException error) => error.Code is "other_cluster" or "place_in_use";
+
+    /// <summary>Whether it says that, or that the machine has been erased or freed.</summary>
+    public static bool IsGone(ChorusException error) => IsTaken(error) || error.Code == MachineFailure.NoFolder;
 
     /// <inheritdoc cref="MachineTarget.InspectKeysAsync"/>
     /// <remarks>
@@ -77,6 +83,30 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
             part => ShellOf(part.Host).SendAsync(["install_folder", part.Path], ArchiveOf(part)));
     }
 
+    /// <summary>The plan with only those guests of a Logger whose folders its machine has.</summary>
+    /// <remarks>The Logger would not start with the others, as after its machine has got a new disk.</remarks>
+    public async Task<ClusterPlan> WithPresentGuestsAsync(ServerProcess logger)
+    {
+        List<GuestRecording> absent = [];
+        foreach (GuestRecording guest in plan.GuestsOf(logger))
+        {
+            if (await LookAsync(guest.Host, $"{GuestFolder}/{guest.Name}").ConfigureAwait(false) is not ["absent"])
+                continue;
+            absent.Add(guest);
+            context.Warn($"{guest.Host.Host} lacks the keys of {guest.Name}, which records nothing until you run "
+                + $"attach {logger.Name} -of {context.Folder.Path} -dir {guest.OtherFolder}");
+        }
+        return plan with { Guests = [.. plan.Guests.Except(absent)] };
+    }
+
+    /// <summary>The name under which a machine last got its folder; null if it has none.</summary>
+    public async Task<string?> NameOfAsync(ClusterHost host) =>
+        (await ShellOf(host).CallAsync(["say_machine"]).ConfigureAwait(false)).FirstOrDefault();
+
+    /// <summary>A machine's folder as a tar archive; empty if it has none.</summary>
+    public async Task<byte[]> PackAsync(FolderPart part) => Convert.FromBase64String(
+        string.Concat(await ShellOf(part.Host).CallAsync(["pack_folder", part.Path]).ConfigureAwait(false)));
+
     /// <summary>Deletes a guest's keys on its Logger's machine.</summary>
     public Task RemoveAsync(GuestRecording guest) => ShellOf(guest.Host).CallAsync(["remove_guest", guest.Name]);
 
@@ -105,10 +135,21 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
 
     private static string Lines(IEnumerable<string> lines) => string.Concat(lines.Select(line => $"{line}\n"));
 
-    // False if the machine has none at all. Throws if it has one that this folder lacks.
+    private Task<string[]> LookAsync(ClusterHost host, string path) =>
+        ShellOf(host).CallAsync(["look_at_folder", path]);
+
+    // False if the machine's folder has none at all. Throws if it is absent, or has one that this folder lacks.
     private async Task<bool> HasRevisionAsync(FolderPart part)
     {
-        string[] lines = await ShellOf(part.Host).CallAsync(["look_at_folder", part.Path]).ConfigureAwait(false);
+        string[] lines = await LookAsync(part.Host, part.Path).ConfigureAwait(false);
+        if (lines is ["absent"])
+        {
+            throw ChorusException.Failed(
+                MachineFailure.NoFolder, $"{part.Host.Host} has no folder {part.Path}",
+                part.Path == Folder
+                    ? $"If it has a new disk, run launch {part.Members[0]}. Otherwise replace or remove its servers"
+                    : $"If its Logger has a new disk, repeat attach. Otherwise run remove {part.Members[0]}");
+        }
         if (lines is ["by hand"])
         {
             throw ChorusException.Failed(
@@ -140,6 +181,8 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         archive.AddText("others", Lines(plan.Machines.Except([part.Host]).Select(other => other.Host)));
         // If the launch folder has lost one of these files, the machine may have the only copy.
         List<string> kept = [.. part.Members.Select(name => NameOf(_keys.SecretOf(name)))];
+        if (plan.MakesCertificates)
+            kept.Add(ClusterCertificates.FileOf(part.Host.Address));
         if (part.Path == Folder)
         {
             archive.AddText("files/machine", $"{part.Host.Host}\n");
@@ -166,7 +209,7 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         ];
         return _keys.FilesFor([]).Concat(optional.Where(File.Exists));
     }
-
-    /// <summary>A folder on a machine, with the secret keys of some members.</summary>
-    private sealed record FolderPart(ClusterHost Host, string Path, string[] Members);
 }
+
+/// <summary>A folder on a machine, with the secret keys of some members.</summary>
+internal sealed record FolderPart(ClusterHost Host, string Path, string[] Members);

@@ -24,6 +24,11 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         return $"\"{string.Concat(escaped)}\"";
     }
 
+    /// <summary>Refuses a command without -dir, which is meant for a trial cluster.</summary>
+    public static void RequireNamedFolder(LaunchContext context) => FlagChecks.Require(
+        !context.IsDefaultFolder, "a cluster of systemd services cannot use the default folder",
+        "Give it a folder of its own, as in -dir prod");
+
     /// <summary>Where a guest's recording is, on its Logger's machine.</summary>
     public static string DirectoryOf(GuestRecording guest) => $"{DataFolder}/{guest.Logger.Name}/{guest.Name}";
 
@@ -62,10 +67,24 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         return placed;
     }
 
+    /// <summary>Whether a server's machine, with its data, is now reached in another way.</summary>
+    public async Task<bool> IsNewAddressAsync(ClusterPlan plan, ServerProcess server, ClusterHost host)
+    {
+        if (plan.HostOf(server) is not { } known || known == host)
+            return false;
+        // The folder has the new name already if this change was interrupted.
+        string? name = await new ServiceFiles(Context, plan).NameOfAsync(host).ConfigureAwait(false);
+        if (name != known.Host && (name != host.Host || plan.ProcessesOn(host).Any()))
+            return false;
+        ClusterPlan moved = ServerPlacement.With(plan, server, host);
+        await RequireMachineAsync(moved, server).ConfigureAwait(false);
+        return await CallAsync(moved, server, "probe").ConfigureAwait(false) is not ["absent"];
+    }
+
     public override async Task InstallAsync(Rollout rollout)
     {
         LoggerVariables.Store(rollout.LoggerEnvironment, Context.Folder);
-        await new CredentialCopier(Context, this, rollout.Plan).UpdateAsync(rollout.Machines).ConfigureAwait(false);
+        await CopierOf(rollout).UpdateAsync(rollout.Machines).ConfigureAwait(false);
         await base.InstallAsync(rollout).ConfigureAwait(false);
         // After a restore, the first node has data and the others join it.
         if (rollout.Kind is not (RolloutKind.Boot or RolloutKind.Launch))
@@ -74,12 +93,17 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
             await AllowFoundingAsync(rollout, group).ConfigureAwait(false);
     }
 
+    public override async Task StartAsync(Rollout rollout)
+    {
+        ClusterPlan plan = rollout.Plan;
+        foreach (ServerProcess logger in rollout.Servers.Where(server => server.IsLogger))
+            plan = await new ServiceFiles(Context, plan).WithPresentGuestsAsync(logger).ConfigureAwait(false);
+        await base.StartAsync(rollout with { Plan = plan }).ConfigureAwait(false);
+    }
+
     public override async Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan)
     {
-        // A command without -dir is meant for a trial cluster.
-        FlagChecks.Require(
-            !Context.IsDefaultFolder, "a cluster of systemd services cannot use the default folder",
-            "Give it a folder of its own, as in -dir prod");
+        RequireNamedFolder(Context);
         IReadOnlyList<MachineFailure> failures =
             await new ServiceFiles(Context, plan).InspectAsync().ConfigureAwait(false);
         _taken.UnionWith(failures.Where(one => ServiceFiles.IsTaken(one.Error)).Select(one => one.Host));
@@ -106,7 +130,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
             await RequireMachineAsync(plan, server).ConfigureAwait(false);
             hasStopped = await base.RetireAsync(plan, server).ConfigureAwait(false);
         }
-        catch (ChorusException error) when (ServiceFiles.IsTaken(error))
+        catch (ChorusException error) when (ServiceFiles.IsGone(error))
         {
             Context.Warn($"{error.Message}, so its services were left alone");
         }
@@ -125,6 +149,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         if (await CallAsync(plan, server, "probe").ConfigureAwait(false) is ["stopped" or "absent"])
         {
             ServerProcess contact = plan.NodesOf(server.Group).OrderBy(node => IsTaken(plan.HostOf(node))).First();
+            plan = await new ServiceFiles(Context, plan).WithPresentGuestsAsync(server).ConfigureAwait(false);
             string[] settings = SettingsOf(plan, server, contact);
             await CallAsync(plan, server, "configure", settings).ConfigureAwait(false);
             return;
@@ -150,6 +175,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
         PathOf(plan, ProgramOf(plan, process)),
         string.Join(' ', ServerFlags.Of(plan, process, PathsOf(process), contact).Select(QuoteArgument)),
         EmbeddedFile.Read($"{TemplateOf(process)}.service"),
+        EmbeddedFile.Read("chorus-volume@.service"),
     ];
 
     protected override string[] FillFunction() => ["fill_with", LoggerVariables.StoredIn(Context.Folder) ?? ""];

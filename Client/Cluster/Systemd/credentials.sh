@@ -2,12 +2,21 @@
 # read it, but not change it. These functions run as root.
 # shellcheck shell=sh
 
-# look_at_folder FOLDER: says its revisions, or "by hand" if the machine has services that the tool did not install.
+# look_at_folder FOLDER: says its revisions, or "absent", or "by hand" if the machine has services that the tool did
+# not install.
 look_at_folder() {
   command -v systemctl >/dev/null || fail 'systemd is not installed'
   say_revisions "$1"
-  [ -d /etc/chorus-launch ] || ! ls /etc/systemd/system/chorus*@.service >/dev/null 2>&1 || say 'by hand'
+  if [ ! -d /etc/chorus-launch ] && ls /etc/systemd/system/chorus*@.service >/dev/null 2>&1; then say 'by hand'
+  elif [ ! -d "$1/keys" ]; then say absent
+  fi
 }
+
+# pack_folder FOLDER: says it as an archive in base64, if it exists.
+pack_folder() { [ ! -d "$1/keys" ] || tar -cC "$1" . | base64 | say_input; }
+
+# say_machine: the name under which the plan last had this machine.
+say_machine() { [ ! -e /etc/chorus-launch/machine ] || say_input </etc/chorus-launch/machine; }
 
 # install_folder FOLDER <ARCHIVE: makes the folder equal to "files" in the archive, but for the files listed in "keep".
 install_folder() {

@@ -52,14 +52,14 @@ look_at_empty() {
   else say empty; fi
 }
 
-# configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT
+# configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT VOLUME-UNIT-TEXT
 #
 # The drop-in names the folder to which the link "current" leads now, and is written only while the server is stopped.
 # Otherwise a server that crashed during an upgrade would get the new programs or flags out of turn.
 configure() {
   choose "$1"
   program=$(readlink -e "$3") && mkdir -p "${drop_in%/*}" || exit 1
-  printf %s "$5" | put "$units/$template.service" || exit 1
+  printf %s "$5" | put "$units/$template.service" && printf %s "$6" | put "$units/chorus-volume@.service" || exit 1
   {
     echo '# Client cluster rewrites this file. Put your own settings into another one, with systemctl edit.'
     echo '[Service]'
@@ -67,8 +67,8 @@ configure() {
     echo EnvironmentFile=
     [ "$template" = chorus@ ] || echo EnvironmentFile=-/etc/chorus-launch/logger.env
     printf 'ExecStart=\nExecStart=%s %s\n' "$program" "$4"
-    wanted_by_volume "$name"
   } | put "$drop_in" || exit 1
+  unlink_from_volume "$unit"
   systemctl daemon-reload || exit 1
 }
 

@@ -24,6 +24,9 @@ public readonly record struct SlotGeometry(long Slots, int SlotBytes)
     /// <summary>Most slots.</summary>
     public const long SlotsMax = int.MaxValue;
 
+    /// <summary>What DiskStorage has without -slots and -slotsize.</summary>
+    internal static readonly SlotGeometry Default = new(1 << 20, 1024);
+
     private const string Prefix = "slots ";
 
     /// <summary>Longest value that a slot holds.</summary>

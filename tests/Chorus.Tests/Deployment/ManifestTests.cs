@@ -93,6 +93,22 @@ public sealed partial class ManifestTests
     public void Systemd_never_gives_up_on_a_server_whose_address_is_late(string unit) =>
         Assert.Contains("\nStartLimitIntervalSec=0\n", Repository.Read($"deploy/systemd/{unit}"));
 
+    [Theory]
+    [InlineData("chorus@.service")]
+    [InlineData("chorus-logger@.service")]
+    public void A_volume_starts_a_server_only_after_a_start_that_has_failed(string unit)
+    {
+        string[] lines = Repository.Read($"deploy/systemd/{unit}").Split('\n');
+
+        Assert.Equal(["WantedBy=multi-user.target"], lines.Where(line => line.Split('=')[0] == "WantedBy"));
+        Assert.Contains("OnFailure=chorus-volume@%N.service", lines);
+        Assert.Contains("\nPartOf=%i.service\n", Repository.Read("deploy/systemd/chorus-volume@.service"));
+    }
+
+    [Fact]
+    public void The_servers_of_the_compose_file_return_after_a_restart_of_the_engine() =>
+        Assert.Contains("\n  restart: unless-stopped\n", Repository.Read("deploy/compose.yaml"));
+
     [Fact]
     public void Systemd_does_not_manage_the_folder_that_a_logger_shares_with_replicas() =>
         Assert.Contains("\nStateDirectory=chorus/%i\n", Repository.Read("deploy/systemd/chorus-logger@.service"));

@@ -1,0 +1,92 @@
+using Chorus.Common.Hosting;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>
+/// The cluster that a restore replaces, as the file <c>plan.old</c> describes it. The new cluster has the same keys, so
+/// whatever the former one has left on other machines is still this folder's concern.
+/// </summary>
+internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
+{
+    private const string PlanFile = "plan.old";
+
+    private readonly ClusterKeys _keys = new(context.Folder.Keys);
+    private PlannedServer[] _left = [];
+    private PlannedServer[] _running = [];
+
+    /// <summary>Its id; empty if the plan does not know it.</summary>
+    public string Id => former.IsSharded ? "" : former.Groups[0].ClusterId;
+
+    /// <summary>Null if the folder has no such plan. A damaged one must not hold up a restore.</summary>
+    public static FormerCluster? Find(LaunchContext context)
+    {
+        try
+        {
+            return context.Folder.Read(PlanFile) is { } former ? new FormerCluster(context, former) : null;
+        }
+        catch (ChorusException error)
+        {
+            context.Warn($"{error.Message}, so the restore ignores it");
+            return null;
+        }
+    }
+
+    /// <summary>Looks at the machines that have left. Returns the new plan with the recordings that it keeps.</summary>
+    /// <remarks>
+    /// A shared Logger goes on serving the former history, so a revocation must still reach it. But if a former node
+    /// runs, this may be a drill with a copy of the folder, which must not change a machine of the real cluster.
+    /// </remarks>
+    public async Task<ClusterPlan> LookAsync(ClusterTarget target, ClusterPlan plan)
+    {
+        if (target is not SystemdTarget services || former.Target != TargetKind.Systemd
+            || !Directory.Exists(_keys.TrustedFolder))
+            return plan;
+        bool Stays(ClusterHost machine) => plan.Machines.Any(host => ServerPlacement.IsSame(host, machine));
+        _left = [.. former.Servers.Where(server => !Stays(server.Host!))];
+        bool[] runs = await Task.WhenAll(_left.Select(server => RunsAsync(services, server))).ConfigureAwait(false);
+        _running = [.. _left.Where((_, index) => runs[index])];
+        return _running.Any(server => !server.Process.IsLogger)
+            ? plan
+            : plan with { Attachments = [.. former.Attachments.Where(one => File.Exists(_keys.TrustedOf(one.Name)))] };
+    }
+
+    /// <summary>Revokes the keys of the servers that have left and do not run, and names what remains.</summary>
+    /// <remarks>
+    /// The new servers then start with new keys. If the restore is abandoned, a boot with the former plan brings new
+    /// keys to the former machines in the same way.
+    /// </remarks>
+    public void Retire()
+    {
+        foreach (PlannedServer server in _left.Except(_running))
+            _keys.Discard(server.Process.Name);
+        if (_left.Except(_running).Select(server => server.Host!.Host).Distinct().ToArray() is [_, ..] hosts)
+        {
+            context.Warn($"the keys of the former servers on {string.Join(", ", hosts)} are revoked. Erase those "
+                + "machines: if their nodes return, they acknowledge writes that are sent to the old addresses");
+        }
+        foreach ((ServerProcess process, ClusterHost? host, _) in _running)
+            context.Warn($"the former {process.Name} still runs on {host!.Host}, so its key stays valid");
+        foreach (GuestRecording one in former.Attachments)
+        {
+            context.Warn($"{one.Name} on {one.Host.Host} has recorded the former cluster, and still serves that. Run "
+                + $"attach {one.Logger.Name} -of {one.OtherFolder}, or remove {one.Name}");
+        }
+        foreach (GuestRecording one in former.Guests)
+            context.Warn($"{one.Name} records nothing until you repeat attach with -dir {one.OtherFolder}");
+    }
+
+    private async Task<bool> RunsAsync(SystemdTarget services, PlannedServer server)
+    {
+        try
+        {
+            await services.RequireMachineAsync(former, server.Process).ConfigureAwait(false);
+        }
+        catch (ChorusException error)
+        {
+            // Another copy of the folder has changed that machine, so the former cluster is still in use.
+            return error.Code == "stale_folder";
+        }
+        ClusterPlan alone = former.Where(other => other == server);
+        return await services.FindAsync(alone).ConfigureAwait(false) is [{ State: ProcessState.Running }];
+    }
+}

@@ -1,0 +1,134 @@
+using System.Formats.Tar;
+using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Client.Cluster;
+
+/// <summary>Rebuilds a lost launch folder from the parts that the machines have.</summary>
+/// <param name="context">The command. Its folder is missing or empty.</param>
+/// <param name="rsh">Reaches the machines. The plan's own is not used, because a machine could have changed it.</param>
+internal sealed class FolderCollector(LaunchContext context, string rsh)
+{
+    private readonly Dictionary<(ClusterHost Host, string Path), MachineCopy?> _copies = [];
+
+    private MachineCopy[] Copies => [.. _copies.Values.OfType<MachineCopy>().OrderBy(copy => copy.Revisions.Length)];
+
+    /// <summary>Begins with one machine, whose plan names the others.</summary>
+    public async Task RunAsync(ClusterHost first)
+    {
+        string path = context.Folder.Path;
+        if (File.Exists(path) || (Directory.Exists(path) && Directory.EnumerateFileSystemEntries(path).Any()))
+        {
+            throw ChorusException.Failed(
+                "file_exists", $"{path} is not empty",
+                "If collect has written it and was interrupted, run push. Otherwise name another -dir");
+        }
+        var start = new FolderPart(first, ServiceFiles.Folder, []);
+        MachineCopy known = await FetchAsync(start).ConfigureAwait(false);
+        _copies[(first, start.Path)] = known;
+
+        // A machine that has missed a push has an old plan, so the newest plan may name further machines.
+        while (NewestParts().FirstOrDefault(part => !_copies.ContainsKey((part.Host, part.Path))) is { } next)
+            _copies[(next.Host, next.Path)] = await TryFetchAsync(next, known).ConfigureAwait(false);
+        Write();
+    }
+
+    private ClusterPlan NewestPlan()
+    {
+        MachineCopy newest = Copies.Last(copy => copy.Files.ContainsKey("plan"));
+        try
+        {
+            return PlanText.Parse(newest.Files["plan"]) with { Rsh = rsh };
+        }
+        catch (Exception error) when (error is FormatException or OverflowException)
+        {
+            throw ChorusException.Failed(
+                "bad_plan", $"the plan on {newest.Host.Host} is not valid: {error.Message}",
+                $"Correct {ServiceFiles.Folder}/plan there");
+        }
+    }
+
+    private IEnumerable<FolderPart> NewestParts() => new ServiceFiles(context, NewestPlan()).Parts;
+
+    private async Task<MachineCopy?> TryFetchAsync(FolderPart part, MachineCopy known)
+    {
+        try
+        {
+            MachineCopy copy = await FetchAsync(part).ConfigureAwait(false);
+            if (copy.Revisions[0] == known.Revisions[0])
+                return copy;
+            context.Warn($"{part.Host.Host} belongs to another cluster, and is left out");
+        }
+        catch (ChorusException error)
+        {
+            context.Warn($"{error.Message}. If only that machine has your last revocation, repeat that");
+        }
+        return null;
+    }
+
+    private async Task<MachineCopy> FetchAsync(FolderPart part)
+    {
+        var machines = new ServiceFiles(context, new ClusterPlan { Rsh = rsh });
+        byte[] archive = await machines.PackAsync(part).ConfigureAwait(false);
+        var copy = new MachineCopy(part.Host, []);
+        using var reader = new TarReader(new MemoryStream(archive));
+        while (archive.Length > 0 && await reader.GetNextEntryAsync().ConfigureAwait(false) is { } entry)
+        {
+            if (entry.EntryType != TarEntryType.RegularFile || entry.Name.Split('/') is not [".", .. var names]
+                || names.Any(name => name is "" or ".."))
+                continue;
+            using var text = new StreamReader(entry.DataStream ?? Stream.Null);
+            copy.Files[string.Join('/', names)] = await text.ReadToEndAsync().ConfigureAwait(false);
+        }
+        bool lacksPlan = part.Path == ServiceFiles.Folder && !copy.Files.ContainsKey("plan");
+        return copy.Revisions.Length > 0 && !lacksPlan ? copy : throw ChorusException.Failed(
+            MachineFailure.NoFolder, $"{part.Host.Host} has no complete folder {part.Path}",
+            "Name another machine of the cluster with -host");
+    }
+
+    // The grants come from the newest copy alone, because an older one may still have some that were revoked. The
+    // secrets of a server come only from its present machine, because a former one has a revoked key of that name.
+    private void Write()
+    {
+        string[] shared =
+            ["keys/trusted/", $"keys/{Keyring.ServerName}.", FolderRevisions.FileName, ClusterCertificates.TrustedFile];
+        Dictionary<string, string> files = Copies[^1].Files
+            .Where(file => shared.Any(start => file.Key.StartsWith(start, StringComparison.Ordinal))).ToDictionary();
+        foreach (FolderPart part in NewestParts())
+        {
+            string[] own =
+            [
+                ClusterCertificates.FileOf(part.Host.Address), LoggerVariables.FileName,
+                .. part.Members.SelectMany(
+                    name => new[] { $"keys/{name}{KeyFile.SecretEnd}", $"keys/{name}{KeyFile.PublicEnd}" }),
+            ];
+            foreach ((string name, string text) in _copies[(part.Host, part.Path)]?.Files ?? [])
+            {
+                if (own.Contains(name))
+                    files[name] = text;
+            }
+        }
+
+        // A folder with only some of the files must never pass for the cluster's.
+        var made = new ClusterFolder($"{context.Folder.Path}.collecting");
+        if (Directory.Exists(made.Path))
+            Directory.Delete(made.Path, recursive: true);
+        ApplicationFolder.CreatePrivate(made.Path);
+        foreach ((string name, string text) in files)
+        {
+            Directory.CreateDirectory(Path.GetDirectoryName(made.PathOf(name))!);
+            KeyFile.Write(made.PathOf(name), text);
+        }
+        made.Write(NewestPlan());
+        if (Directory.Exists(context.Folder.Path))
+            Directory.Delete(context.Folder.Path);
+        Directory.Move(made.Path, context.Folder.Path);
+    }
+
+    /// <summary>The files of one folder on a machine, by their relative paths.</summary>
+    private sealed record MachineCopy(ClusterHost Host, Dictionary<string, string> Files)
+    {
+        public string[] Revisions =>
+            Files.GetValueOrDefault(FolderRevisions.FileName, "").Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+}

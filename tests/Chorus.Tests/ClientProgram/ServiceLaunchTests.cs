@@ -1,0 +1,257 @@
+using System.Formats.Tar;
+using System.Runtime.Versioning;
+using System.Text;
+using Chorus.Client.Cluster;
+using Chorus.Common.Messaging;
+
+namespace Chorus.Tests.ClientProgram;
+
+/// <summary>
+/// What <c>Client cluster</c> asks of the machines of a stopped cluster of services. The walk in <c>tests/Walk</c> does
+/// the same with real ones.
+/// </summary>
+[UnsupportedOSPlatform("windows")]
+public sealed class ServiceLaunchTests : IDisposable
+{
+    private const string FormerId = "11111111-2222-3333-4444-555555555555";
+
+    // Nothing listens at these addresses, and the ports are those of no other test.
+    private static readonly ClusterHost Alpha = new("alpha", "127.0.0.81");
+    private static readonly GuestRecording Recording =
+        new("prod-log0", ServerProcess.Logger(0), new("shared", "127.0.0.82"), 1_571) { OtherFolder = "/other" };
+
+    private readonly ProgramRun _program = new();
+    private readonly CannedMachines _machines;
+    private readonly ClusterFolder _folder;
+    private readonly ClusterKeys _keys;
+    private readonly ClusterPlan _plan;
+
+    public ServiceLaunchTests()
+    {
+        _machines = new CannedMachines(PathOf("machines"));
+        _folder = new ClusterFolder(PathOf("prod"));
+        _keys = new ClusterKeys(_folder.Keys);
+        Directory.CreateDirectory(PathOf("backup"));
+        Directory.CreateDirectory(PathOf("programs"));
+        foreach (string name in (string[])["Kvstore", "DiskStorage", "Logger"])
+        {
+            File.Copy(_machines.Rsh, PathOf($"programs/{name}"));
+            File.WriteAllText(PathOf($"programs/{name}.dll"), "");
+        }
+        var request = new BootRequest(1)
+        {
+            On = "systemd:hosts",
+            Hosts = [Alpha],
+            Loggers = 1,
+            Port = 1_570,
+            Rsh = _machines.Rsh,
+            Programs = PathOf("programs"),
+        };
+        _plan = request.NewPlan().WithOtherCluster(0, FormerId) with { HasFormed = true, Attachments = [Recording] };
+        _keys.EnsureAll(_plan);
+        _keys.Ensure(Recording.Name, KeyRole.Observer);
+        _folder.Write(_plan);
+    }
+
+    public void Dispose() => _program.Dispose();
+
+    [Theory]
+    [InlineData("push", "shared", "alpha", "remove prod-log0")]
+    [InlineData("admit shop -role writer", "shared", "alpha", "remove prod-log0")]
+    [InlineData("push", "alpha", "shared", "launch node0")]
+    public void A_machine_without_the_folder_gets_no_secrets(string command, string freed, string other, string advice)
+    {
+        _machines.Respond($"{freed}.look_at_folder", "absent");
+
+        Assert.Equal(0, Run(command));
+
+        Assert.Equal(other, _machines.MachinesThatGot("install_folder"));
+        Assert.Contains($"{freed} has no folder", _program.Error);
+        Assert.Contains(advice, _program.Error);
+    }
+
+    [Fact]
+    public void Only_a_launch_and_no_upgrade_brings_the_folder_to_a_new_disk()
+    {
+        _machines.Respond("look_at_folder", "absent");
+
+        Assert.Equal(1, Run("upgrade"));
+        Assert.Contains("launch node0", _program.Error);
+        Assert.Empty(_machines.CallsOf("install_folder").Concat(_machines.CallsOf("try_flags_with")));
+
+        Run("launch node0");
+        Assert.Equal("alpha", _machines.MachinesThatGot("install_folder"));
+    }
+
+    [Fact]
+    public void A_logger_starts_without_the_guests_whose_keys_its_machine_has_lost()
+    {
+        GuestRecording guest = Recording with { Host = Alpha };
+        _folder.Write(_plan with { Guests = [guest with { Name = "lost" }, guest with { Name = "kept" }] });
+        _machines.Respond("alpha.look_at_folder.lost", "absent");
+
+        Run("launch log0");
+
+        Assert.Contains("\"-id\" \"log0,kept\"", Assert.Single(_machines.CallsOf("start_server")));
+        Assert.Contains("lacks the keys of lost", _program.Error);
+    }
+
+    [Fact]
+    public void A_shared_logger_whose_certificate_the_folder_lacks_gets_another_only_on_request()
+    {
+        string certificate = _folder.PathOf(ClusterCertificates.FileOf(Recording.Host.Address));
+
+        Assert.Equal(0, Run("push"));
+        Assert.False(File.Exists(certificate));
+
+        Assert.Equal(0, Run("push -renew"));
+        Assert.True(File.Exists(certificate));
+    }
+
+    [Fact]
+    public void A_push_names_the_folders_of_applications_until_they_are_admitted_again()
+    {
+        Assert.Equal(0, Run("admit shop -role writer"));
+        Assert.Equal(0, Run("push"));
+        Assert.DoesNotContain("out of date", _program.Error);
+
+        _folder.Write(ServerPlacement.With(_plan, ServerProcess.Node(0), Alpha with { Address = "127.0.0.83" })
+            .Without(ServerProcess.Logger(0)));
+        Assert.Equal(0, Run("push"));
+        Assert.Contains($"Run admit shop -out {PathOf("shop-keys")}", _program.Error);
+
+        Assert.Equal(0, Run("admit shop"));
+        Assert.Equal(0, Run("push"));
+        Assert.DoesNotContain("out of date", _program.Error);
+    }
+
+    [Fact]
+    public void A_restore_keeps_the_shared_logger_and_revokes_the_keys_of_a_lost_machine()
+    {
+        string former = File.ReadAllText(_keys.TrustedOf("node0"));
+        _machines.SwitchOff("alpha");
+
+        Restore("-from backup");
+
+        Assert.Equal([Recording], _folder.Read()!.Attachments);
+        Assert.Equal("beta shared", _machines.MachinesThatGot("install_folder"));
+        Assert.NotEqual(former, File.ReadAllText(_keys.TrustedOf("node0")));
+        Assert.False(File.Exists(_keys.TrustedOf("log0")));
+        Assert.Contains("the former servers on alpha are revoked", _program.Error);
+    }
+
+    [Fact]
+    public void A_restore_beside_a_cluster_that_still_runs_changes_neither_its_keys_nor_its_logger()
+    {
+        string former = File.ReadAllText(_keys.TrustedOf("node0"));
+        _machines.Respond("alpha.probe", "4711");
+
+        Restore("-from backup");
+
+        Assert.Equal("beta", _machines.MachinesThatGot("install_folder"));
+        Assert.Equal(former, File.ReadAllText(_keys.TrustedOf("node0")));
+        Assert.Contains("the former node0 still runs on alpha", _program.Error);
+    }
+
+    [Fact]
+    public void A_restore_from_a_bucket_with_several_clusters_takes_that_of_the_folder()
+    {
+        Restore("-from s3://acme/shop", $"error: choose one of other-id, {FormerId}", "2");
+
+        Assert.Single(_machines.CallsOf("fill_with"), call => call.Contains($"-cluster={FormerId}"));
+    }
+
+    [Theory]
+    [InlineData(FormerId, false)]
+    [InlineData("other-id", true)]
+    public void A_restore_of_another_cluster_goes_on_with_a_warning(string id, bool warns)
+    {
+        Restore("-from s3://acme/shop", $"state of cluster {id} at index 7", "0");
+
+        Assert.Equal("beta", _machines.MachinesThatGot("start_server"));
+        Assert.Equal(warns, _program.Error.Contains($"this is not the state of {FormerId}"));
+    }
+
+    [Fact]
+    public void A_restored_DiskStorage_gets_the_number_of_slots_from_its_data()
+    {
+        _machines.Respond("say_base", "slots 500,1024");
+
+        Restore("-from backup -program DiskStorage");
+
+        Assert.Equal(["-slots=500"], _folder.Read()!.Flags);
+        Assert.Contains("-slots=500", Assert.Single(_machines.CallsOf("start_server")));
+    }
+
+    [Theory]
+    [InlineData("alpha", "4711 4712", true)]
+    [InlineData("alpha", "absent", false)]
+    [InlineData("gamma", "4711", false)]
+    public void All_servers_follow_their_machine_to_a_new_address(string name, string state, bool follow)
+    {
+        _machines.Respond("beta.say_machine", name);
+        _machines.Respond("beta.probe", state.Split(' '));
+
+        _program.Run(["cluster", "-dir", "prod", "launch", "0", "-host", "beta 127.0.0.83", "-wait", "0"]);
+
+        Assert.Equal([follow ? new("beta", "127.0.0.83") : Alpha], _folder.Read()!.Machines);
+        Assert.Equal(follow ? 2 : 0, _machines.CallsOf("start_server").Count(call => call.Contains("127.0.0.83:")));
+    }
+
+    [Fact]
+    public void A_lost_folder_gets_the_newest_grants_and_the_secrets_of_all_machines()
+    {
+        Assert.Equal(0, Run("admit shop -role writer"));
+        Assert.Equal(0, Run("push -renew"));
+        string[] secrets = ["keys/node0.key_secret", "tls/127.0.0.81.pem", "keys/log0.key_secret", "plan"];
+        Keep("alpha", [.. secrets, "../outside"]);
+        _keys.Discard("shop");
+        Assert.Equal(0, Run("push"));
+        string[] ofRecording = ["keys/prod-log0.key_secret", "tls/127.0.0.82.pem"];
+        Keep("shared", ofRecording);
+        string[] Read() => [.. secrets.Concat(ofRecording).Select(name => File.ReadAllText(_folder.PathOf(name)))];
+        string[] before = Read();
+        string[] collect = ["cluster", "collect", "-dir", "prod", "-host", "alpha", "-rsh", _machines.Rsh];
+        Assert.Equal(1, _program.Run(collect));
+        Directory.Delete(_folder.Path, recursive: true);
+
+        Assert.Equal(0, _program.Run(collect));
+
+        Assert.Equal(before, Read());
+        Assert.False(File.Exists(_keys.TrustedOf("shop")));
+        Assert.True(File.Exists(_keys.SecretOf(Keyring.ClientName)));
+        Assert.False(File.Exists(PathOf("outside")));
+    }
+
+    // Gives a machine the present grants, and some further files.
+    private void Keep(string host, string[] names)
+    {
+        IEnumerable<string> shared = _keys.FilesFor([]).Select(file => Path.GetRelativePath(_folder.Path, file));
+        using var archive = new MemoryStream();
+        using (var tar = new TarWriter(archive, leaveOpen: true))
+        {
+            foreach (string name in shared.Concat(names).Append(FolderRevisions.FileName))
+            {
+                string text = File.Exists(_folder.PathOf(name)) ? File.ReadAllText(_folder.PathOf(name)) : "";
+                var content = new MemoryStream(Encoding.UTF8.GetBytes(text));
+                tar.WriteEntry(new GnuTarEntry(TarEntryType.RegularFile, $"./{name}") { DataStream = content });
+            }
+        }
+        _machines.Respond($"{host}.pack_folder", Convert.ToBase64String(archive.ToArray()));
+    }
+
+    // On the new machine beta. Nothing runs there, so the command fails once it has started the node.
+    private void Restore(string options, params string[] output)
+    {
+        File.Move(_folder.PathOf("plan"), _folder.PathOf("plan.old"));
+        File.WriteAllText(PathOf("hosts"), "beta 127.0.0.83\n");
+        _machines.Respond("beta.probe", "absent");
+        _machines.Respond("beta.look_at_folder", "absent");
+        _machines.Respond("fill_with", output is [] ? ["0"] : output);
+        Assert.Equal(1, Run($"boot 1 -on systemd:hosts -port 1570 -rsh {_machines.Rsh} -programs programs {options}"));
+    }
+
+    private int Run(string line) => _program.Run(["cluster", "-dir", "prod", .. line.Split(' ')]);
+
+    private string PathOf(string name) => Path.Combine(_program.Folder, name);
+}
