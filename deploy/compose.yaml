@@ -7,6 +7,7 @@ x-node: &node
   image: chorus:0.11.0
   # node0 builds the image for all; no registry has it.
   pull_policy: never
+  # With on-failure, the servers would stay down after a restart of the engine.
   restart: on-failure
   # Time to hand the leadership over.
   stop_grace_period: 30s
