@@ -272,4 +272,8 @@ test_production() {
   end_counting
   test_restore
   test_handover
+  step "a machine is known by another address"
+  guide 'launch 1 -dir prod -host'
+  { cluster push 2>&1 | grep 'Run admit load' && cluster admit load && voters_are 3 && serves_certificate 10.0.0.11 18001; } ||
+    fail "the node is not at its new address"
 }

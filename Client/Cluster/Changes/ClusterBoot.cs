@@ -121,7 +121,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             plan = await LookAtPlaceAsync(target, plan).ConfigureAwait(false);
         FormerCluster? former = request.Restore is null ? null : FormerCluster.Find(context);
         if (former is not null)
-            plan = await former.LookAsync(target, plan).ConfigureAwait(false);
+            await former.LookAsync(target, plan).ConfigureAwait(false);
         Rollout rollout = RolloutOf(plan, kept);
         await target.CheckAsync(rollout).ConfigureAwait(false);
         former?.Retire();
@@ -133,8 +133,9 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             plan = await restore.RunAsync(context, target, plan, former?.Id ?? "").ConfigureAwait(false);
             rollout = rollout with { Plan = plan };
         }
-        // Stored before the first process starts, so that shutdown finds every one.
-        Folder.Write(plan);
+        // Stored before the first process starts, so that shutdown finds every one. The restore itself does not
+        // depend on the machine of a shared Logger, and leaves it alone.
+        Folder.Write(former is null ? plan : plan with { Attachments = former.Attachments });
         try
         {
             await target.StartAsync(rollout).ConfigureAwait(false);

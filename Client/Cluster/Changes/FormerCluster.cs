@@ -14,8 +14,15 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
     private PlannedServer[] _left = [];
     private PlannedServer[] _running = [];
 
-    /// <summary>Its id; empty if the plan does not know it.</summary>
-    public string Id => former.IsSharded ? "" : former.Groups[0].ClusterId;
+    /// <summary>Its id; empty if the plan does not know it, or is left over from an earlier restore.</summary>
+    public string Id => former.Groups is [{ ClusterId: var id }] && id == context.Folder.LastClusterId ? id : "";
+
+    /// <summary>The recordings that the new plan keeps, after <see cref="LookAsync"/>.</summary>
+    /// <remarks>
+    /// A shared Logger goes on serving the former history, so a later revocation must still reach it. But if a former
+    /// node runs, this may be a drill with a copy of the folder, which must not change a machine of the real cluster.
+    /// </remarks>
+    public IReadOnlyList<GuestRecording> Attachments { get; private set; } = [];
 
     /// <summary>Null if the folder has no such plan. A damaged one must not hold up a restore.</summary>
     public static FormerCluster? Find(LaunchContext context)
@@ -31,23 +38,18 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
         }
     }
 
-    /// <summary>Looks at the machines that have left. Returns the new plan with the recordings that it keeps.</summary>
-    /// <remarks>
-    /// A shared Logger goes on serving the former history, so a revocation must still reach it. But if a former node
-    /// runs, this may be a drill with a copy of the folder, which must not change a machine of the real cluster.
-    /// </remarks>
-    public async Task<ClusterPlan> LookAsync(ClusterTarget target, ClusterPlan plan)
+    /// <summary>Looks at the machines that the new plan does not have.</summary>
+    public async Task LookAsync(ClusterTarget target, ClusterPlan plan)
     {
         if (target is not SystemdTarget services || former.Target != TargetKind.Systemd
             || !Directory.Exists(_keys.TrustedFolder))
-            return plan;
+            return;
         bool Stays(ClusterHost machine) => plan.Machines.Any(host => ServerPlacement.IsSame(host, machine));
         _left = [.. former.Servers.Where(server => !Stays(server.Host!))];
         bool[] runs = await Task.WhenAll(_left.Select(server => RunsAsync(services, server))).ConfigureAwait(false);
         _running = [.. _left.Where((_, index) => runs[index])];
-        return _running.Any(server => !server.Process.IsLogger)
-            ? plan
-            : plan with { Attachments = [.. former.Attachments.Where(one => File.Exists(_keys.TrustedOf(one.Name)))] };
+        if (_running.All(server => server.Process.IsLogger))
+            Attachments = [.. former.Attachments.Where(one => File.Exists(_keys.TrustedOf(one.Name)))];
     }
 
     /// <summary>Revokes the keys of the servers that have left and do not run, and names what remains.</summary>

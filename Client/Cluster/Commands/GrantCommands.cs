@@ -59,7 +59,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
         return verbs.Define(
             new Command(
                 "push", "Copies the folder's grants and certificates to the machines, and waits until the servers "
-                    + "confirm the grants. It restarts nothing. The exit code is 1 if a machine was left out."),
+                    + "confirm the grants. It restarts nothing. The exit code is 1 if a server may lack them."),
             (parsed, context, answer) => PushAsync(context, answer, parsed.GetValue(renew)),
             renew, _wait).WithExamples(
                 new("Client cluster push -dir prod", "after Client access revoke shop -keyring prod/keys"),
@@ -85,7 +85,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
                 context.Report($"collected {context.Folder.Path}");
                 return await PushAsync(context, answer, renews: false).ConfigureAwait(false);
             },
-            host, rsh, _wait).WithExamples(
+            host, rsh, _wait, verbs.Yes).WithExamples(
                 new CommandExample("Client cluster collect -dir prod -host root@host1", "after prod was lost"));
     }
 
@@ -97,10 +97,13 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
         foreach ((string name, string path) in outdated)
             context.Warn($"the folder of {name} is out of date. Run admit {name} -out {path}, and hand it out");
         await push.RunAsync().ConfigureAwait(false);
+        string summary = "all machines have the grants";
+        if (push.Confirmed.Count > 0)
+            summary = $"the grants are in force at {string.Join(", ", push.Confirmed)}";
+        else if (push.Unconfirmed.Count > 0)
+            summary = $"no server has confirmed the grants, and {string.Join(", ", push.Unconfirmed)} may lack them";
         answer.Tell(
-            push.Confirmed.Count > 0
-                ? $"the grants are in force at {string.Join(", ", push.Confirmed)}"
-                : "all machines have the grants",
+            summary,
             () => new JsonObject
             {
                 ["confirmed"] = new JsonArray([.. push.Confirmed.Select(one => (JsonNode)one)]),

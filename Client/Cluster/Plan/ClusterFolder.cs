@@ -17,7 +17,12 @@ internal sealed class ClusterFolder(string path)
     /// <summary>The keyring that the tool makes for machines and pods.</summary>
     public string Keys => PathOf("keys");
 
+    /// <summary>The id that a plan of this folder has last had, even one that is gone; empty if none had any.</summary>
+    public string LastClusterId => File.Exists(LastIdPath) ? File.ReadAllText(LastIdPath).Trim() : "";
+
     private string PlanPath => PathOf("plan");
+
+    private string LastIdPath => PathOf("last-cluster");
 
     /// <summary>Whether a keyring is one that <c>push</c> copies to other machines.</summary>
     public static bool IsPushed(string keyring)
@@ -81,6 +86,8 @@ internal sealed class ClusterFolder(string path)
         using var file = new WholeFile(PlanPath);
         file.Writer.Write(PlanText.Of(plan));
         file.Complete();
+        if (plan.Groups[0].ClusterId is { Length: > 0 } id && id != LastClusterId)
+            File.WriteAllText(LastIdPath, id);
     }
 
     public void DeletePlan() => File.Delete(PlanPath);

@@ -11,7 +11,9 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
 {
     private readonly Dictionary<(ClusterHost Host, string Path), MachineCopy?> _copies = [];
 
-    private MachineCopy[] Copies => [.. _copies.Values.OfType<MachineCopy>().OrderBy(copy => copy.Revisions.Length)];
+    // Not that of a shared Logger, which another cluster's operator can change.
+    private MachineCopy Newest => _copies.Where(copy => copy.Key.Path == ServiceFiles.Folder)
+        .Select(copy => copy.Value).OfType<MachineCopy>().MaxBy(copy => copy.Revisions.Length)!;
 
     /// <summary>Begins with one machine, whose plan names the others.</summary>
     public async Task RunAsync(ClusterHost first)
@@ -30,20 +32,29 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
         // A machine that has missed a push has an old plan, so the newest plan may name further machines.
         while (NewestParts().FirstOrDefault(part => !_copies.ContainsKey((part.Host, part.Path))) is { } next)
             _copies[(next.Host, next.Path)] = await TryFetchAsync(next, known).ConfigureAwait(false);
+        string[] missing =
+        [
+            .. NewestParts().Where(part => part.Path == ServiceFiles.Folder && _copies[(part.Host, part.Path)] is null)
+                .Select(part => part.Host.Host),
+        ];
+        FlagChecks.Require(
+            missing is [] || context.IsConfirmed,
+            $"without {string.Join(", ", missing)}, its servers get new keys and certificates, which shuts them out "
+                + "until a push reaches them, and a revocation that only it has is lost",
+            "Repeat the command when all machines are there, or with -yes if they are lost");
         Write();
     }
 
     private ClusterPlan NewestPlan()
     {
-        MachineCopy newest = Copies.Last(copy => copy.Files.ContainsKey("plan"));
         try
         {
-            return PlanText.Parse(newest.Files["plan"]) with { Rsh = rsh };
+            return PlanText.Parse(Newest.Files["plan"]) with { Rsh = rsh };
         }
         catch (Exception error) when (error is FormatException or OverflowException)
         {
             throw ChorusException.Failed(
-                "bad_plan", $"the plan on {newest.Host.Host} is not valid: {error.Message}",
+                "bad_plan", $"the plan on {Newest.Host.Host} is not valid: {error.Message}",
                 $"Correct {ServiceFiles.Folder}/plan there");
         }
     }
@@ -61,7 +72,7 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
         }
         catch (ChorusException error)
         {
-            context.Warn($"{error.Message}. If only that machine has your last revocation, repeat that");
+            context.Warn(error.Message);
         }
         return null;
     }
@@ -92,7 +103,7 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
     {
         string[] shared =
             ["keys/trusted/", $"keys/{Keyring.ServerName}.", FolderRevisions.FileName, ClusterCertificates.TrustedFile];
-        Dictionary<string, string> files = Copies[^1].Files
+        Dictionary<string, string> files = Newest.Files
             .Where(file => shared.Any(start => file.Key.StartsWith(start, StringComparison.Ordinal))).ToDictionary();
         foreach (FolderPart part in NewestParts())
         {

@@ -36,7 +36,7 @@ internal static class ServerPlacement
         plan = plan.With(plan.Find(server)! with { Host = host });
         ClusterHost[] hosts = [.. plan.Where(other => other.Process.Group == server.Group).Machines];
         // The founders' addresses may no longer hold, so from now on an empty node can only join.
-        return plan.WithGroup(server.Group, new GroupPlan(Founders: 0, hosts));
+        return plan.WithGroup(server.Group, plan.Groups[server.Group] with { Founders = 0, Hosts = hosts });
     }
 
     public static bool IsSame(ClusterHost one, ClusterHost other) =>

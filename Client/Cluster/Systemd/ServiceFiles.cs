@@ -99,9 +99,15 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         return plan with { Guests = [.. plan.Guests.Except(absent)] };
     }
 
-    /// <summary>The name under which a machine last got its folder; null if it has none.</summary>
-    public async Task<string?> NameOfAsync(ClusterHost host) =>
-        (await ShellOf(host).CallAsync(["say_machine"]).ConfigureAwait(false)).FirstOrDefault();
+    /// <summary>The id of a machine's present boot if it has the current key of a server; otherwise null.</summary>
+    public async Task<string?> BootOfHolderAsync(ClusterHost host, ServerProcess server)
+    {
+        string file = _keys.PublicOf(server.Name);
+        string[] lines = await ShellOf(host).CallAsync(["identify", server.Name]).ConfigureAwait(false);
+        return lines is [var boot, { Length: > 0 } key] && File.Exists(file) && File.ReadLines(file).Contains(key)
+            ? boot
+            : null;
+    }
 
     /// <summary>A machine's folder as a tar archive; empty if it has none.</summary>
     public async Task<byte[]> PackAsync(FolderPart part) => Convert.FromBase64String(

@@ -68,17 +68,30 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
     }
 
     /// <summary>Whether a server's machine, with its data, is now reached in another way.</summary>
+    /// <remarks>
+    /// The machine is known by the server's key. One from which the server was moved has a revoked key beside its old
+    /// data. A clone has the right key, but its data is older than what the original has told the other members.
+    /// </remarks>
     public async Task<bool> IsNewAddressAsync(ClusterPlan plan, ServerProcess server, ClusterHost host)
     {
-        if (plan.HostOf(server) is not { } known || known == host)
-            return false;
-        // The folder has the new name already if this change was interrupted.
-        string? name = await new ServiceFiles(Context, plan).NameOfAsync(host).ConfigureAwait(false);
-        if (name != known.Host && (name != host.Host || plan.ProcessesOn(host).Any()))
+        var files = new ServiceFiles(Context, plan);
+        if (plan.HostOf(server) is not { } known || known == host
+            || await files.BootOfHolderAsync(host, server).ConfigureAwait(false) is not { } boot)
             return false;
         ClusterPlan moved = ServerPlacement.With(plan, server, host);
         await RequireMachineAsync(moved, server).ConfigureAwait(false);
-        return await CallAsync(moved, server, "probe").ConfigureAwait(false) is not ["absent"];
+        if (await CallAsync(moved, server, "probe").ConfigureAwait(false) is ["absent"])
+            return false;
+        await MachineFailure.CollectAsync([known], async _ =>
+        {
+            if (await files.BootOfHolderAsync(known, server).ConfigureAwait(false) is { } other && other != boot)
+            {
+                throw ChorusException.Failed(
+                    "place_in_use", $"{host.Host} has a copy of {server.Name}, and {known.Host} still has the original",
+                    "Erase the copy. To move the server there, replace its machine (docs/production.md)");
+            }
+        }).ConfigureAwait(false);
+        return true;
     }
 
     public override async Task InstallAsync(Rollout rollout)

@@ -15,8 +15,11 @@ look_at_folder() {
 # pack_folder FOLDER: says it as an archive in base64, if it exists.
 pack_folder() { [ ! -d "$1/keys" ] || tar -cC "$1" . | base64 | say_input; }
 
-# say_machine: the name under which the plan last had this machine.
-say_machine() { [ ! -e /etc/chorus-launch/machine ] || say_input </etc/chorus-launch/machine; }
+# identify SERVER: says the id of this boot, and the public key that the machine has for that server.
+identify() {
+  say "$(cat /proc/sys/kernel/random/boot_id)"
+  say "$(grep -s public-key "/etc/chorus-launch/keys/$1.key")"
+}
 
 # install_folder FOLDER <ARCHIVE: makes the folder equal to "files" in the archive, but for the files listed in "keep".
 install_folder() {

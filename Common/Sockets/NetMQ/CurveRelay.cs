@@ -64,7 +64,8 @@ internal sealed class CurveRelay : IDisposable
     {
         lock (_reporting)
             _isDisposed = true;
-        _stop.Cancel();
+        // On macOS, closing a socket waits for its connect to end, so another thread does that.
+        _ = _stop.CancelAsync();
         _listener.Dispose();
     }
 
@@ -79,7 +80,8 @@ internal sealed class CurveRelay : IDisposable
                 local.NoDelay = true;
                 Serve(local);
             }
-            catch (Exception error) when (IsBroken(error))
+            // The second is thrown if the process can have no further thread.
+            catch (Exception error) when (IsBroken(error) || error is OutOfMemoryException)
             {
                 Pause(_settings.ReconnectIntervalMaxMs);
             }
@@ -130,6 +132,8 @@ internal sealed class CurveRelay : IDisposable
         Report(outcome);
         if (_isConnected)
             Copy(server, local);
+        else
+            local.Dispose();
 
         // NetMQ reads the server's last messages, and then closes its end, which ends the other thread.
         _isConnected = false;

@@ -134,7 +134,7 @@ public sealed class ServiceLaunchTests : IDisposable
         Restore("-from backup");
 
         Assert.Equal([Recording], _folder.Read()!.Attachments);
-        Assert.Equal("beta shared", _machines.MachinesThatGot("install_folder"));
+        Assert.Equal("beta", _machines.MachinesThatGot("install_folder"));
         Assert.NotEqual(former, File.ReadAllText(_keys.TrustedOf("node0")));
         Assert.False(File.Exists(_keys.TrustedOf("log0")));
         Assert.Contains("the former servers on alpha are revoked", _program.Error);
@@ -148,7 +148,7 @@ public sealed class ServiceLaunchTests : IDisposable
 
         Restore("-from backup");
 
-        Assert.Equal("beta", _machines.MachinesThatGot("install_folder"));
+        Assert.Empty(_folder.Read()!.Attachments);
         Assert.Equal(former, File.ReadAllText(_keys.TrustedOf("node0")));
         Assert.Contains("the former node0 still runs on alpha", _program.Error);
     }
@@ -183,45 +183,83 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.Contains("-slots=500", Assert.Single(_machines.CallsOf("start_server")));
     }
 
-    [Theory]
-    [InlineData("alpha", "4711 4712", true)]
-    [InlineData("alpha", "absent", false)]
-    [InlineData("gamma", "4711", false)]
-    public void All_servers_follow_their_machine_to_a_new_address(string name, string state, bool follow)
+    [Fact]
+    public void A_restore_does_not_choose_a_cluster_by_the_plan_that_an_earlier_restore_has_left()
     {
-        _machines.Respond("beta.say_machine", name);
-        _machines.Respond("beta.probe", state.Split(' '));
+        string older = File.ReadAllText(_folder.PathOf("plan"));
+        _folder.Write(_plan.WithOtherCluster(0, "heir"));
+        File.WriteAllText(_folder.PathOf("plan"), older);
+
+        Restore("-from s3://acme/shop", $"error: choose one of heir, {FormerId}", "2");
+
+        Assert.DoesNotContain("-cluster=", Assert.Single(_machines.CallsOf("fill_with")));
+    }
+
+    [Theory]
+    [InlineData("the same machine", true)]
+    [InlineData("its data is gone", false)]
+    [InlineData("a machine that has left", false)]
+    [InlineData("a clone", false)]
+    public void All_servers_follow_their_machine_to_a_new_address(string found, bool follow)
+    {
+        string key = File.ReadLines(_keys.PublicOf("node0")).Single(line => line.Contains("public-key"));
+        _machines.Respond("alpha.identify", "boot", key);
+        _machines.Respond(
+            "beta.identify", found == "a clone" ? "other" : "boot", found == "a machine that has left" ? "old" : key);
+        _machines.Respond("beta.probe", found == "its data is gone" ? ["absent"] : ["4711", "4712"]);
 
         _program.Run(["cluster", "-dir", "prod", "launch", "0", "-host", "beta 127.0.0.83", "-wait", "0"]);
 
         Assert.Equal([follow ? new("beta", "127.0.0.83") : Alpha], _folder.Read()!.Machines);
+        Assert.Equal(FormerId, _folder.Read()!.Groups[0].ClusterId);
         Assert.Equal(follow ? 2 : 0, _machines.CallsOf("start_server").Count(call => call.Contains("127.0.0.83:")));
     }
 
     [Fact]
-    public void A_lost_folder_gets_the_newest_grants_and_the_secrets_of_all_machines()
+    public void A_lost_folder_gets_the_newest_grants_of_its_own_machines_and_the_secrets_of_all()
     {
+        _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
         Assert.Equal(0, Run("admit shop -role writer"));
         Assert.Equal(0, Run("push -renew"));
-        string[] secrets = ["keys/node0.key_secret", "tls/127.0.0.81.pem", "keys/log0.key_secret", "plan"];
-        Keep("alpha", [.. secrets, "../outside"]);
+        string[] ofAlpha = ["keys/node0.key_secret", "tls/127.0.0.81.pem", "plan"];
+        string[] ofBeta = ["keys/log0.key_secret", "tls/127.0.0.83.pem", "plan"];
+        string[] ofShared = ["keys/prod-log0.key_secret", "tls/127.0.0.82.pem"];
+        Keep("alpha", [.. ofAlpha, "keys/trusted/../../../outside"]);
         _keys.Discard("shop");
         Assert.Equal(0, Run("push"));
-        string[] ofRecording = ["keys/prod-log0.key_secret", "tls/127.0.0.82.pem"];
-        Keep("shared", ofRecording);
-        string[] Read() => [.. secrets.Concat(ofRecording).Select(name => File.ReadAllText(_folder.PathOf(name)))];
+        Keep("beta", ofBeta);
+        Keep("shared", [.. ofShared, "keys/trusted/intruder.key"]);
+        string[] names = [.. ofAlpha, .. ofBeta, .. ofShared];
+        string[] Read() => [.. names.Select(name => File.ReadAllText(_folder.PathOf(name)))];
         string[] before = Read();
-        string[] collect = ["cluster", "collect", "-dir", "prod", "-host", "alpha", "-rsh", _machines.Rsh];
-        Assert.Equal(1, _program.Run(collect));
+        Assert.Equal(1, Collect());
         Directory.Delete(_folder.Path, recursive: true);
 
-        Assert.Equal(0, _program.Run(collect));
+        Assert.Equal(0, Collect());
 
         Assert.Equal(before, Read());
-        Assert.False(File.Exists(_keys.TrustedOf("shop")));
         Assert.True(File.Exists(_keys.SecretOf(Keyring.ClientName)));
-        Assert.False(File.Exists(PathOf("outside")));
+        Assert.DoesNotContain([_keys.TrustedOf("shop"), _keys.TrustedOf("intruder"), PathOf("outside")], File.Exists);
     }
+
+    [Fact]
+    public void A_folder_is_collected_without_one_of_its_machines_only_on_request()
+    {
+        _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
+        Assert.Equal(0, Run("push"));
+        Keep("alpha", ["plan"]);
+        _machines.SwitchOff("beta");
+        Directory.Delete(_folder.Path, recursive: true);
+
+        Assert.Equal(2, Collect());
+        Assert.False(Directory.Exists(_folder.Path));
+
+        Collect("-yes");
+        Assert.NotNull(_folder.Read());
+    }
+
+    private int Collect(params string[] more) =>
+        _program.Run(["cluster", "collect", "-dir", "prod", "-host", "alpha", "-rsh", _machines.Rsh, .. more]);
 
     // Gives a machine the present grants, and some further files.
     private void Keep(string host, string[] names)
