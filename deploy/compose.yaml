@@ -8,7 +8,7 @@ x-node: &node
   # node0 builds the image for all; no registry has it.
   pull_policy: never
   # With on-failure, the servers would stay down after a restart of the engine.
-  restart: on-failure
+  restart: unless-stopped
   # Time to hand the leadership over.
   stop_grace_period: 30s
   read_only: true

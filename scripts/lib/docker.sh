@@ -20,7 +20,7 @@ stop_engine() { kill "$engine" && wait "$engine"; }
 
 remove_cgroup() {
   echo 1 >"$cgroup/cgroup.kill"
-  wait_for 30 find "$cgroup" -depth -type d -exec rmdir {} +
+  wait_for 30 grep -q "populated 0" "$cgroup/cgroup.events" && find "$cgroup" -depth -type d -exec rmdir {} +
 }
 
 docker() { /usr/bin/docker "$@"; }
