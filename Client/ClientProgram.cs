@@ -70,6 +70,7 @@ internal static class ClientProgram
         AddOne("keys", () => new KeyCommands(context).WithListing(KeyringCommands.CreateAlias(context)));
         AddOne("backup", () => BackupCommand.Create(context));
         Add(["restore", "force-recovery"], () => new RestoreCommands(context).All());
+        AddOne("salvage", () => SalvageCommand.Create(context));
         AddOne("watch", () => WatchCommand.Create(context));
         AddOne("repl", () => ReplCommand.Create(context));
         AddOne("load", load.Create);
@@ -91,7 +92,7 @@ internal static class ClientProgram
             new("topics", "publish", "subscribe", "work", "topic", "consumer", "timer", "transactions"),
             new("monitoring", "status", "top", "wait", "doctor"),
             new("administration", "cluster", "members", "transfer-leader", "shards", "access", "keys", "backup",
-                "restore", "force-recovery", "command-version"),
+                "restore", "salvage", "force-recovery", "command-version"),
             new("loads and tests", "load", "verify", "bench", "history", "check-history", "chaos"),
             new("setup", "init", "completion"));
         // The commands of raft-demo's client.

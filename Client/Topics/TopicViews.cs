@@ -155,7 +155,8 @@ internal static class TopicViews
         return table.ToString();
     }
 
-    private static string RoughAge(TimeSpan age) => age switch
+    /// <summary>An age in its largest unit.</summary>
+    public static string RoughAge(TimeSpan age) => age switch
     {
         { TotalMinutes: < 2 } => $"{(int)age.TotalSeconds}s",
         { TotalHours: < 2 } => $"{(int)age.TotalMinutes}m",

@@ -1,6 +1,8 @@
 using System.Globalization;
 using System.Text;
 using System.Text.Json;
+using Chorus.Common.Backup;
+using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
@@ -25,6 +27,9 @@ internal sealed class FolderVerdict(LogFolder folder)
 
     /// <summary>The message files.</summary>
     public MessageFiles Messages { get; } = new(folder);
+
+    /// <summary>What a restore would give; null for a replica, and if the log or the snapshot is damaged.</summary>
+    public RestorableState? Restorable { get; set; }
 
     /// <summary>The first damage; null: there is none.</summary>
     public LogCorruptionException? Damage { get; set; }
@@ -62,6 +67,8 @@ internal sealed class FolderVerdict(LogFolder folder)
             text.Append(", with ").Append(Plural.Grouped(Messages.Gaps, "gap")).Append(" between them");
         if (folder.TailNote is { } note)
             text.Append("\n  ").Append(note);
+        if (Restorable is { } state)
+            text.Append("\n  ").Append(TextOf(state));
         if (Damage is { } damage)
             text.Append("\n  ").Append(damage.Message);
         return text.ToString();
@@ -91,6 +98,8 @@ internal sealed class FolderVerdict(LogFolder folder)
         json.WriteNumber("message_gaps", Messages.Gaps);
         if (folder.TailNote is { } note)
             json.WriteString("tail_note", note);
+        if (Restorable is { } state)
+            Write(json, state);
         if (Damage is { } damage)
         {
             json.WriteString("file", damage.File);
@@ -98,5 +107,30 @@ internal sealed class FolderVerdict(LogFolder folder)
             json.WriteString("message", damage.Message);
         }
         json.WriteEndObject();
+    }
+
+    private string TextOf(RestorableState state)
+    {
+        if (state.Obstacle is { } obstacle)
+            return $"cannot be restored: {obstacle}";
+        string time = state.Last.TimeMicros > 0 ? $", {ToolText.Time(state.Last.TimeMicros)}" : "";
+        string gap = GapMark.EndsAtGap(folder, state.Last.Index)
+            ? ". Its log stops there at a gap, so later writes are missing"
+            : "";
+        return $"can be restored up to index {state.Last.Index}{time}{gap}";
+    }
+
+    private void Write(Utf8JsonWriter json, RestorableState state)
+    {
+        json.WriteBoolean("restorable", state.Obstacle is null);
+        json.WriteBoolean("ends_at_gap", GapMark.EndsAtGap(folder, state.Last.Index));
+        if (state.Obstacle is { } obstacle)
+        {
+            json.WriteString("why_not_restorable", obstacle);
+            return;
+        }
+        json.WriteNumber("restorable_index", state.Last.Index.Value);
+        if (state.Last.TimeMicros > 0)
+            json.WriteString("restorable_time", ToolText.Time(state.Last.TimeMicros));
     }
 }

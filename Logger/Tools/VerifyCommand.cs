@@ -33,7 +33,7 @@ internal sealed class VerifyCommand(ToolContext context)
         var command = new Command(
             "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times; then "
                 + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset. "
-                + "For a bucket, it also prints the times that can be restored.")
+                + "It also prints whether a Logger's folder, a backup or a bucket can be restored, and to which time.")
         {
             _folders, ToolFlags.Format, _deep, _maxAge,
         };
@@ -157,6 +157,9 @@ internal sealed class VerifyCommand(ToolContext context)
             ToolReading.ThrowDamage(folder);
             if (folder.Identity is { IsObserver: true })
                 verdict.Snapshot = VerifySnapshot(folder, reader);
+            // Before the message files: a restore needs only some of them.
+            if (folder.Identity is { IsObserver: true })
+                verdict.Restorable = RestorableState.Of(folder, verdict.Snapshot, stop);
             verdict.Messages.Verify(stop);
         }
         catch (LogCorruptionException damage)

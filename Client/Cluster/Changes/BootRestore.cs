@@ -105,7 +105,8 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         {
             if (line.StartsWith(Warning, StringComparison.Ordinal))
                 context.Warn(line[Warning.Length..]);
-            else if (line.StartsWith("state of ", StringComparison.Ordinal) || line.Contains(", digest "))
+            else if (line.StartsWith("state of ", StringComparison.Ordinal) || line.Contains(", digest ")
+                || line.StartsWith("time of the state", StringComparison.Ordinal))
                 context.Report(line);
         }
     }

@@ -19,6 +19,7 @@ namespace Chorus.Client.Commands;
 internal sealed class RestoreCommands(CommandContext context)
 {
     private const string Consent = "i-accept-data-loss";
+    private const string BucketAdvice = "then start a Logger with the same -bucket, which serves the older messages";
     private const int JoinPort = 13000;
 
     private readonly FlagOption<string?> _data = Flag.Path(
@@ -46,7 +47,11 @@ internal sealed class RestoreCommands(CommandContext context)
         text => ParseCluster(text), null, null)
         .WithoutVariable();
     private readonly FlagOption<bool> _inherit = Flag.Switch(
-        "inherit", "let the new cluster's Logger serve the older messages that the bucket has").WithoutVariable();
+        "inherit", "let the new cluster's Logger serve the older messages that the bucket or the Logger's folder has")
+        .WithoutVariable();
+    private readonly FlagOption<string?> _logFolder = Flag.Path(
+        "logfolder", "DIR", "with -inherit from a folder: the new Logger's -logfolder, in which its folder is created "
+            + "(default: the directory that contains -data)").WithoutVariable();
     private readonly FlagOption<bool> _custom = BackupCommand.CustomFlag();
     private readonly EndpointFlags _endpoint = new();
     private readonly FlagOption<bool> _consent = Flag.Switch(
@@ -70,27 +75,44 @@ internal sealed class RestoreCommands(CommandContext context)
         {
             source,
         }
-            .WithFlags([.. Flags, _to, _group, _cluster, _inherit, .. _endpoint.Options])
+            .WithFlags([.. Flags, _to, _group, _cluster, _inherit, _logFolder, .. _endpoint.Options])
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
                 new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
                 new("Client restore /backup/kv -data data/node0 -id node0 -to 4711", "as it was at index 4711"),
                 new("Client restore data/log0 -data data/past -id past -to 10m", "as it was ten minutes ago"),
+                new("Client restore data/log0 -data new/node0 -id node0 -inherit", "also new/log0, with the history"),
                 new("Client restore s3://acme/chorus -data data/node0 -id node0", "from the bucket of a Logger"))
             .Does((parsed, stop) =>
             {
-                if (BucketAddress.IsOne(parsed.GetRequiredValue(source)))
-                    return Task.FromResult(RunFromBucket(parsed, parsed.GetRequiredValue(source), stop));
+                bool isBucket = BucketAddress.IsOne(parsed.GetRequiredValue(source));
                 FlagChecks.Require(
-                    parsed.GetValue(_cluster) is null && !parsed.GetValue(_inherit),
-                    "-cluster and -inherit are only for a restore from a bucket",
-                    "Name s3://BUCKET/PREFIX, or drop them");
-                (string folder, LogIndex? end) = ChooseGroup(FolderOf(parsed, source), parsed.GetValue(_group));
-                string data = DataOf(parsed);
-                RefuseReplica(folder);
-                LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : end;
-                return Task.FromResult(Run(parsed, folder, data, to, isForced: false, stop));
+                    parsed.GetValue(_logFolder) is null || (parsed.GetValue(_inherit) && !isBucket),
+                    "-logfolder is only for -inherit from the folder of a Logger", "Drop it, or add -inherit");
+                return Task.FromResult(isBucket
+                    ? RunFromBucket(parsed, parsed.GetRequiredValue(source), stop)
+                    : RunFromFolder(parsed, FolderOf(parsed, source), stop));
             });
+    }
+
+    private int RunFromFolder(ParseResult parsed, string source, CancellationToken stop)
+    {
+        FlagChecks.Require(
+            parsed.GetValue(_cluster) is null, "-cluster is only for a restore from a bucket",
+            "Name s3://BUCKET/PREFIX, or drop it");
+        (string folder, LogIndex? end) = ChooseGroup(source, parsed.GetValue(_group));
+        string data = DataOf(parsed);
+        RefuseReplica(folder);
+        LoggerRestore? logger = LoggerRestore.Of(folder, context.Terminal, stop);
+        if (parsed.GetValue(_inherit))
+        {
+            FlagChecks.Require(
+                logger is not null, $"-inherit: {folder} is a backup, which has no history to inherit",
+                "Name the folder of a Logger or s3://BUCKET/PREFIX, or drop it");
+            logger!.PlanHeir(parsed.GetValue(_logFolder), data, isDryRun: parsed.GetValue(_dryRun));
+        }
+        LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : end;
+        return Run(parsed, folder, data, to, isForced: false, stop, logger: logger);
     }
 
     private int RunFromBucket(ParseResult parsed, string source, CancellationToken stop)
@@ -172,7 +194,7 @@ internal sealed class RestoreCommands(CommandContext context)
 
     private int Run(
         ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop,
-        BucketRestore? bucket = null)
+        BucketRestore? bucket = null, LoggerRestore? logger = null)
     {
         Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
@@ -185,9 +207,14 @@ internal sealed class RestoreCommands(CommandContext context)
         messages.Check();
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
+        logger?.Compare(state);
         Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
         if (clusterId is { } made)
+        {
             bucket?.OfferHistory(state, made, parsed.GetValue(_inherit));
+            logger?.CreateHeir(state, made);
+        }
+        logger?.Warn(state);
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");
         if (messages.Lack is { } lack)
@@ -209,19 +236,39 @@ internal sealed class RestoreCommands(CommandContext context)
                 $"warning: {Plural.Are(overdue, "timer")} overdue. Those fire when the cluster starts, even if the old "
                     + "cluster has fired or cancelled them since");
         }
-        bool isComplete = state.Warning is null && messages.Lack is null && bucket is not { HasLostWrites: true };
-        answer.Tell(
-            Text(state, digest, part, founder, data, clusterId, parsed.GetValue(_inherit)),
-            () => ShardPart.AddTo(part, Node(state, digest, founder, clusterId, isComplete)));
+        bool isComplete = state.Warning is null && messages.Lack is null && bucket is not { HasLostWrites: true }
+            && logger is not { HasLostWrites: true };
+        string? heirAdvice = null;
+        if (parsed.GetValue(_inherit))
+            heirAdvice = logger?.HeirAdvice ?? BucketAdvice;
+        answer.Tell(Text(state, digest, part, founder, data, clusterId, heirAdvice), () =>
+        {
+            JsonObject json = Node(state, digest, founder, clusterId, isComplete);
+            logger?.AddTo(json);
+            return ShardPart.AddTo(part, json);
+        });
         return ExitCodes.Ok;
     }
 
     private static IEnumerable<Topic> Expiring(ReplayedState state) =>
         state.Store.Topics.Topics.Where(topic => RestoreGrace.DeservesWarning(topic, state.RestoredAtMicros));
 
-    private static string GraceEnd(ReplayedState state) =>
-        (DateTime.UnixEpoch + TimeSpan.FromMicroseconds(state.RestoredAtMicros + RestoreGrace.Micros))
-            .ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+    private static string GraceEnd(ReplayedState state) => TimeOf(state.RestoredAtMicros + RestoreGrace.Micros);
+
+    private static string TimeOf(long unixMicros) => (DateTime.UnixEpoch + TimeSpan.FromMicroseconds(unixMicros))
+        .ToString("yyyy-MM-dd'T'HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+
+    // The first record of a cluster has no time.
+    private static string? TimeOf(ReplayedState state) =>
+        state.Last.TimeMicros > 0 ? TimeOf(state.Last.TimeMicros) : null;
+
+    private static string TimeLine(ReplayedState state)
+    {
+        if (TimeOf(state) is not { } time)
+            return "time of the state: the founding of its cluster";
+        var age = TimeSpan.FromMicroseconds(state.RestoredAtMicros - state.Last.TimeMicros);
+        return $"time of the state: {time}" + (age < TimeSpan.Zero ? "" : $", {TopicViews.RoughAge(age)} ago");
+    }
 
     // The indexes of the last complete run fit together; the ends of the subfolders may not.
     private static (string Folder, LogIndex? End) ChooseGroup(string folder, string? name)
@@ -297,7 +344,8 @@ internal sealed class RestoreCommands(CommandContext context)
     }
 
     private static string Text(
-        ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId, bool inherits)
+        ReplayedState state, ulong digest, ShardPart? part, Member founder, string data, Guid? clusterId,
+        string? heirAdvice)
     {
         string begin = state.Snapshot > LogIndex.Zero
             ? $"snapshot of index {state.Snapshot} and {Plural.Grouped(state.Records, "record")} after it"
@@ -306,6 +354,7 @@ internal sealed class RestoreCommands(CommandContext context)
         string left = state.LeftOut > 0
             ? $"{Plural.Grouped(state.LeftOut, "record")} after it left out\n"
             : "";
+        bool inherits = heirAdvice == BucketAdvice || (heirAdvice is not null && state.Store.Topics.LastId > 0);
         string remark = inherits ? "" : " (or DiskStorage with its -slots and -slotsize)";
         if (part is not null)
             remark = " (each group needs its own port)";
@@ -320,14 +369,14 @@ internal sealed class RestoreCommands(CommandContext context)
             made = $"{data}: cluster {clusterId}, member {founder.Id}\nstart your program with Id={founder.Id}, "
                 + $"PeerAddress={founder.PeerAddress}, ClientAddress={founder.ClientAddress} and DataDirectory={data}";
         }
-        else if (inherits && clusterId is not null)
-            made += "\nthen start a Logger with the same -bucket, which serves the older messages";
+        if (heirAdvice is not null && clusterId is not null)
+            made += $"\n{heirAdvice}";
         if (part is not null)
             made += $"\nthis is {part}; it serves nothing until you run Client shards rebind";
         return string.Create(
             CultureInfo.InvariantCulture,
             $"{notes}state of cluster {state.ClusterId} at index {state.Last.Index}: {begin}, verified\n{left}"
-                + $"{BackupCommand.ContentOf(state, part, $"{digest:x16}")}\n{made}");
+                + $"{BackupCommand.ContentOf(state, part, $"{digest:x16}")}\n{TimeLine(state)}\n{made}");
     }
 
     private static JsonObject Node(
@@ -336,6 +385,7 @@ internal sealed class RestoreCommands(CommandContext context)
         {
             ["from_cluster"] = state.ClusterId.ToString(),
             ["index"] = state.Last.Index.Value,
+            ["time"] = TimeOf(state),
             ["snapshot"] = state.Snapshot.Value,
             ["records"] = state.Records,
             ["left_out"] = state.LeftOut,

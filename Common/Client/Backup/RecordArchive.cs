@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -50,6 +51,16 @@ internal static class RecordArchive
     /// <summary>The folder that has the state at an index: an earlier record, or else the folder itself.</summary>
     public static string FolderOf(string path, LogIndex index) =>
         List(path).Where(record => index.Next.Value < record.Next).Select(record => record.Path).LastOrDefault(path);
+
+    /// <summary>Whether a folder is such a subfolder.</summary>
+    public static bool IsEarlierRecord(string path) => Path.GetFileName(Path.TrimEndingDirectorySeparator(path))
+        .StartsWith(ReplayedMessages.EarlierRecordPrefix, StringComparison.Ordinal);
+
+    /// <summary>The folder that has the messages of a record: its own, or the one above an earlier record.</summary>
+    public static IStorage OwnerOf(IStorage record) =>
+        IsEarlierRecord(record.Location) && !Directory.Exists(Path.Combine(record.Location, TopicFolder.Name))
+            ? new PosixStorage(Path.Combine(record.Location, ".."))
+            : record;
 
     /// <summary>The subfolders with earlier records, newest first.</summary>
     public static IEnumerable<string> Earlier(string path) => List(path).Select(record => record.Path);

@@ -21,12 +21,7 @@ internal sealed class ReplayedMessages(
     /// <summary>How the name of an earlier record begins; its messages stay in the folder above it.</summary>
     public const string EarlierRecordPrefix = "record-before-";
 
-    private readonly TopicFolder _source = new(
-        Path.GetFileName(Path.TrimEndingDirectorySeparator(directory.Location))
-            .StartsWith(EarlierRecordPrefix, StringComparison.Ordinal)
-        && !Directory.Exists(Path.Combine(directory.Location, TopicFolder.Name))
-            ? new PosixStorage(Path.Combine(directory.Location, ".."))
-            : directory);
+    private readonly TopicFolder _source = new(RecordArchive.OwnerOf(directory));
 
     /// <summary>The extents of the snapshot that the state still has.</summary>
     public IEnumerable<ExtentInfo> Needed => ofSnapshot.Where(IsKept);

@@ -18,7 +18,6 @@ namespace Chorus.Common.Backup;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public static class RestoredDirectory
 {
-    private const string UnfinishedSuffix = ".unfinished";
     private const int PieceBytes = 256 << 10;
 
     /// <summary>Makes it. A node can start from it only once all of it is durable.</summary>
@@ -31,61 +30,28 @@ public static class RestoredDirectory
     public static Guid Create(string path, Member founder, ReplayedState state)
     {
         RefuseUsed(path);
-        string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        bool isInPlace = Directory.Exists(full);
-        string unfinished = UnfinishedOf(full);
         state.Messages?.Check();
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
         // The programs around a restored cluster are those of the original.
         byte foundingVersion = ClusterIds.FoundingVersionOf(state.ClusterId);
         Guid clusterId = ClusterIds.Draw(foundingVersion);
         state.Store.Topics.KafkaProducers.AdaptToVersion(Math.Max(foundingVersion, state.Store.Topics.EnabledVersion));
-        using (NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value))
+        NewFolder.Build(path, "-data", unfinished =>
         {
+            using NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value);
             directory.SetCluster(clusterId, state.StateBase, isFounder: false);
             Member voter = founder with { Incarnation = directory.Incarnation, Kind = MemberKind.Voter };
             if (state.IsCustom)
                 CustomRestore.Write(directory, new Configuration([voter]), state);
             else
                 WriteStore(directory, new Configuration([voter]), state);
-        }
-        if (isInPlace)
-        {
-            MoveUp(unfinished, full);
-            return clusterId;
-        }
-        Directory.Move(unfinished, full);
-        new PosixStorage(Path.GetDirectoryName(full)!).SyncDirectory();
+        });
         return clusterId;
     }
 
     /// <summary>Refuses a path that <see cref="Create"/> would refuse, before the long work that precedes it.</summary>
     /// <exception cref="ChorusException">It has files, or an interrupted restore has left some beside it.</exception>
-    internal static void RefuseUsed(string path)
-    {
-        DataDirectoryWriter.RefuseUsed(path, "-data");
-        string full = Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
-        DataDirectoryWriter.RefuseUsed(UnfinishedOf(full), "-data");
-    }
-
-    // An existing directory may be a mount point, which cannot be replaced, in a folder that is not writable.
-    private static string UnfinishedOf(string full) =>
-        Directory.Exists(full) ? Path.Combine(full, "restore" + UnfinishedSuffix) : full + UnfinishedSuffix;
-
-    // The identity moves last: without it, a node refuses the directory.
-    private static void MoveUp(string unfinished, string target)
-    {
-        var storage = new PosixStorage(target);
-        foreach (string folder in Directory.GetDirectories(unfinished))
-            Directory.Move(folder, Path.Combine(target, Path.GetFileName(folder)));
-        foreach (string file in Directory.GetFiles(unfinished)
-            .OrderBy(file => Path.GetFileName(file) == NodeDirectory.IdentityName))
-        {
-            File.Move(file, Path.Combine(target, Path.GetFileName(file)));
-            storage.SyncDirectory();
-        }
-        Directory.Delete(unfinished);
-    }
+    internal static void RefuseUsed(string path) => NewFolder.RefuseUsed(path, "-data");
 
     /// <summary>The index at which the new cluster begins.</summary>
     /// <remarks>Versions are indexes: see <see cref="VersionFloor"/>.</remarks>

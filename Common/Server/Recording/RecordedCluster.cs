@@ -1,4 +1,5 @@
 using System.Security.Cryptography;
+using Chorus.Common.Backup;
 using Chorus.Common.Chaos;
 using Chorus.Common.Feed;
 using Chorus.Common.Health;
@@ -51,6 +52,7 @@ internal sealed class RecordedCluster : IDisposable
     private IRemoteCopy? _remote;
     private MemberSearch? _search;
     private DiskShortage? _shortage;
+    private GapMark? _gap;
     private Member[] _announced = [];
     private FollowingReport? _sourcesOf;
     private volatile RecordedLog? _recorded;
@@ -217,6 +219,7 @@ internal sealed class RecordedCluster : IDisposable
             StoreMembers();
             StoreServerKeys();
             ShowSources();
+            MarkGap();
             SearchMembers();
             ThrowIfReplaced();
             if (_recorder.NeedsReopening)
@@ -494,6 +497,15 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _hasStoredKeys = true;
         RecordedServerKeys.Store(_directory!.Storage, keys);
+    }
+
+    private void MarkGap()
+    {
+        _gap ??= new GapMark(_directory!.Storage);
+        if (_recorder!.Follower.State == FollowerState.Gap)
+            _gap.Set(_recorder.DurableIndex);
+        else if (_recorder.Follower.State == FollowerState.Live)
+            _gap.Clear();
     }
 
     // Only with each new report, a few times a second.

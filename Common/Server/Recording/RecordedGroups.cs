@@ -123,7 +123,7 @@ internal sealed class RecordedGroups(
     {
         Guid clusterId = GroupSurvey.IdOf(group);
         KnownGroup found = _found!.Find(known => known.ClusterId == clusterId)
-            ?? new KnownGroup(_found.Select(known => known.Number).DefaultIfEmpty(1).Max() + 1, clusterId, "", false);
+            ?? new KnownGroup(GroupFolders.NumberFor(_first.Options.Folder, clusterId, _found), clusterId, "", false);
         Store(found = found with { Name = group.Name, IsClosed = false });
         _logger.GroupFound(group.Name, IdOf(found));
         Open(found, join);
@@ -193,8 +193,7 @@ internal sealed class RecordedGroups(
 
     private string IdOf(KnownGroup group) => $"{_first.Options.Id}-{group.Number}";
 
-    private string FolderOf(KnownGroup group) =>
-        $"{Path.TrimEndingDirectorySeparator(Path.GetFullPath(_first.Options.Folder))}-{group.Number}";
+    private string FolderOf(KnownGroup group) => GroupFolders.PathOf(_first.Options.Folder, group.Number);
 
     private sealed record OpenGroup(RecordedCluster Cluster, TransferThread Transfer, CancellationTokenSource Stop)
         : IDisposable

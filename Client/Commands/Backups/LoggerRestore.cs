@@ -1,0 +1,207 @@
+using System.Buffers.Text;
+using System.Text.Json.Nodes;
+using Chorus.Client.Cluster;
+using Chorus.Common.Backup;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Plural = Chorus.Common.Protocol.Plural;
+
+namespace Chorus.Client.Commands;
+
+/// <summary>
+/// What <c>restore</c> adds for the folder of a Logger, which has more messages than its state. Each of those is either
+/// inherited or named in a warning. That folder is only read.
+/// </summary>
+internal sealed class LoggerRestore
+{
+    // The JSON has all topics.
+    private const int NamedTopicsMax = 20;
+
+    private readonly LogFolder _folder;
+    private readonly IStorage _archiveFolder;
+    private readonly Terminal _terminal;
+    private readonly CancellationToken _stop;
+    private string? _heir;
+    private FolderArchive? _archive;
+    private RestoredOffsets? _offsets;
+    private UnrestoredMessages _unrestored = new([], []);
+    private List<TopicCount> _lost = [];
+    private bool _isCutOnPurpose;
+    private bool _endsAtGap;
+    private bool _hasCreatedHeir;
+
+    private LoggerRestore(LogFolder folder, Terminal terminal, CancellationToken stop)
+    {
+        _folder = folder;
+        _archiveFolder = RecordArchive.OwnerOf(folder.Storage);
+        _terminal = terminal;
+        _stop = stop;
+    }
+
+    /// <summary>Whether the log ends at a gap, or inherited messages are missing.</summary>
+    public bool HasLostWrites => _endsAtGap || _lost.Count > 0;
+
+    /// <summary>How to start the Logger that inherits.</summary>
+    public string HeirAdvice =>
+        $"then start the Logger with -id {Name} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming that node";
+
+    private string Name => _folder.Identity!.NodeId;
+
+    /// <summary>Returns null if a folder is a backup.</summary>
+    public static LoggerRestore? Of(string path, Terminal terminal, CancellationToken stop)
+    {
+        LogFolder folder = LogFolder.Open(path);
+        return IsOfLogger(folder) ? new LoggerRestore(folder, terminal, stop) : null;
+    }
+
+    /// <summary>Whether a folder is neither a backup nor a replica's.</summary>
+    public static bool IsOfLogger(LogFolder folder) =>
+        folder.Identity is { IsObserver: true, NodeId: not BackupRun.NodeName };
+
+    /// <summary>Chooses the folder of the Logger that inherits, and refuses one that is in use.</summary>
+    /// <param name="logFolder">The value of <c>-logfolder</c>; null: beside the data directory.</param>
+    /// <param name="data">The data directory that is to be made.</param>
+    /// <param name="isDryRun">Whether nothing will be written.</param>
+    public void PlanHeir(string? logFolder, string data, bool isDryRun)
+    {
+        string parent = logFolder is null ? Path.Combine(data, "..") : Path.Combine(_terminal.Folder, logFolder);
+        _heir = NewFolder.FullPathOf(Path.Combine(parent, Name));
+        FlagChecks.Require(
+            !IsWithin(_heir, data) && !IsWithin(data, _heir),
+            $"-inherit: the new Logger's folder {_heir} and -data overlap", "Choose another -data or -logfolder");
+        if (Path.Exists(_heir) && !(Directory.Exists(_heir) && EmptyFolder.Is(_heir)))
+        {
+            throw ChorusException.Failed(
+                "not_empty", $"-inherit: {_heir}, the folder of the new Logger, exists and is not empty",
+                "Name another place with -logfolder, or stop its Logger and rename that folder. Existing files are "
+                    + "never overwritten");
+        }
+        if (!isDryRun)
+            NewFolder.RefuseUsed(_heir, "-inherit");
+    }
+
+    /// <summary>Compares the archive with a state, before that becomes the state of a new cluster.</summary>
+    public void Compare(ReplayedState state)
+    {
+        _isCutOnPurpose = state.Last.Index < _folder.Extent.Limit.Index;
+        _endsAtGap = !_isCutOnPurpose && GapMark.EndsAtGap(_folder, state.Last.Index);
+        _offsets = new RestoredOffsets(state.Store.Topics);
+        try
+        {
+            _archive = FolderArchive.Open(_archiveFolder, _stop);
+            _unrestored = UnrestoredMessages.Of(_archive, _offsets);
+        }
+        catch (Exception error) when (_heir is null && error is IOException or UnauthorizedAccessException)
+        {
+            // The state itself is sound, and a disaster is no time to refuse it.
+            Warn($"the Logger's messages cannot be listed, so it may have some that this state lacks: {error.Message}");
+        }
+        if (_heir is not null)
+            RefuseDiverged(state);
+    }
+
+    /// <summary>Creates the folder of the Logger that inherits, if that is planned.</summary>
+    /// <param name="state">The state of the new cluster.</param>
+    /// <param name="clusterId">Its id, without which the folder could join a cluster with other messages.</param>
+    public void CreateHeir(ReplayedState state, Guid clusterId)
+    {
+        if (_heir is null)
+            return;
+        var restored = new RestoredTopics(state.Store.Topics, _offsets!, state.Messages!.Replay);
+        try
+        {
+            NewFolder.Build(_heir, "-inherit", unfinished =>
+            {
+                using NodeDirectory directory = NodeDirectory.Open(unfinished, Name, isObserver: true);
+                directory.SetCluster(clusterId, state.StateBase);
+                IStorage storage = directory.Storage;
+                _lost = InheritedArchive.Write(_archive!, restored, storage, new TopicFolder(storage), _stop);
+            });
+            _hasCreatedHeir = true;
+        }
+        catch (Exception error) when (RecordedCluster.IsOfThisCluster(error))
+        {
+            ChorusException cause = Failures.Explain(
+                error is NodeDirectoryException unusable ? unusable.ForTool("Choose another -logfolder") : error);
+            string cure = cause.Cure.Length > 0 ? cause.Cure.TrimEnd('.') : "Check that disk, or choose a -logfolder";
+            throw new ChorusException(
+                cause.ExitCode, cause.Code, $"the cluster was restored, but -inherit has failed: {cause.Message}",
+                $"{cure}. Then remove the new data directory and the unfinished folder of {Name}, and restore again",
+                error);
+        }
+    }
+
+    /// <summary>Names what the new cluster lacks.</summary>
+    public void Warn(ReplayedState state)
+    {
+        string source = _folder.Location;
+        if (_endsAtGap)
+        {
+            Warn($"the log in {source} stops at a gap after index {state.Last.Index}. The cluster has committed later "
+                + "writes, which this state lacks. Another Logger or a backup may have them");
+        }
+        string salvage = $"Client salvage {Quote(source)} -to {state.Last.Index}";
+        if (_unrestored.Newer.Count > 0 && _isCutOnPurpose)
+        {
+            _terminal.Error.WriteLine(
+                $"note: -to leaves out {Plural.Grouped(TopicCount.Total(_unrestored.Newer), "newer message")}; see "
+                    + salvage);
+        }
+        else if (_unrestored.Newer.Count > 0)
+        {
+            Warn($"the Logger's log ends before {Describe(_unrestored.Newer, "newer message")}. The new cluster lacks "
+                + $"those, and gives their offsets to other messages. To print them, run {salvage}");
+        }
+        if (_unrestored.Older.Count > 0 && _heir is null)
+        {
+            Warn($"the history of {Describe(_unrestored.Older, "trimmed or deleted message")} stays behind in "
+                + $"{source}, so keep that folder. For the new cluster to serve it, run Client restore with -inherit");
+        }
+        if (_lost.Count > 0)
+            Warn($"the inherited history lacks {Describe(_lost, "message")}. The new Logger reports those too");
+    }
+
+    /// <summary>Adds the same to the result.</summary>
+    public void AddTo(JsonObject json)
+    {
+        json["ends_at_gap"] = _endsAtGap;
+        json["newer_messages"] = JsonOf(_unrestored.Newer);
+        json["older_messages"] = JsonOf(_unrestored.Older);
+        json["lost_messages"] = JsonOf(_lost);
+        json["logger_folder"] = _hasCreatedHeir ? _heir : null;
+    }
+
+    private static bool IsWithin(string path, string folder) =>
+        $"{NewFolder.FullPathOf(path)}{Path.DirectorySeparatorChar}"
+            .StartsWith($"{NewFolder.FullPathOf(folder)}{Path.DirectorySeparatorChar}", StringComparison.Ordinal);
+
+    private static string Quote(string path) =>
+        path.All(one => char.IsAsciiLetterOrDigit(one) || "/._-".Contains(one)) ? path : ShellWords.Quote(path);
+
+    private static string Describe(IReadOnlyList<TopicCount> counts, string noun)
+    {
+        IEnumerable<string> named = counts.Take(NamedTopicsMax).Select(one => $"{one.Topic}: {one.Messages}");
+        if (counts.Count > NamedTopicsMax)
+            named = named.Append($"and {Plural.Grouped(counts.Count - NamedTopicsMax, "more topic")} in -o json");
+        return $"{Plural.Grouped(TopicCount.Total(counts), noun)} ({string.Join(", ", named)})";
+    }
+
+    private static JsonArray JsonOf(IEnumerable<TopicCount> counts) =>
+        new([.. counts.Select(one => new JsonObject { ["topic"] = one.Topic, ["messages"] = one.Messages })]);
+
+    // The archive belongs to the log that the replicas have contradicted, and not to one that began after it.
+    private void RefuseDiverged(ReplayedState state)
+    {
+        if (!_archiveFolder.Exists(ArchiveDivergence.FileName))
+            return;
+        if (Utf8Parser.TryParse(_archiveFolder.ReadAll(ArchiveDivergence.FileName), out ulong contradicted, out _)
+            && state.Snapshot.Value <= contradicted)
+            return;
+        throw ChorusException.Failed(
+            "other_history", $"-inherit: {Name} has diverged, so its messages may be ones that the cluster abandoned",
+            "Inherit from another Logger, or restore without -inherit");
+    }
+
+    private void Warn(string text) => _terminal.Error.WriteLine($"warning: {text}");
+}

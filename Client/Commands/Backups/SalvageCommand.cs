@@ -1,0 +1,147 @@
+using System.Buffers;
+using System.CommandLine;
+using Chorus.Client.CommandLine;
+using Chorus.Client.Topics;
+using Chorus.Common.Backup;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Google.Protobuf;
+
+namespace Chorus.Client.Commands;
+
+/// <summary><c>salvage</c>: prints the messages of a Logger's folder that are newer than a restored state.</summary>
+internal sealed class SalvageCommand(Terminal terminal, FolderArchive archive, bool namesTopics)
+{
+    private readonly MessageLines _json = new(namesTopics, isHex: false);
+    private readonly ArrayBufferWriter<byte> _lines = new();
+    private readonly OutputPipe? _pipe = terminal.OpenPipe();
+    private readonly List<ExtentKey> _damaged = [];
+    private byte[] _buffer = [];
+
+    public static Command Create(CommandContext context)
+    {
+        var folder = new Argument<string>("FOLDER") { Description = "folder of a Logger, which may be running" };
+        var topic = new Argument<string?>("TOPIC")
+        {
+            Description = "only this topic (default: all, and each line names its topic)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        FlagOption<LogPoint?> to = Flag.Value<LogPoint?>(
+            "to", "INDEX|TIME", "the state that was restored, as for restore (default: the end of the log)",
+            text => LogPoint.Parse("-to", text), null, null);
+        return new Command(
+            "salvage", "Prints the messages in the folder of a Logger that are newer than the state which restore "
+                + "makes of it, as the lines of JSON that publish -json reads. It needs no cluster.")
+        {
+            folder, topic,
+        }
+            .WithFlags([to])
+            .WithExamples(
+                new("Client salvage data/log0", "all that a restore leaves out"),
+                new("Client salvage data/log0 orders | Client publish orders -json", "publish one topic's again"))
+            .Does((parsed, stop) =>
+            {
+                string path = Path.Combine(context.Terminal.Folder, parsed.GetRequiredValue(folder));
+                Run(context.Terminal, path, parsed.GetValue(topic), parsed.GetValue(to), stop);
+                return Task.FromResult(ExitCodes.Ok);
+            });
+    }
+
+    private static void Run(Terminal terminal, string path, string? topic, LogPoint? to, CancellationToken stop)
+    {
+        LogFolder folder = LogFolder.Open(path);
+        if (!LoggerRestore.IsOfLogger(folder))
+        {
+            throw ChorusException.Failed(
+                "not_a_logger", $"{folder.Location} is not the folder of a Logger",
+                "Name the subfolder of a Logger's -logfolder that bears its name");
+        }
+        LogIndex? last = to is null ? null : to.Index ?? to.LastBeforeTime(folder);
+        var restored = new RestoredOffsets(StateReplay.Run(path, last, withUncommitted: false, stop).Store.Topics);
+        var archive = FolderArchive.Open(RecordArchive.OwnerOf(folder.Storage), stop);
+        ArchivedPartition[] partitions =
+            [.. archive.ReadablePartitions.Where(one => topic is null || archive.NameOf(one.Files) == topic)];
+        if (topic is not null && partitions.Length == 0)
+        {
+            throw ChorusException.Failed(
+                "no_topic", $"{folder.Location} has no topic {topic}", "Client restore -dry-run names the topics");
+        }
+        new SalvageCommand(terminal, archive, namesTopics: topic is null).Print(partitions, restored, stop);
+    }
+
+    private void Print(ArchivedPartition[] partitions, RestoredOffsets restored, CancellationToken stop)
+    {
+        foreach (ArchivedPartition partition in partitions)
+        {
+            ulong from = restored.EndOf(partition.Files, partition.Number);
+            foreach (ArchivedExtent extent in partition.Extents
+                .Where(one => one.Key.First >= from || one.Content.End > from))
+            {
+                stop.ThrowIfCancellationRequested();
+                if (!TryPrint(extent, from))
+                    return;
+            }
+        }
+        if (_damaged is not [var first, ..])
+            return;
+        throw new ChorusException(
+            ExitCodes.Corruption, MissingMessages.Code,
+            $"{Plural.Are(_damaged.Count, "message file")} damaged or missing, such as "
+                + $"{Path.Combine(archive.Files.Location, first.FileName)}; all intact messages were printed",
+            "Copy those files from another Logger, and run this again");
+    }
+
+    // Returns false if the reader has closed the output.
+    private bool TryPrint(ArchivedExtent extent, ulong from)
+    {
+        ReadOnlyMemory<byte> rest = archive.Read(extent, ref _buffer);
+        ulong next = extent.Key.First;
+        bool isDamaged = archive.IsDamaged(extent);
+        while (!rest.IsEmpty)
+        {
+            var batch = new BatchFrame(rest.Span);
+            if (!batch.IsValid(extent.Key, next))
+            {
+                isDamaged = true;
+                int found = BatchFrame.Find(rest.Span, extent.Key, next);
+                if (found < 0)
+                    break;
+                rest = rest[found..];
+                next = new BatchFrame(rest.Span[..BatchFrame.HeaderBytes]).First;
+                continue;
+            }
+            if (batch.End > from && !TryPrint(extent.Key, rest[..batch.Length], from))
+                return false;
+            next = batch.End;
+            rest = rest[batch.Length..];
+        }
+        if (isDamaged || next < extent.Content.End)
+            _damaged.Add(extent.Key);
+        return true;
+    }
+
+    private bool TryPrint(ExtentKey key, ReadOnlyMemory<byte> frame, ulong from)
+    {
+        var batch = new BatchFrame(frame.Span);
+        long first = (long)batch.First;
+        long timeMicros = batch.TimeMicros;
+        bool isCompacted = archive.TopicOf(key.Files)?.Settings.Compact ?? false;
+        ReadOnlyMemory<byte> plain = CompressedBatch.Expand(frame[BatchFrame.HeaderBytes..]);
+        IEnumerable<StoredMessage> messages = TopicMessages.Parser.ParseFrom(plain.Span).Messages.Select(
+            (message, at) => new StoredMessage(key.Files, key.Partition, first + at, timeMicros, message.ToByteArray())
+            {
+                IsCompacted = isCompacted,
+            });
+        _lines.ResetWrittenCount();
+        _json.Add(_lines, archive.NameOf(key.Files), messages.Where(message => (ulong)message.Offset >= from));
+        if (_pipe is not null)
+            return _pipe.TryWrite(_lines.WrittenSpan);
+        terminal.OutBytes.Write(_lines.WrittenSpan);
+        terminal.OutBytes.Flush();
+        return true;
+    }
+}
