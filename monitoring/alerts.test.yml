@@ -170,6 +170,16 @@ tests:
           {labels: '{alertname="ChorusMessagesLost",severity="critical"}', value: 1},
           {labels: '{alertname="ChorusBucketLags",severity="warning"}', value: 1},
           {labels: '{alertname="ChorusClockDiffers",severity="warning"}', value: 1}]}
+  - name: a logger has the log, and stays behind with messages
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_record_recording{job="chorus",instance="a"}', values: '1+0x20'}
+      - {series: 'chorus_archive_lag_seconds{job="chorus",instance="a"}', values: '0+60x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 10m, exp_samples: [
+          {labels: '{alertname="ChorusArchiveLags",severity="warning"}', value: 1}]}
   - name: moves of slots succeed, then one is stuck, and a write is misrouted
     interval: 1m
     input_series:

@@ -194,7 +194,14 @@ groups:
         annotations:
           summary: "The Logger {{ $labels.member }} reports {{ $labels.code }}"
           description: Client status names the cause and the cure.
-      # The next four alerts need the metrics of the Loggers themselves.
+      # The next five alerts need the metrics of the Loggers themselves.
+      - alert: ChorusArchiveLags
+        expr: chorus_archive_lag_seconds > 30 unless chorus_record_recording == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.observer }} is {{ $value | humanizeDuration }} behind with messages"
+          description: See Client status. Until it has them, it may be unable to restore the cluster. If it stays behind, its link or disk is too slow.
       - alert: ChorusLoggerDoesNotRecord
         expr: chorus_record_recording == 0
         for: 5m

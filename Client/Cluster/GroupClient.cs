@@ -31,7 +31,9 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
     }
 
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>
-    public async Task RemoveMembersAsync(Func<string, bool> isMeant)
+    /// <param name="isMeant">The condition.</param>
+    /// <param name="warn">Gets the warnings of the removals.</param>
+    public async Task RemoveMembersAsync(Func<string, bool> isMeant, Action<string> warn)
     {
         for (int attempt = 1; ; attempt++)
         {
@@ -41,7 +43,11 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
             try
             {
                 foreach (string name in members.Select(member => $"{member?["id"]}").Where(isMeant))
-                    await RunAsync("members", "remove", name).ConfigureAwait(false);
+                {
+                    JsonObject? result = await RunAsync("members", "remove", name).ConfigureAwait(false);
+                    foreach (JsonNode? warning in result?["warnings"]?.AsArray() ?? [])
+                        warn($"{warning}");
+                }
                 return;
             }
             catch (ChorusException) when (attempt < AttemptsMax)

@@ -160,7 +160,7 @@ internal sealed class ServerChanges(Launcher launcher)
         foreach (int group in server.IsLogger ? Enumerable.Range(0, Plan.JoinedGroups + 1) : [server.Group])
         {
             await launcher.ClientOf(group)
-                .RemoveMembersAsync(id => group == server.Group ? id == name : server.IsMember(name, id))
+                .RemoveMembersAsync(id => group == server.Group ? id == name : server.IsMember(name, id), Context.Warn)
                 .ConfigureAwait(false);
         }
     }

@@ -99,6 +99,7 @@ internal static class MemberCommands
         Answer answer = context.AnswerFor(parsed);
         await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
         MemberChange[] asked = [.. changes];
+        string[] warnings = await FindLastCopiesAsync(cluster, asked).ConfigureAwait(false);
         ClientResult result;
         for (int tries = 1; ; tries++)
         {
@@ -112,8 +113,38 @@ internal static class MemberCommands
         if (result.Code != Code.Ok)
             return answer.FailUnlessOk(result);
         string members = Encoding.UTF8.GetString(result.Payload.Span);
-        answer.Tell($"members are {members}", () => new JsonObject { ["members"] = members });
+        foreach (string warning in warnings)
+            context.Terminal.Error.WriteLine($"warning: {warning}");
+        answer.Tell($"members are {members}", () =>
+        {
+            var json = new JsonObject { ["members"] = members };
+            if (warnings.Length > 0)
+                json["warnings"] = new JsonArray([.. warnings.Select(warning => JsonValue.Create(warning))]);
+            return json;
+        });
         return ExitCodes.Ok;
+    }
+
+    // Before the change, while the members still name the Logger.
+    private static async Task<string[]> FindLastCopiesAsync(ClusterAccess cluster, MemberChange[] changes)
+    {
+        if (changes[0].Action is not (Action.Remove or Action.Replace))
+            return [];
+        string[] leaving = [.. changes.Select(change => change.Id)];
+        try
+        {
+            ClusterStatus status =
+                await ClusterStatus.AskAsync(cluster.Status, cluster.Servers, only: false).ConfigureAwait(false);
+            if (!status.ObserverAddresses.Any(observer => leaving.Contains(observer.Id)))
+                return [];
+            status = await status.WithLoggersAsync(cluster.Describe).ConfigureAwait(false);
+            return [.. LastCopies.Warnings(status, leaving)];
+        }
+        catch (ChorusException)
+        {
+            // A wrong address of one member must not prevent the change, which may be meant to remove that member.
+            return [];
+        }
     }
 
     private static async Task<int> ListAsync(CommandContext context, ParseResult parsed, CancellationToken stop)

@@ -63,13 +63,14 @@ internal static class StatusReport
             bool isHeard = observer.MatchIndex > 0 || observer.RecentlyActive;
             bool isKnown = ClusterStatus.IsLagKnown(status.Leader!.Status!, observer);
             Following? following = status.Loggers.FirstOrDefault(logger => logger.Id == observer.Member.Id)?.Following;
+            double? seconds = isKnown ? ClusterPicture.SecondsOf(status, observer) : null;
             string? source = following?.Source;
             string role = !observer.RecentlyActive ? "observer, silent"
                 : string.IsNullOrEmpty(source) ? "observer" : $"observer of {source}";
             table.Add(
                 observer.Member.Id, role, "-", "-", "-", isHeard ? Text(observer.MatchIndex) : "-",
                 isKnown ? Text(observer.LagEntries) : "-", isKnown ? Text(observer.LagBytes) : "-",
-                isKnown ? Seconds(observer) : "-", "-", "-",
+                seconds?.ToString("0.000", CultureInfo.InvariantCulture) ?? "-", "-", "-",
                 observer.Member.PeerAddress, VersionText(following?.Version));
         }
         return string.Join(

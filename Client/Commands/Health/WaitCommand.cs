@@ -103,6 +103,12 @@ internal static class WaitCommand
             else if (node.LagEntries > 0 && !(node.LagSeconds <= secondsMax))
                 yield return $"{node.Id} is {Plural.Of(node.LagEntries.Value, "entry")} behind";
         }
+        foreach (LoggerStatus logger in status.Loggers)
+        {
+            if (logger.MessageLagSeconds > secondsMax || logger.Counter(LoggerStatus.FirstCopy) > 0
+                || status.LacksMessagesUnseen(logger.Id!))
+                yield return $"{logger.Id} is still copying messages";
+        }
     }
 
     private static double? ParseLag(string text) =>

@@ -320,6 +320,14 @@ internal static class FindingCatalogue
         Alert = "ChorusArchiveImpaired",
     });
 
+    public static readonly FindingKind ArchiveStalled = Add(new(
+        "archive_stalled", Severity.Warning, FindingSource.Server, "A Logger makes no progress with messages.",
+        "A Logger records the log, but for a minute it has copied none of the oldest messages that it lacks, or has "
+            + "not heard which ones those are.")
+    {
+        HoldsWait = false,
+    });
+
     public static readonly FindingKind ArchiveDamaged = Add(new(
         "archive_damaged", Severity.Warning, FindingSource.Server, "A Logger lacks message files.",
         "Message files of a Logger are damaged or missing. It fetches them from any member that has them.")

@@ -8,6 +8,9 @@ namespace Chorus.Common.Health;
 /// </summary>
 internal static class ReportedFindings
 {
+    /// <summary>The last bit is no finding. It says that the Logger is behind with its messages.</summary>
+    public const ulong LacksMessagesBit = 1UL << 63;
+
     /// <summary>All that a Logger can find. The position is the number of the bit, so add only at the end.</summary>
     public static IReadOnlyList<FindingKind> Kinds { get; } =
     [
@@ -30,6 +33,7 @@ internal static class ReportedFindings
         FindingCatalogue.ClockDiffers,
         FindingCatalogue.StreamsRefused,
         FindingCatalogue.StreamsNearLimit,
+        FindingCatalogue.ArchiveStalled,
     ];
 
     public static ulong Encode(params FindingKind[] found)
@@ -42,6 +46,10 @@ internal static class ReportedFindings
         }
         return bits;
     }
+
+    /// <summary>Whether a member has reported <see cref="LacksMessagesBit"/> to a leader.</summary>
+    public static bool LacksMessages(Status leader, string member) =>
+        (FindingCodec.DecodeDetails(leader.Details).ObserverFindings.GetValueOrDefault(member) & LacksMessagesBit) != 0;
 
     /// <summary>What a member has reported to a leader, without the kinds that only a later release knows.</summary>
     public static IEnumerable<FindingKind> Of(Status leader, string member)

@@ -214,9 +214,18 @@ public sealed record ClusterPicture
                 Last = logger?.Description?.LastIndex ?? member.MatchIndex,
                 Applied = logger?.Description?.LastIndex ?? member.MatchIndex,
                 LagEntries = isLagKnown ? member.LagEntries : null,
-                LagSeconds = isLagKnown ? SecondsOf(member) : null,
+                LagSeconds = isLagKnown ? SecondsOf(status, member) : null,
             };
         }
+    }
+
+    /// <summary>The lag of a Logger's log or of its messages, whichever is larger; null if it is not known.</summary>
+    internal static double? SecondsOf(ClusterStatus status, MemberStatus observer)
+    {
+        if (status.LacksMessagesUnseen(observer.Member.Id))
+            return null;
+        ulong seconds = status.Loggers.FirstOrDefault(one => one.Id == observer.Member.Id)?.MessageLagSeconds ?? 0;
+        return seconds > 0 ? Math.Max(seconds, SecondsOf(observer) ?? 0) : SecondsOf(observer);
     }
 
     // Beside entries, no time means that none is known.
@@ -262,7 +271,7 @@ public sealed record PictureNode
     /// <summary>Entries that it lacks; null: nobody knows.</summary>
     public ulong? LagEntries { get; init; }
 
-    /// <summary>Age of the oldest of them; null: nobody knows.</summary>
+    /// <summary>Age of the oldest of them, or of the messages that a Logger lacks; null: nobody knows.</summary>
     public double? LagSeconds { get; init; }
 
     /// <summary>What is wrong with it and what to do; empty: nothing.</summary>

@@ -1,4 +1,5 @@
 using System.ComponentModel;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -159,6 +160,14 @@ public sealed record ClusterStatus
         || member.LagEntries != (member.Member.Kind == Member.Types.Kind.Observer
             ? leader.CommitIndex
             : leader.LastIndex);
+
+    /// <summary>
+    /// Whether a Logger has told the leader that it is behind with messages, and has not answered itself. A link that
+    /// its copying fills may be too slow for that.
+    /// </summary>
+    internal bool LacksMessagesUnseen(string logger) =>
+        Leader is { } leader && ReportedFindings.LacksMessages(leader.Status!, logger)
+        && !Loggers.Any(one => one.Id == logger && one.Description is not null);
 
     /// <summary>Observers as the leader knows them: nobody else hears from them.</summary>
     public IEnumerable<MemberStatus> Observers => Leader is { } leader

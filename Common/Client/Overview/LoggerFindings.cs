@@ -11,6 +11,9 @@ internal static class LoggerFindings
 {
     private const long HangMicros = 10_000_000;
 
+    // The largest batch takes 40 seconds on a link of 200 kbit/s.
+    private const ulong StalledSecondsMax = 60;
+
     /// <summary>
     /// What a Logger has found; nothing if it has not answered. For one before 0.7.0, or one that has no log yet, the
     /// same rules are applied to its report.
@@ -77,6 +80,12 @@ internal static class LoggerFindings
         {
             yield return FindingCatalogue.ArchiveStopped.At(
                 id, $"{id} is not archiving messages", "Client status and its log name the cause and the cure");
+        }
+        else if (isRecording && Count(LoggerStatus.StalledSeconds) >= StalledSecondsMax)
+        {
+            yield return FindingCatalogue.ArchiveStalled.At(
+                id, $"{id} has made no progress with messages for {Count(LoggerStatus.StalledSeconds)} s",
+                "Check that it reaches the -hrecov ports of the replicas and Loggers, and the speed of that link");
         }
         if (Count(LoggerStatus.DamagedFiles) > 0)
         {

@@ -18,6 +18,21 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
     /// <summary>The counter of the messages that it has lost, and that no operator has given up.</summary>
     internal const string MissingMessages = "chorus_archive_missing_messages";
 
+    /// <summary>The counter of the messages that it has yet to copy.</summary>
+    internal const string LagMessages = "chorus_archive_lag_messages";
+
+    /// <summary>The counter of the seconds for which it has lacked the oldest of them; 0 while it keeps up.</summary>
+    internal const string LagSeconds = "chorus_archive_lag_seconds";
+
+    /// <summary>The counter of the seconds for which it has been behind with messages, and made no progress.</summary>
+    internal const string StalledSeconds = "chorus_archive_stalled_seconds";
+
+    /// <summary>The counter that is 1 until it has the messages from before its start.</summary>
+    internal const string FirstCopy = "chorus_archive_first_copy";
+
+    /// <summary>The counter of its messages that the replicas have trimmed; missing until it knows that.</summary>
+    internal const string HistoryMessages = "chorus_archive_history_messages";
+
     /// <summary>The counter of the last index that can be restored from its bucket; 0 if none can.</summary>
     internal const string RestorableIndex = "chorus_bucket_restorable_index";
 
@@ -71,6 +86,13 @@ public sealed record LoggerStatus(string? Id, string Address, LogDescription? De
         { Description.Kind: "replica" } => "replica",
         _ => "-",
     };
+
+    /// <summary>The seconds by which its messages are behind; 0 while it keeps up, and if it does not say.</summary>
+    internal ulong MessageLagSeconds => Counter(LagSeconds) ?? 0;
+
+    /// <summary>One of its counters; null if it has not reported that one.</summary>
+    internal ulong? Counter(string name) =>
+        Following is { } following && following.Counters.TryGetValue(name, out ulong count) ? count : null;
 
     /// <summary>Asks loggers, of whatever cluster.</summary>
     /// <param name="describe">Asks transfer addresses what is recorded there.</param>

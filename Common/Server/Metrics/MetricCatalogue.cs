@@ -154,7 +154,7 @@ public static class MetricCatalogue
             "Logged writes for another group's slots; 0 unless there is a bug."),
         new("chorus_shard_spanning_refusals_total", MetricKind.Counter, "",
             "Writes refused because their keys and topics are in several slots."),
-        new("chorus_record_live", MetricKind.Gauge, "observer", "1 while a Logger follows the cluster live."),
+        new("chorus_record_live", MetricKind.Gauge, "observer", "1 while a Logger keeps up with log and messages."),
         new(
             "chorus_record_recording", MetricKind.Gauge, "observer",
             "0 if a Logger is not recording; its status gives the cause."),
@@ -292,6 +292,18 @@ public static class MetricCatalogue
             "Times that a source was abandoned because it was silent, behind or wrong."),
         new("chorus_archive_bytes", MetricKind.Gauge, "observer", "Bytes of the messages that a Logger has archived."),
         new("chorus_archive_lag_messages", MetricKind.Gauge, "observer", "Messages that it has yet to copy."),
+        new(
+            "chorus_archive_lag_seconds", MetricKind.Gauge, "observer",
+            "For how long it has lacked the oldest of those. 0 while it keeps up within five seconds."),
+        new(
+            "chorus_archive_first_copy", MetricKind.Gauge, "observer",
+            "1 until it has the messages from before its start. Meanwhile that time counts from the start."),
+        new(
+            "chorus_archive_stalled_seconds", MetricKind.Gauge, "observer",
+            "For how long it has been behind with messages without any progress."),
+        new(
+            "chorus_archive_history_messages", MetricKind.Gauge, "observer",
+            "Messages that it or its bucket keeps, and that the replicas have removed."),
         new("chorus_archive_streaming", MetricKind.Gauge, "observer",
             "1 while its source streams messages to it. Otherwise it polls, which adds delay."),
         new(

@@ -6,15 +6,19 @@ namespace Chorus.Common.Hosting;
 /// <summary>Keeps the findings of one recording ready for its reports to the replicas. Used by the loop.</summary>
 /// <param name="examine">Runs on the thread pool, because it may look at the disk.</param>
 /// <param name="clock">The loop's clock.</param>
-internal sealed class FindingReporter(Func<IEnumerable<Finding>> examine, IClock clock)
+/// <param name="lacksMessages">Runs there too; see <see cref="ReportedFindings.LacksMessagesBit"/>.</param>
+internal sealed class FindingReporter(
+    Func<IEnumerable<Finding>> examine, IClock clock, Func<bool>? lacksMessages = null)
 {
     private const long PauseMicros = 500_000;
     private const long HangMicros = 10_000_000;
 
     private Task<ulong>? _examining;
     private long _beganMicros;
-    private ulong _previous;
-    private ulong _confirmed;
+
+    // A Logger that has just started does not know yet whether it has the messages.
+    private ulong _previous = lacksMessages is null ? 0 : ReportedFindings.LacksMessagesBit;
+    private ulong _confirmed = lacksMessages is null ? 0 : ReportedFindings.LacksMessagesBit;
 
     /// <summary>The value of <see cref="ObserverReport.Findings"/>. It does not block.</summary>
     public ulong Current()
@@ -34,7 +38,10 @@ internal sealed class FindingReporter(Func<IEnumerable<Finding>> examine, IClock
             _previous = _examining.Result;
         }
         _beganMicros = clock.MonotonicMicros;
-        _examining = Task.Run(() => ReportedFindings.Encode([.. examine().Select(finding => finding.Kind)]));
+        _examining = Task.Run(Examine);
         return _confirmed;
     }
+
+    private ulong Examine() => ReportedFindings.Encode([.. examine().Select(finding => finding.Kind)])
+        | (lacksMessages?.Invoke() == true ? ReportedFindings.LacksMessagesBit : 0);
 }

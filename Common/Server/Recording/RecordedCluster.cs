@@ -448,7 +448,9 @@ internal sealed class RecordedCluster : IDisposable
                 IsCopyAhead = () => _remote is { IsAhead: true },
                 ShortageBytes = _topics!.ShortageBytes,
                 ArchivedUntil = () => _topics!.ArchivedUntil,
-                Findings = new FindingReporter(() => LoggerFindings.Of(Status()), _clock).Current,
+                Findings = new FindingReporter(
+                    () => LoggerFindings.Of(Status()), _clock,
+                    () => Status() is { IsEmpty: true } or { MessageLagSeconds: > 0 }).Current,
                 Reports = _reports,
                 Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
                 Clock = _clock,

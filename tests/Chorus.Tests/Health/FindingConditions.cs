@@ -79,6 +79,7 @@ internal static class FindingConditions
         ["logger_not_recording"] = scene => scene.Logger = new() { State = "gap", Why = "it is lost", Cure = "Wait" },
         ["logger_behind"] = scene => (scene.Member("log").LagEntries, scene.Member("log").LagMs) = (5, 31_000),
         ["archive_stopped"] = scene => scene.Count(LoggerStatus.ArchiveStopped),
+        ["archive_stalled"] = scene => scene.Count(LoggerStatus.StalledSeconds, 60),
         ["archive_damaged"] = scene => scene.Count(LoggerStatus.DamagedFiles),
         ["bucket_impaired"] = scene => scene.Count(LoggerStatus.BucketImpaired),
         ["bucket_damaged"] = scene => scene.Count(LoggerStatus.DamagedObjects),

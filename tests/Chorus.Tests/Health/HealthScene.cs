@@ -92,7 +92,7 @@ internal sealed class HealthScene : IDisposable
     public void ReportToLeader(params FindingKind[] kinds) =>
         Leader.AddDetails(new ServerDetails { ObserverFindings = { ["log"] = ReportedFindings.Encode(kinds) } });
 
-    public void Count(string counter) => Logger = Logger! with { Counters = [new(counter, 1)] };
+    public void Count(string counter, long count = 1) => Logger = Logger! with { Counters = [new(counter, count)] };
 
     public void AddConsumer(ConsumerProgress progress, JobCounts? jobs = null)
     {

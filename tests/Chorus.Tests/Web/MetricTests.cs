@@ -30,6 +30,8 @@ public sealed partial class MetricTests
         set.Add("chorus_tls_certificate_expiry_time_seconds", 0);
         // The Kafka port adds this one, which KafkaPortTests reads.
         set.Add("chorus_kafka_limits_reached_total", 0);
+        // A Logger adds this one when it has heard a source; LoggerRestoreTests reads it.
+        set.Add("chorus_archive_history_messages", 0, ("observer", "log0"));
         Repository.Expect(
             "Add the metric to MetricCatalogue, or remove it there.",
             set.Families.Select(metric => metric.Family.Name).Except(Names).Select(name => $"not listed: {name}")

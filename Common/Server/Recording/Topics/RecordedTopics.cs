@@ -29,6 +29,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
 
     private readonly string _name;
     private readonly TopicArchive _archive;
+    private readonly ArchiveReport _report;
     private readonly LogView _view;
     private readonly IClock _clock;
     private readonly ILogger _logger;
@@ -61,6 +62,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         {
             WaitsForUpload = remote is not null,
         };
+        _report = new ArchiveReport(_archive);
         Divergence = new ArchiveDivergence(directory);
         Contact = new ArchiveContact(_archive, Divergence, clock);
         var index = new KeyIndex(KeyIndex.FolderIn(directory));
@@ -137,7 +139,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         if (Divergence.IsDiverged)
             trouble = Divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
-        following.Counters["chorus_archive_lag_messages"] = (ulong)(worker?.Mirror.Lag ?? 0);
         following.Counters["chorus_archive_streaming"] = worker is { IsStreaming: true } ? 1ul : 0;
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
         following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Catalogs.MissedTopicsTotal ?? 0);
@@ -145,6 +146,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
+        notices = [.. notices, _report.AddTo(following, Reads.Freshness())];
         if (_shortage is { HasDeleted: true })
             notices = [.. notices, LoggerStatus.DeletionNotice];
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));

@@ -15,10 +15,12 @@ function hueOf(node) {
   return node.kind === "observer" ? "violet" : "blue";
 }
 
+const lacksMessages = (node) => node.kind === "observer" && (node.lag_seconds === null || node.lag_seconds >= 1);
+
 function lagText(node) {
   if (!node.answers) return node.last ? `last seen at entry ${whole(node.last)}` : "";
   if (node.state === "leader" || node.lag_entries === null) return `entry ${whole(node.last)}`;
-  if (node.lag_entries === 0) return "up to date";
+  if (node.lag_entries === 0) return lacksMessages(node) ? "copying messages" : "up to date";
   return `${whole(node.lag_entries)} behind${node.lag_seconds ? `, ${duration(node.lag_seconds)}` : ""}`;
 }
 

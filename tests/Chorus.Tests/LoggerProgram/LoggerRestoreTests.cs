@@ -1,0 +1,260 @@
+using System.Security.Cryptography;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using Chorus.Client.Commands;
+using Chorus.Common.Client;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Overview;
+using Chorus.Common.Protocol;
+using Chorus.Tests.Backup;
+using Chorus.Tests.ClientProgram;
+
+namespace Chorus.Tests.LoggerProgram;
+
+/// <summary>Whatever a Logger has served is in the restored cluster, or the restore names it.</summary>
+public sealed class LoggerRestoreTests : IDisposable
+{
+    private readonly ProgramRun _program = new() { Connect = ClusterAccess.Connect };
+
+    public void Dispose() => _program.Dispose();
+
+    [Fact]
+    public async Task A_restore_names_a_gap_and_the_messages_after_it_and_salvage_prints_those()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
+        await using var store = Connect(cluster);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+        await store.Topic("orders").PublishAsync("before");
+        using (var first = new RunningLogger(log0))
+            AwaitCopy(first, "a", "orders", 1);
+        ulong last = LastIndexOf("log0");
+        await CutLogAsync(cluster, beyond: last + 1);
+        await store.Topic("orders").PublishAsync("after 1");
+        await store.Topic("orders").PublishAsync("after 2");
+        await store.Topic("young").PublishAsync("after 3");
+        using (var stuck = new RunningLogger(log0))
+        {
+            Waiting.Until(() => stuck.View.Statuses is [{ State: "gap" }], "the log stops");
+            Waiting.Until(() => EndAt(stuck, "orders") == 3 && EndAt(stuck, "young") == 1, "the messages are copied");
+        }
+
+        JsonNode result = Restore("log0", "-data", "new/n0", "-id", "n0", "-dry-run");
+        Assert.Contains($"stops at a gap after index {last}", _program.Error);
+        Assert.Contains("3 newer messages (orders: 2, young: 1)", _program.Error);
+        Assert.Contains($"Client salvage {Folder("log0")} -to {last}", _program.Error);
+        Assert.Equal(
+            """[{"topic":"orders","messages":2},{"topic":"young","messages":1}]""",
+            result["newer_messages"]!.ToJsonString());
+        Assert.Equal((true, false), ((bool)result["ends_at_gap"]!, (bool)result["complete"]!));
+        JsonElement verdict = Verify("log0");
+        Assert.True(verdict.GetProperty("ends_at_gap").GetBoolean());
+        Assert.StartsWith($"{result["time"]}"[..^1], verdict.GetProperty("restorable_time").GetString());
+
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "-to", $"{last}"));
+        Assert.Equal(
+            ["orders 1 after 1", "orders 2 after 2", "young 0 after 3"],
+            _program.Out.TrimEnd().Split('\n').Select(line => JsonNode.Parse(line)!)
+                .Select(line => $"{line["topic"]} {line["offset"]} {line["value"]}"));
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "orders"));
+        Assert.Equal(
+            ExitCodes.Ok,
+            _program.RunWithInput(_program.Out, "publish", "again", "-json", "-servers", cluster.ClientAddress));
+        Assert.Equal(["after 1", "after 2"], await ReadAsync(store, "again", 2));
+    }
+
+    [Fact]
+    public async Task The_new_logger_serves_the_history_and_never_a_message_that_the_restore_has_left_out()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+        TopicClient events = store.Topic("events");
+        await events.PublishAsync("oldest");
+        AwaitCopy(logger, "a", "events", 1);
+        await events.TrimAsync(TopicPosition.End);
+        await events.PublishAsync("kept");
+        string cut = $"{LastIndexOf("a")}";
+        await events.PublishAsync("abandoned");
+        AwaitCopy(logger, "a", "events", 3);
+        await events.DeleteAsync();
+        Waiting.Until(() => logger.View.Statuses[0].Counter(LoggerStatus.HistoryMessages) == 3, "it sees the deletion");
+
+        Restore("log0", "-data", "plain/n0", "-id", "n0", "-to", cut);
+        Assert.Contains("warning: the history of 1 trimmed or deleted message (events: 1) stays", _program.Error);
+        Assert.Contains("note: -to leaves out 1 newer message", _program.Error);
+        HostEndpoint[] at = FreePorts.Endpoints(5);
+        JsonNode result = Restore(
+            "log0", "-data", "new/n0", "-id", "n0", "-to", cut, "-inherit", "-port", $"{at[0]}", "-raft", $"{at[1]}",
+            "-hrecov", $"{at[2]}", "-feed", $"{at[3]}");
+        Assert.DoesNotContain("warning", _program.Error);
+        Assert.Equal(Folder("new/log0"), (string?)result["logger_folder"]);
+
+        using var restored = new RunningReplica("n0", Folder("new/n0"), endpoints: at);
+        await using var newStore = Connect(restored);
+        await newStore.Topic("events").PublishAsync("new");
+        using var heir = new RunningLogger(RunningLogger.Cluster("log0", Folder("new/log0"), restored.Join));
+        AwaitCopy(heir, "new/n0", "events", 3);
+        await newStore.Topic("events").TrimAsync(TopicPosition.End);
+        Assert.Equal(["oldest", "kept", "new"], await ReadAsync(newStore, "events", 3));
+        Assert.Equal("", heir.View.Statuses[0].Following!.Notice);
+
+        // The old Logger has gone on, and its folder is what it was.
+        await store.Topic("later").PublishAsync("still recorded");
+        AwaitCopy(logger, "a", "later", 1);
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "events", "-to", cut));
+        Assert.Equal("abandoned", (string?)JsonNode.Parse(_program.Out)!["value"]);
+        Assert.True(Verify("log0").GetProperty("restorable").GetBoolean());
+
+        Assert.Equal(ExitCodes.Ok, _program.Run("members", "remove", "log0", "-servers", cluster.ClientAddress));
+        Assert.Contains("warning: log0 keeps 3 trimmed messages, and may hold the only copy", _program.Error);
+    }
+
+    [Fact]
+    public async Task Inheriting_shares_the_closed_files_and_takes_from_the_log_what_the_archive_has_lost()
+    {
+        await RecordFilesAsync(5);
+        string[] old = MessageFilesOf("log0");
+        File.Delete(old[1]);
+        Dictionary<string, string> before = HashesOf("log0");
+
+        JsonNode result = Restore("log0", "-data", "new/n0", "-id", "n0", "-inherit");
+
+        Assert.Equal(before, HashesOf("log0"));
+        Assert.True((bool)result["complete"]!);
+        Assert.Equal(5, Verify("new/log0").GetProperty("messages").GetInt32());
+        string[] inherited = MessageFilesOf("new/log0");
+        // A link onto a name that exists tells whether both are the same file.
+        LinkOutcome shared = OperatingSystem.IsLinux() ? LinkOutcome.Existed : LinkOutcome.Failed;
+        Assert.Equal(shared, LibC.Link(old[2], inherited[2]));
+        Assert.NotEqual(LinkOutcome.Existed, LibC.Link(old[4], inherited[4]));
+    }
+
+    [Fact]
+    public async Task An_inherited_folder_is_never_overwritten_and_joins_no_other_cluster()
+    {
+        await RecordFilesAsync(1);
+        Assert.Equal(ExitCodes.Failed, _program.Run("restore", "log0", "-data", "n0", "-id", "n0", "-inherit"));
+        Assert.Contains("Name another place with -logfolder", _program.Error);
+        Assert.False(Directory.Exists(Folder("n0")));
+        Assert.Equal(ExitCodes.Usage, _program.Run("restore", "log0", "-data", "n0", "-id", "n0", "-logfolder", "x"));
+        Assert.Equal(ExitCodes.Usage, _program.Run("restore", "log0", "-data", "x/log0", "-id", "n0", "-inherit"));
+        Restore("log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "new", "-dry-run");
+        Assert.False(Directory.Exists(Folder("new")));
+        Restore("log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "new");
+
+        using var other = new RunningReplica("b", Folder("b"));
+        using var heir = new RunningLogger(RunningLogger.Cluster("log0", Folder("new/log0"), other.Join));
+        Assert.Equal(ExitCodes.Failed, heir.WaitForEnd());
+    }
+
+    [Fact]
+    public async Task Verify_says_that_a_new_logger_cannot_restore_before_it_has_the_messages()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
+        await using var store = Connect(cluster);
+        await store.Topic("orders").PublishAsync("in the snapshot");
+        await CutLogAsync(cluster, beyond: LastIndexOf("a") + 1);
+        using (var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join)))
+        {
+            Waiting.Until(() => logger.View.Statuses is [{ State: "live" }], "the logger is live");
+            Assert.Equal(1ul, EndAt(logger, "orders"));
+        }
+        Assert.Contains("can be restored up to index", ToolRun.Of("verify", Folder("log0")).Output);
+
+        // This is the folder before the first message has come.
+        Directory.Delete(Folder("log0/topics"), recursive: true);
+        File.Delete(Folder("log0/archive"));
+        JsonElement verdict = Verify("log0");
+        Assert.False(verdict.GetProperty("restorable").GetBoolean());
+        Assert.Contains("of topic orders", verdict.GetProperty("why_not_restorable").GetString());
+        Assert.Equal(ExitCodes.Corruption, _program.Run("restore", "log0", "-data", "n0", "-id", "n0"));
+    }
+
+    [Fact]
+    public void A_logger_of_shards_finds_the_inherited_folders_in_whichever_order_the_groups_appear()
+    {
+        Guid[] clusters = [Guid.NewGuid(), Guid.NewGuid()];
+        foreach ((int at, Guid cluster) in clusters.Index())
+        {
+            using NodeDirectory directory = NodeDirectory.Open(Folder($"log0-{at + 2}"), $"log0-{at + 2}", true);
+            directory.SetCluster(cluster);
+        }
+
+        Assert.Equal(3, GroupFolders.NumberFor(Folder("log0"), clusters[1], []));
+        Assert.Equal(2, GroupFolders.NumberFor(Folder("log0"), clusters[0], [new(3, clusters[1], "c", false)]));
+        Assert.Equal(4, GroupFolders.NumberFor(Folder("log0"), Guid.NewGuid(), []));
+    }
+
+    private static KeyValueStore Connect(RunningReplica replica)
+    {
+        BackupTests.WaitForLeader(replica);
+        return new KeyValueStore(Waiting.PatientOptions(replica.ClientAddress));
+    }
+
+    private static async Task<string[]> ReadAsync(KeyValueStore store, string topic, int count)
+    {
+        using var patience = new CancellationTokenSource(Waiting.Patience);
+        return await store.Topic(topic).ReadAsync<string>(TopicPosition.At(0), cancellation: patience.Token)
+            .Take(count).Select(message => message.Value).ToArrayAsync();
+    }
+
+    private static ulong? EndAt(RunningLogger logger, string topic) =>
+        logger.View.DescribeTopic(topic)?.Partitions[0].End;
+
+    // Each trim makes the next message begin a file.
+    private async Task RecordFilesAsync(int count)
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+        for (int number = 1; number <= count; number++)
+        {
+            await store.Topic("events").PublishAsync($"event {number}");
+            AwaitCopy(logger, "a", "events", (ulong)number);
+            await store.Topic("events").TrimAsync(TopicPosition.End);
+        }
+        logger.WaitFor("log0", LastIndexOf("a"));
+    }
+
+    private Task CutLogAsync(RunningReplica cluster, ulong beyond) => Waiting.UntilAsync(
+        async () =>
+        {
+            await cluster.SetAsync(0, 300);
+            return LogFolder.Open(Folder("a")).Extent.First.Value > beyond;
+        },
+        "the log is cut");
+
+    private void AwaitCopy(RunningLogger logger, string replica, string topic, ulong end)
+    {
+        logger.WaitFor("log0", LastIndexOf(replica));
+        Waiting.Until(
+            () => EndAt(logger, topic) == end && logger.View.Statuses is [{ State: "live" }], "it has the messages");
+    }
+
+    private JsonNode Restore(params string[] arguments)
+    {
+        int code = _program.Run(["restore", .. arguments, "-o", "json"]);
+        Assert.True(code == ExitCodes.Ok, _program.Error);
+        return JsonNode.Parse(_program.Out)!;
+    }
+
+    private JsonElement Verify(string name)
+    {
+        ToolRun run = ToolRun.Of("verify", Folder(name), "-o", "json");
+        Assert.True(run.Code == ExitCodes.Ok, run.Output);
+        return run.Json[0];
+    }
+
+    private string[] MessageFilesOf(string name) =>
+        [.. Directory.GetFiles(Path.Combine(Folder(name), TopicFolder.Name), "*.messages").Order()];
+
+    private Dictionary<string, string> HashesOf(string name) =>
+        Directory.GetFiles(Folder(name), "*", SearchOption.AllDirectories)
+            .ToDictionary(path => path, path => Convert.ToHexString(SHA256.HashData(File.ReadAllBytes(path))));
+
+    private ulong LastIndexOf(string name) => LogFolder.Open(Folder(name)).Extent.Limit.Index.Value;
+
+    private string Folder(string name) => Path.Combine(_program.Folder, name);
+}
