@@ -14,6 +14,7 @@ internal sealed class AppliedLog(History history)
     private readonly Dictionary<ulong, Applied> _applied = [];
     private readonly Dictionary<ulong, ulong> _sessions = [];
     private readonly List<(ulong Index, ulong Digest)> _digests = [(0, 0)];
+    private readonly List<(ulong Index, long TimeMicros)> _order = [];
     private readonly ArrayBufferWriter<byte> _answer = new();
     private readonly KvStateMachine _store = new();
 
@@ -33,6 +34,9 @@ internal sealed class AppliedLog(History history)
 
     /// <summary>Learns each command that a leader finds due.</summary>
     public Action<byte[]>? Planned { get; set; }
+
+    /// <summary>The commands that any replica has applied, in their order.</summary>
+    public IReadOnlyList<(ulong Index, long TimeMicros)> Order => _order;
 
     /// <summary>The cluster begins with the state of a backup.</summary>
     public void Load(Action<KvStateMachine> backup)
@@ -56,6 +60,7 @@ internal sealed class AppliedLog(History history)
         byte[] answer = _answer.WrittenSpan.ToArray();
         _applied.Add(index, new Applied(command.ToArray(), code, answer, _store.Digest, _store.DigestOfValues()));
         _digests.Add((index, _store.Digest));
+        _order.Add((index, timeMicros));
         Observer?.Invoke(index, timeMicros, _applied[index]);
         // What no client waits for has none.
         if (KvBytes.NumberOf(command) is > 0 and var number)

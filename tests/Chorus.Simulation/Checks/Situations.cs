@@ -68,6 +68,8 @@ internal enum Situation : byte
     AllMembersReplaced,
     ArchiveCountedLoss,
     ArchiveLacksLastCopy,
+    RestoreLeftNewerMessages,
+    TrimmedMessagesInherited,
     MessagesStreamed,
     LastCopyWasToLeave,
     AllCopiesDamaged,

@@ -25,6 +25,13 @@ internal sealed class ArchiveWatch
 
     public SimulatedArchive Logger { get; }
 
+    /// <summary>Hears of each page that a reader gets.</summary>
+    public Action<ModelTopic, TopicFetch, TopicPage>? Served { get; set; }
+
+    /// <summary>Whether a fault has damaged any file of a partition.</summary>
+    public bool HasStruck(ulong files, int number) => _struck.Any(
+        name => ExtentKey.TryParse(name, out ExtentKey key) && key.Files == files && key.Partition == number);
+
     /// <summary>Removes, cuts or changes a file that the index has listed.</summary>
     /// <returns>What has happened; null if there is no such file.</returns>
     public string? DamageFile(SeededRandom random)
@@ -132,6 +139,7 @@ internal sealed class ArchiveWatch
         // The limit removes what the replicas may keep, and without an index a lost file is a gap for a while.
         if (page.State != PageState.Trimmed || (!Logger.HasLimit && _struck.Count == 0))
             _ledger.CheckPage(Logger.Name, fetch, page);
+        Served?.Invoke(topic, fetch, page);
         return page;
     }
 

@@ -35,6 +35,7 @@ internal sealed class ArchiveWorkload
         foreach (ArchiveWatch watch in _watches)
         {
             watch.Logger.Start();
+            new RestoreDrill(_context, watch, () => _isOver).Schedule();
             Repeat(100_000, () => watch.Read(_random));
             Repeat(100_000, () => ReadInSteps(watch.Logger));
             foreach (Action<ArchiveWatch> fault in faults.Where(_ => _random.Chance(0.4)))

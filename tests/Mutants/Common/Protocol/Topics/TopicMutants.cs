@@ -70,6 +70,12 @@ internal static class TopicMutants
         ArchiveReportsTrimmedFile = false,
         // A Logger sends a page of a topic that it has erased since it planned the read.
         ArchiveServesErasedTopic = false,
+        // A restore does not warn of the messages that a Logger has beyond the restored state.
+        RestoreOmitsNewerMessages = false,
+        // A restore takes a topic that was created after its state for one that was deleted before.
+        RestoreTakesLaterTopicForDeleted = false,
+        // The Logger of a restored cluster inherits the whole file in which the restored state ends.
+        HeirServesAbandonedMessage = false,
         // A repeated batch of a Kafka producer is appended again.
         KafkaRepeatsAppended = false,
         // Its batch is appended although the one before it is not.
