@@ -22,7 +22,8 @@ internal sealed class ServerCommands(MemcachedSession session, MemcachedOptions 
         switch (command)
         {
             case "version":
-                Connection.Write($"VERSION {MemcachedSession.Version}-chorus\r\n");
+                // Some clients fail unless the first word is three numbers.
+                Connection.Write($"VERSION {MemcachedSession.Version} chorus\r\n");
                 break;
             case "quit":
                 session.IsOver = true;

@@ -33,7 +33,7 @@ public sealed class MemcachedTests(DoorServers servers)
         line.Ask("touch missing 100\r\n", "NOT_FOUND\r\n");
         line.Ask("gat 0 n\r\n", "VALUE n 0 1\r\n1\r\nEND\r\n");
         line.Ask("verbosity 1\r\n", "OK\r\n");
-        line.Ask("version\r\n", "VERSION 1.6.40-chorus\r\n");
+        line.Ask("version\r\n", "VERSION 1.6.40 chorus\r\n");
         line.Send("quit\r\n");
         line.ExpectEnd();
     }
