@@ -44,6 +44,9 @@ public sealed class WebServer : IDisposable
     // A prefix and an `after` of 4 KiB each need 24 KiB when every byte is escaped.
     private const int RequestLineBytesMax = 64 << 10;
 
+    // Kestrel's own grace period of 5 s would end a transfer at the first short outage of a mobile link.
+    private static readonly MinDataRate LowestRate = new(bytesPerSecond: 240, gracePeriod: TimeSpan.FromSeconds(30));
+
     // What waits for each client that does not read; thousands of streams may be open.
     private const int WriteBufferBytes = 16 << 10;
 
@@ -135,6 +138,8 @@ public sealed class WebServer : IDisposable
         // Streams leave a tenth of the connections for workers and short requests.
         kestrel.Limits.MaxConcurrentConnections = Math.Max(ConnectionsMax, StreamUsage.Process.StreamsMax * 10L / 9);
         kestrel.Limits.MaxRequestLineSize = RequestLineBytesMax;
+        kestrel.Limits.MinRequestBodyDataRate = LowestRate;
+        kestrel.Limits.MinResponseDataRate = LowestRate;
         if (endpoint.Host == "*")
             kestrel.ListenAnyIP(endpoint.Port);
         else if (string.Equals(endpoint.Host, "localhost", StringComparison.OrdinalIgnoreCase))

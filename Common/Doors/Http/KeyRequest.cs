@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Web;
@@ -67,7 +68,7 @@ internal static class KeyRequest
         using var body = new MemoryStream();
         byte[] part = new byte[Math.Clamp(context.Request.ContentLength ?? PartBytes, 1, PartBytes)];
         int read;
-        while ((read = await context.Request.Body.ReadAsync(part, context.RequestAborted).ConfigureAwait(false)) > 0)
+        while ((read = await ReadPartAsync(context, part).ConfigureAwait(false)) > 0)
         {
             RefuseLong(body.Length + read);
             budget.HoldReceived(context, body.Length + read);
@@ -110,6 +111,20 @@ internal static class KeyRequest
     {
         DataGuard.Permit(context, key);
         return key;
+    }
+
+    private static async ValueTask<int> ReadPartAsync(HttpContext context, byte[] part)
+    {
+        try
+        {
+            return await context.Request.Body.ReadAsync(part, context.RequestAborted).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is SocketException or (IOException and not BadHttpRequestException))
+        {
+            // Otherwise Kestrel would try to drain the body of the broken connection, and log an error with a stack.
+            context.Abort();
+            throw new OperationCanceledException("the client has gone", error);
+        }
     }
 
     // Stored as it comes, such a body would replace a value by a part of it, or by its compressed form.

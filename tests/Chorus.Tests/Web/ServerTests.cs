@@ -3,6 +3,7 @@ using System.Net.Sockets;
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Common.Hosting;
+using Chorus.Doors;
 using Chorus.Web;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
@@ -74,6 +75,33 @@ public sealed class ServerTests
         }
         using var http = new HttpClient();
         Assert.Equal("fine", await http.GetStringAsync($"http://{at}/"));
+    }
+
+    [Fact]
+    public async Task An_upload_whose_connection_is_reset_logs_no_error()
+    {
+        HostEndpoint at = FreePorts.Endpoints(1)[0];
+        var log = new RecentLog();
+        using var reading = new SemaphoreSlim(0);
+        async Task ReadAsync(HttpContext context)
+        {
+            Task body = KeyRequest.BodyOfAsync(context, BodyBudget.Process);
+            reading.Release();
+            await body;
+        }
+
+        using (WebServer.Start(at, log, routes => routes.MapPost("/", ReadAsync)))
+        {
+            for (int upload = 0; upload < 20; upload++)
+            {
+                using var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { LingerState = new(true, 0) };
+                await socket.ConnectAsync(at.Host, at.Port);
+                await socket.SendAsync("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nhalf"u8.ToArray());
+                Assert.True(await reading.WaitAsync(TimeSpan.FromMinutes(1)));
+            }
+        }
+
+        Assert.DoesNotContain(log.Lines, line => line.Contains("Exception", StringComparison.Ordinal));
     }
 
     [Fact]
