@@ -333,6 +333,28 @@ public sealed class JobRouteTests(DoorServers servers)
         }
     }
 
+    [Fact]
+    public async Task A_take_keeps_to_its_bytes_with_at_least_one_job_and_costs_the_others_no_attempt()
+    {
+        await PublishAsync([.. "abcd".Select(letter => new string(letter, 1_000))]);
+
+        Assert.Equal("1 1", await AttemptsAsync("2500"));
+        Assert.Equal("1", await AttemptsAsync("1"));
+        Assert.Equal("1", await AttemptsAsync("1000000"));
+        await TakeUpToAsync("-1", 400);
+
+        async Task<string> AttemptsAsync(string bytes) =>
+            string.Join(' ', (await TakeUpToAsync(bytes, 200))["messages"]!.AsArray().Select(job => job!["attempt"]));
+
+        async Task<JsonNode> TakeUpToAsync(string bytes, int status)
+        {
+            string url = $"topic/{_topic}/consumer/c/take?limit=4&lease=1h&wait=30";
+            using var request = new HttpRequestMessage(HttpMethod.Post, url);
+            request.Headers.Add("X-Chorus-Bytes-Max", bytes);
+            return await servers.Http.SendAsync(request).JsonAsync(status);
+        }
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
 
     // Three jobs whose worker has crashed twice.

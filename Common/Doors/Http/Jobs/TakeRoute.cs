@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using System.Text.Json;
 using Chorus.Common.Client;
 using Chorus.Common.Protocol;
@@ -20,6 +21,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 
     // A header and not a parameter, which servers before 0.9.0 would refuse.
     private const string SuspectHeader = "X-Chorus-Holds-Suspect";
+
+    // With it, a worker behind a slow link takes only what arrives within its lease. Servers before 0.11.0 ignore it.
+    private const string BytesHeader = "X-Chorus-Bytes-Max";
 
     // How many takes may follow the end of the wait because those before have brought only dead letters.
     private const int LateTakesMax = 16;
@@ -51,7 +55,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = settings.LeaseMs;
         take.TakesSuspect = !HoldsSuspect(context.Request);
-        Task ServeAsync() => RespondAsync(context, queue, take, settings, wait);
+        var request = new TakeRequest(take, settings, wait, BytesMaxOf(context.Request));
+        Task ServeAsync() => RespondAsync(context, queue, request);
 
         if (wait == TimeSpan.Zero)
             await ServeAsync().ConfigureAwait(false);
@@ -68,6 +73,17 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             ? holds
             : throw new ProblemException(Problem.BadRequest(
                 $"{SuspectHeader} must be true or false", "Send one of these, or leave the header out"));
+    }
+
+    private static long BytesMaxOf(HttpRequest request)
+    {
+        string? text = request.Headers[BytesHeader];
+        if (text is null)
+            return long.MaxValue;
+        return long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long bytes)
+            ? bytes
+            : throw new ProblemException(Problem.BadRequest(
+                $"{BytesHeader} must be a number of bytes", "Send a whole number, or leave the header out"));
     }
 
     private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>
@@ -101,15 +117,17 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     }
 
     // Jobs that have had their tries become dead letters here. Those that cannot be delivered are given back.
-    private async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeSettings settings)
+    private async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeRequest request)
     {
+        TakeSettings settings = request.Settings;
         List<Job> jobs = [];
         List<JobReceipt> back = [];
         ChorusClientException? unreadable = null;
         long bytes = 0;
+        bool isFull = false;
         foreach (PostedReceipt receipt in taken.Jobs.Select(job => new PostedReceipt(job, settings)))
         {
-            if (bytes >= ResponseBytesMax || unreadable is not null)
+            if (isFull || unreadable is not null)
             {
                 back.Add(receipt.For(JobAction.Refund));
                 continue;
@@ -127,11 +145,17 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             }
             if (message is null)
                 back.Add(receipt.For(JobAction.Refund, WorkerOptions.DefaultRetryDelay));
+            else if (jobs.Count > 0 && bytes + message.Value.Bytes.Length > request.BytesMax)
+            {
+                back.Add(receipt.For(JobAction.Refund));
+                isFull = true;
+            }
             else if (receipt.Job.Attempt <= settings.Tries)
             {
                 // A copy, because the message is a slice of its batch, and each retry has fetched one of its own.
                 jobs.Add(new Job(receipt, message.Value with { Bytes = message.Value.Bytes.ToArray() }));
                 bytes += message.Value.Bytes.Length;
+                isFull = bytes >= ResponseBytesMax;
             }
             else if (!await TryGiveUpAsync(queue, receipt, message.Value).ConfigureAwait(false))
                 back.Add(receipt.For(JobAction.Release, JobTimes.DelayAfter(receipt), LetterRefused));
@@ -155,15 +179,14 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         }
     }
 
-    private async Task RespondAsync(
-        HttpContext context, DoorQueue queue, TopicStep take, TakeSettings settings, TimeSpan wait)
+    private async Task RespondAsync(HttpContext context, DoorQueue queue, TakeRequest request)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
         List<Job> jobs = [];
         byte[] body;
         try
         {
-            jobs = await TakeAsync(queue, take, settings, wait, stop.Token).ConfigureAwait(false);
+            jobs = await TakeAsync(queue, request, stop.Token).ConfigureAwait(false);
             context.RequestAborted.ThrowIfCancellationRequested();
             body = Json.EscapeFor(context.Request, JsonOf(queue, jobs));
             guard.Budget.Hold(context, body.Length);
@@ -181,9 +204,10 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
     }
 
-    private async Task<List<Job>> TakeAsync(
-        DoorQueue queue, TopicStep take, TakeSettings settings, TimeSpan wait, CancellationToken stop)
+    private async Task<List<Job>> TakeAsync(DoorQueue queue, TakeRequest request, CancellationToken stop)
     {
+        TopicStep take = request.Step;
+        TimeSpan wait = request.Wait;
         long start = Stopwatch.GetTimestamp();
         TimeSpan Left() => wait - Stopwatch.GetElapsedTime(start);
         int lateTakes = 0;
@@ -210,7 +234,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             if (mayHaveJobs || isBehind)
             {
                 TopicResult taken = await LeaseAsync(queue, take).ConfigureAwait(false);
-                if (await PrepareAsync(queue, taken, settings).ConfigureAwait(false) is { Count: > 0 } jobs)
+                if (await PrepareAsync(queue, taken, request).ConfigureAwait(false) is { Count: > 0 } jobs)
                     return jobs;
                 if (taken.Jobs.Count > 0 && (Left() > TimeSpan.Zero || ++lateTakes < LateTakesMax))
                     continue;
@@ -272,6 +296,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         await TopicRoutes.ApplyAsync(requests, queue.StepOf(Kind.Share)).ConfigureAwait(false);
         return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
     }
+
+    private sealed record TakeRequest(TopicStep Step, TakeSettings Settings, TimeSpan Wait, long BytesMax);
 
     private sealed record Job(PostedReceipt Receipt, StoredMessage Message);
 }
