@@ -306,6 +306,9 @@ internal sealed class Connection : IDisposable
     /// <summary>When a server that has not named its cluster is asked again.</summary>
     internal long AskAgainAtMs { get; set; }
 
+    /// <summary>Present while the search for a leader has asked this server for its status in vain.</summary>
+    internal (long SinceMs, long RepeatAtMs)? PendingQuestion { get; set; }
+
     /// <summary>Operations sent and not answered.</summary>
     internal int Unanswered { get; set; }
 

@@ -20,6 +20,13 @@ internal sealed class LeaderSearch(
     // The longest that the library and the ports ask a server to wait for messages.
     private const int LongPollMs = 1_000;
 
+    // While large frames move, the leader is not silent, and the responses of the others would take a slow link from
+    // them. Such a link loses packets, so its bytes may pause for this long.
+    private const int TransferGapMs = 2_000;
+
+    // The longest pause before a server is asked again that has not answered.
+    private const int UnansweredPauseMsMax = 1_000;
+
     // A hint is followed at once; when hints go round in a circle, with pauses.
     private const int HintsFollowedAtOnce = 2;
 
@@ -116,6 +123,7 @@ internal sealed class LeaderSearch(
             long doubtFromMs = leader.SilentSinceMs + SilenceMs;
             if (leader.Unanswered == leader.LongPolls)
                 doubtFromMs += LongPollMs;
+            doubtFromMs = Math.Max(doubtFromMs, (leader.Via ?? leader).Progress.MovedAtMs + TransferGapMs);
             if (nowMs < doubtFromMs)
                 return doubtFromMs;
         }
@@ -131,13 +139,13 @@ internal sealed class LeaderSearch(
             connections.OpenMembers(Leader);
         foreach (Connection connection in connections.All)
         {
-            Ask(connection);
+            AskUnlessPending(connection, nowMs);
             // A gateway does not know who leads another group, so that group's servers are asked through it.
             if (!connections.HasGateways || !connection.Configured
                 || (connection.IsConnected && !cluster.IsForeign(connection)))
                 continue;
             if (connection.Relayed is { IsConnected: true } route)
-                Ask(route);
+                AskUnlessPending(route, nowMs);
             else
                 _askAtMs = Math.Min(_askAtMs, relays.Probe(connection, nowMs));
         }
@@ -161,6 +169,7 @@ internal sealed class LeaderSearch(
     {
         // A Logger names no cluster. Fetches name the id of their topic, which no other cluster has.
         (connection.Cluster, connection.AskAgainAtMs) = (connection.IsLogger ? Guid.Empty : null, nowMs + SilenceMs);
+        connection.PendingQuestion = null;
         logger.Connected(connection.Endpoint);
         if (connection == Leader)
             _leaderAddress = connection.Endpoint.ToString();
@@ -212,6 +221,7 @@ internal sealed class LeaderSearch(
     /// </returns>
     internal Connection? Told(Connection connection, ReadOnlySpan<byte> answer)
     {
+        connection.PendingQuestion = null;
         if (Status.Parser.ParseOrNull(answer) is not { } status)
             return null;
 
@@ -277,6 +287,17 @@ internal sealed class LeaderSearch(
         if (relays.LeadsElsewhere(connection) && relays.AreAvailable)
             connection = relays.RouteTo(connection);
         return cluster.IsForeign(connection) ? null : connection;
+    }
+
+    // Questions pile up behind an upload or during an outage, and each response has a few kilobytes. A question may
+    // also be lost, so the pauses double instead of lasting until a response comes.
+    private void AskUnlessPending(Connection connection, long nowMs)
+    {
+        if (!connection.IsConnected || nowMs < connection.PendingQuestion?.RepeatAtMs)
+            return;
+        long sinceMs = connection.PendingQuestion?.SinceMs ?? nowMs;
+        connection.PendingQuestion = (sinceMs, nowMs + Math.Min(nowMs - sinceMs, UnansweredPauseMsMax));
+        Ask(connection);
     }
 
     private void Ask(Connection connection)
