@@ -100,9 +100,15 @@ public readonly record struct ClientResult<T>(ClientResult Result, T? Answer)
 
 /// <summary>An operation ended without a response from the state machine.</summary>
 /// <param name="result">The result of the operation.</param>
-public sealed class ClientException(ClientResult result) : ChorusClientException(
-    result.Cure.Length > 0 ? $"{result.Code}: {result.Message}. {result.Cure}" : $"{result.Code}: {result.Message}")
+public sealed class ClientException(ClientResult result) : ChorusClientException(Describe(result))
 {
     /// <summary>The result of the operation, which may be an unknown outcome.</summary>
     public ClientResult Result => result;
+
+    // The code of an unreachable cluster is NotLeader, which programs test. As a label it would suggest an election.
+    private static string Describe(in ClientResult result)
+    {
+        string label = result.IsUnreachable ? "Unreachable" : result.Code.ToString();
+        return result.Cure.Length > 0 ? $"{label}: {result.Message}. {result.Cure}" : $"{label}: {result.Message}";
+    }
 }

@@ -64,7 +64,13 @@ internal static class TopicResponses
     private static ClientResult Explain(in ClientResult result)
     {
         if (ReleasedTexts.SaysUnknownOperation(result.Code, result.Message))
-            return result with { Message = "the server has no topics", Cure = "Use Kvstore 0.3.0 or later" };
+        {
+            return result with
+            {
+                Message = "the server has no topics",
+                Cure = "Connect to a Kvstore, because DiskStorage has none. If this is one, upgrade it",
+            };
+        }
         if (ReleasedTexts.SaysUnknownStep(result.Code, result.Message))
             return result with { Cure = "Upgrade the servers" };
         return result;

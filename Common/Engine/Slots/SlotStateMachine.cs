@@ -424,7 +424,8 @@ internal static class SlotMessages
     public static string Unsupported(Operation operation) => operation switch
     {
         Operation.Scan or Operation.List =>
-            "DiskStorage cannot list its keys; read them by number, or print all with 'Client export -consistent'",
+            "DiskStorage has no locks, and cannot list its keys; use Kvstore for locks, and read keys by number or "
+            + "print all with 'Client export -consistent'",
         Operation.ReadMany => "DiskStorage cannot read several keys at once; read them one by one, or use Kvstore",
         _ => "DiskStorage has no expiry, flags, versions or transactions; use get, set, delete, cas and incr, or "
             + "use Kvstore",

@@ -126,6 +126,7 @@ public sealed class ChorusClientTests
         Assert.Equal(Code.NotLeader, result.Code);
         Assert.Contains("no server could be reached within 0.2 s (127.0.0.1:1); nothing was done", result.Message);
         Assert.True(result.IsUnreachable);
+        Assert.StartsWith("Unreachable: ", new ClientException(result).Message, StringComparison.Ordinal);
         Assert.NotEmpty(result.Cure);
     }
 
