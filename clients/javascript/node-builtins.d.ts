@@ -31,6 +31,7 @@ declare module "node:https" {
   }
 
   interface ClientRequest {
+    socket: { connecting: boolean } | null;
     on(event: "response" | "error", listener: (value: unknown) => void): void;
     end(body: unknown): void;
   }

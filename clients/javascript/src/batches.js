@@ -1,6 +1,6 @@
 // Puts calls into batches, and batches into lanes.
 
-import { nowMs, onAbort } from "./wait.js";
+import { onAbort } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
 
@@ -125,7 +125,7 @@ export class Lane {
 export class Batch {
   /** @type {Set<Call>} Those that have no outcome yet, in their order. */
   calls = new Set();
-  /** @type {Call[] | undefined} Those in the request that is under way. */
+  /** @type {Call[] | undefined} The first of them, which are in the request that is under way. */
   sent;
   /** @type {string[]} */
   keys = [];
@@ -162,9 +162,27 @@ export class Batch {
     return true;
   }
 
-  seal() {
-    this.sent ??= [...this.calls];
+  /**
+   * Chooses the calls of a request, unless that has been done, and returns their items. The others wait for the next.
+   * @param {number} lengthMax
+   */
+  seal(lengthMax) {
+    if (!this.sent) {
+      this.sent = [];
+      let length = 0;
+      for (const call of this.calls) {
+        length += call.item.json.length;
+        if (length > lengthMax && this.sent.length > 0) break;
+        call.isSent = true;
+        this.sent.push(call);
+      }
+    }
     return this.sent.map((call) => call.item);
+  }
+
+  unseal() {
+    for (const call of this.sent ?? []) call.isSent = false;
+    this.sent = undefined;
   }
 
   /** @param {Item} item */
@@ -174,17 +192,21 @@ export class Batch {
 }
 
 export class Call {
+  isSent = false;
+  endsWithRequest = false;
+
   /**
    * @param {Item} item
    * @param {Batch} batch
+   * @param {number} start
    * @param {AbortSignal | undefined} signal
    * @param {(result: unknown) => void} resolve
    * @param {(reason: unknown) => void} reject
    */
-  constructor(item, batch, signal, resolve, reject) {
+  constructor(item, batch, start, signal, resolve, reject) {
     this.item = item;
     this.batch = batch;
-    this.start = nowMs();
+    this.start = start;
     this.resolve = resolve;
     this.reject = reject;
     /** Present if it has a signal. */
@@ -205,6 +227,8 @@ export class Call {
   /** @param {unknown} reason */
   leave(reason) {
     this.settle(reason, true);
-    if (this.batch.calls.size === 0) this.batch.cancellation?.abort();
+    const { calls, sent, cancellation } = this.batch;
+    const [first] = calls;
+    if (!first || (sent && !first.isSent)) cancellation?.abort();
   }
 }

@@ -4,6 +4,7 @@ import { Reading } from "./reading.js";
 import { Servers } from "./servers.js";
 import { tagOf } from "./shards.js";
 import { follow } from "./stream.js";
+import { subscribersOf } from "./subscribers.js";
 import { messagesOf } from "./subscription.js";
 import { firstNameIn, Transaction } from "./transaction.js";
 import { ageMsOf, Entry, isHiddenMarker, messageOf, segmentOf, textOf } from "./values.js";
@@ -22,7 +23,8 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 /**
  * @typedef {object} ChorusOptions
  * @property {string} [token] For servers with -auth.
- * @property {number} [timeoutMs] How long a call keeps trying. The default is 30 seconds, and the most five minutes.
+ * @property {number} [timeoutMs] How long a call keeps trying; five minutes at most. Without it, a call has 30 seconds,
+ * not counting the time in which its bytes move on a slow link.
  * @property {(error: unknown) => void} [onError] Gets what workers and subscriptions survive. The default prints it.
  * @property {typeof fetch} [fetch] In place of the global one.
  */
@@ -51,6 +53,9 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 const PAGE_KEYS = 1_000;
 
+// A server takes a URL of 64 KiB, which an escaped key can exceed. Proxies often take only 8 KiB.
+const PATH_LENGTH_MAX = 8_000;
+
 /** A client of one cluster. It repeats a failed request at another server, and each write is applied once. */
 export class Chorus {
   #servers;
@@ -65,7 +70,7 @@ export class Chorus {
    * @param {string | string[]} servers The URLs of the HTTP ports, as an array or separated by commas.
    * @param {ChorusOptions} options
    */
-  constructor(servers, { token, timeoutMs = 30_000, onError = printError, fetch = globalThis.fetch, ...rest } = {}) {
+  constructor(servers, { token, timeoutMs, onError = printError, fetch = globalThis.fetch, ...rest } = {}) {
     refuseUnknown(rest);
     this.#servers = new Servers(servers, { token, timeoutMs, fetch });
     this.#onError = onError;
@@ -93,7 +98,9 @@ export class Chorus {
     const { signal, ...rest } = options ?? {};
     this.#warnOfUnknown("get", rest);
     const path = `/keys?details&key=${encodeURIComponent(key)}`;
-    const { json } = await this.#servers.send({ path, subject: key, signal });
+    const isLong = path.length > PATH_LENGTH_MAX;
+    const request = isLong ? { path: "/keys?details", body: JSON.stringify([`${key}`]), isRead: true } : { path };
+    const { json } = await this.#servers.send({ ...request, subject: key, signal });
     return json[0] ? new Entry({ key, ...json[0] }) : null;
   }
 
@@ -177,7 +184,9 @@ export class Chorus {
     const path = `/topic/${segmentOf(topic)}/messages?batch`;
     const message = messageOf(value, options);
     const json = JSON.stringify(message);
-    const key = typeof options.key === "string" ? options.key : undefined;
+    // An object with toJSON, such as a database's id, is stored as its text.
+    const storedKey = typeof options.key === "object" ? JSON.parse(json).key : options.key;
+    const key = typeof storedKey === "string" ? storedKey : undefined;
     const lanes = key === undefined ? this.#keyless : this.#keyed;
     const write =
       idempotencyKey === undefined && !isMistyped(message)
@@ -256,6 +265,16 @@ export class Chorus {
    */
   subscribe(topic, options = {}) {
     return follow(this.#servers, () => messagesOf(this.#servers, topic, options), this.#onError);
+  }
+
+  /**
+   * Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once.
+   * @param {string} topic
+   * @param {{signal?: AbortSignal}} options
+   */
+  async subscribers(topic, { signal, ...rest } = {}) {
+    refuseUnknown(rest);
+    return await subscribersOf(this.#servers, topic, signal);
   }
 
   /**

@@ -2,17 +2,42 @@ import { nowMs } from "./wait.js";
 
 /** @import { Queue } from "./pool.js" */
 
-// The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
-export const TIMEOUT_MS_MAX = 300_000;
+/** The time by which the calls of a client expire. With the default timeout, it omits the time of slow transfers. */
+export class Clock {
+  #canPause;
+  #pausedMs = 0;
+  #pausedUntil = -Infinity;
+
+  /** @param {boolean} canPause */
+  constructor(canPause) {
+    this.#canPause = canPause;
+  }
+
+  nowMs() {
+    return nowMs() - this.#pausedMs;
+  }
+
+  /**
+   * Omits some of the time that has passed. No moment is omitted twice, however many transfers have moved in it.
+   * @param {number} from The earliest moment, in monotonic time.
+   * @param {number} ms
+   */
+  pause(from, ms) {
+    if (!this.#canPause) return;
+    const start = Math.max(from, this.#pausedUntil);
+    this.#pausedUntil = Math.min(start + ms, nowMs());
+    this.#pausedMs += this.#pausedUntil - start;
+  }
+}
 
 /**
  * The time that is left for a request. Waiting in a queue counts only while nothing ahead of it gets a response, so a
  * burst of any size succeeds, and yet all its calls fail together in an outage.
  */
 export class Deadline {
+  #clock;
   #timeoutMs;
-  #createdAt = nowMs();
-  #firstSentAt = Infinity;
+  #createdAt;
   #creditMs = 0;
   /** @type {Queue | undefined} Present while the request waits there. */
   #queue;
@@ -20,34 +45,32 @@ export class Deadline {
   #start;
 
   /**
+   * @param {Clock} clock
    * @param {number} timeoutMs
    * @param {number} [start] The default is now.
    */
-  constructor(timeoutMs, start) {
+  constructor(clock, timeoutMs, start) {
+    this.#clock = clock;
     this.#timeoutMs = timeoutMs;
+    this.#createdAt = clock.nowMs();
     this.#start = start ?? this.#createdAt;
   }
 
   /** No timeout of the request, or of a call behind it, counts from before this time. */
   get advancedAt() {
     const creditMs = this.#totalCreditMs;
-    if (creditMs === 0) return -Infinity;
-    return Math.min(this.#createdAt + creditMs, this.#firstSentAt + TIMEOUT_MS_MAX - this.#timeoutMs);
+    return creditMs === 0 ? -Infinity : this.#createdAt + creditMs;
   }
 
   leftMs() {
-    return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - nowMs();
+    return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - this.#clock.nowMs();
   }
 
   /** @param {Queue | undefined} queue Where the request waits from now on. */
   waitIn(queue) {
     this.#creditMs = this.#totalCreditMs;
     this.#queue = queue;
-    this.#queuedAt = nowMs();
-  }
-
-  noteAttempt() {
-    if (this.#firstSentAt === Infinity) this.#firstSentAt = nowMs();
+    this.#queuedAt = this.#clock.nowMs();
   }
 
   get #totalCreditMs() {

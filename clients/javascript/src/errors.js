@@ -35,6 +35,44 @@ export class GeneratorError extends TypeError {
  */
 export const printError = (error) => console.warn("chorus:", error instanceof ChorusError ? error.message : error);
 
+// Node's codes for a server that it does not trust, and has therefore sent nothing.
+const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^(ERR_TLS_)?CERT_/;
+
+export const lateness = () => new Error("it has not responded in time");
+
+export const connectTimeout = () =>
+  new Error("fetch failed", { cause: { syscall: "connect", message: "it has not accepted a connection in time" } });
+
+/**
+ * @param {string} url
+ * @param {any} error Of fetch, which in Node keeps the reason in its cause.
+ */
+export function unreachable(url, error) {
+  const reason = error?.cause?.message || error?.cause?.code || error?.message;
+  const detail = `a request to ${url} has failed: ${reason}`;
+  if (CERTIFICATE_ERRORS.test(error?.cause?.code)) {
+    const cure =
+      "Name its authority's file in NODE_EXTRA_CA_CERTS (for fromKeyring, save it as ca.crt), " +
+      "and check the certificate's host names and dates";
+    return new ChorusError({ code: "bad_certificate", server: url, detail, cure });
+  }
+  const cure = "Check that the server runs, and that this is the address and certificate of its -http port";
+  const problem = { code: "unreachable", detail, cure };
+  return new ChorusError(isConnectFailure(error?.cause) ? { ...problem, unsent: "no_connection" } : problem);
+}
+
+/**
+ * A code such as EHOSTUNREACH is not enough, because an open connection can fail with it too.
+ * @param {any} cause
+ * @returns {boolean}
+ */
+function isConnectFailure(cause) {
+  // Node has tried each address of a name.
+  if (cause?.errors?.length > 0) return cause.errors.every(isConnectFailure);
+  if (["ECONNREFUSED", "UND_ERR_CONNECT_TIMEOUT"].includes(cause?.code)) return true;
+  return ["connect", "getaddrinfo"].includes(cause?.syscall);
+}
+
 // No response, or what a server or proxy says when another attempt may succeed.
 const OUTAGES = [0, 408, 429, 500, 502, 503, 504];
 

@@ -6,6 +6,7 @@ export { makeJob, RecordedEffects } from "./testing.js";
 /** @typedef {import("./values.js").Entry} Entry */
 /** @typedef {import("./values.js").Message} Message */
 /** @typedef {import("./reading.js").Reading} Reading */
+/** @typedef {import("./subscribers.js").Subscribers} Subscribers */
 /** @typedef {import("./job.js").Job} Job */
 /** @typedef {import("./transaction.js").Transaction} Transaction */
 /** @typedef {import("./job.js").Handler} Handler */

@@ -3,7 +3,6 @@
 import { Call, Target } from "./batches.js";
 import { Deadline } from "./deadline.js";
 import { isOutage } from "./errors.js";
-import { nowMs } from "./wait.js";
 
 /** @import { Batch, Item, Lane } from "./batches.js" */
 /** @import { Servers } from "./servers.js" */
@@ -18,9 +17,12 @@ export const IN_HALVES = Symbol("in halves");
 /**
  * @template {Item} T
  * @typedef {object} Shipment A batch whose turn has come.
- * @property {() => T[]} seal Returns its items, which stay the same from then on. Call it just before sending them.
+ * @property {number} bytes Of all its items.
+ * @property {(bytesMax?: number) => T[]} seal Returns the items to send, which stay the same from then on, and share
+ * their outcome. Call it just before sending them.
+ * @property {() => void} unseal Lets its calls expire alone again. Call it only if they have certainly not arrived.
  * @property {Deadline} deadline That of its last caller.
- * @property {AbortSignal | undefined} signal Aborted when all its callers have left.
+ * @property {AbortSignal | undefined} signal Aborted when all callers of the request have left.
  * @property {boolean} isSecondTry Whether its items have had the outcome AGAIN.
  */
 
@@ -63,7 +65,7 @@ export class Lanes {
     const { lane } = batch;
     if (!lane.isRunning) this.#run(path, target, lane);
     return new Promise((resolve, reject) => {
-      batch.calls.add(new Call(item, batch, signal, resolve, reject));
+      batch.calls.add(new Call(item, batch, this.#servers.clock.nowMs(), signal, resolve, reject));
     });
   }
 
@@ -76,7 +78,7 @@ export class Lanes {
     lane.isRunning = true;
     // The calls of the running code can still join the first batch, and their timeouts begin when that code has ended.
     await undefined;
-    lane.advancedAt = nowMs();
+    lane.advancedAt = this.#servers.clock.nowMs();
     this.#expireCalls(lane);
     while (lane.batches.length > 0) {
       if (lane.batches[0].calls.size > 1 && this.#carrier.sendsSingly?.()) lane.splitFirst(1);
@@ -94,18 +96,21 @@ export class Lanes {
 
   /**
    * Fails the calls whose time is over, and waits for the next. They expire in their order, so one timer serves all.
+   * A call in a request does not expire alone: the request is repeated unchanged, and would store what has failed.
    * @param {Lane} lane
    */
   #expireCalls(lane) {
-    const { timeoutMs } = this.#servers;
+    const { timeoutMs, clock } = this.#servers;
+    clearTimeout(lane.timer);
     const checkAgainIn = (/** @type {number} */ ms) => {
       lane.timer = setTimeout(() => this.#expireCalls(lane), Math.ceil(ms));
     };
     for (const batch of lane.batches) {
       for (const call of batch.calls) {
-        const leftMs = lane.startOf(call) + timeoutMs - nowMs();
+        if (call.isSent || call.endsWithRequest) continue;
+        const leftMs = lane.startOf(call) + timeoutMs - clock.nowMs();
         if (leftMs > 0) return checkAgainIn(leftMs);
-        call.leave(this.#servers.expiry(batch.sent !== undefined));
+        call.leave(this.#servers.expiry());
       }
     }
     checkAgainIn(timeoutMs);
@@ -118,24 +123,41 @@ export class Lanes {
    * @param {Batch} batch
    */
   async #send(path, lane, batch) {
+    const { timeoutMs, clock } = this.#servers;
     const calls = [...batch.calls];
     const last = calls[calls.length - 1];
-    const deadline = new Deadline(this.#servers.timeoutMs, lane.startOf(last));
+    const deadline = new Deadline(clock, timeoutMs, lane.startOf(last));
     lane.deadline = deadline;
-    // Without a signal, the last call stays until the deadline, which ends the request by itself.
-    batch.cancellation = last.stopListening ? new AbortController() : undefined;
-    const { isSecondTry, cancellation } = batch;
-    const outcomes = await this.#carrier
-      .send(path, { seal: () => batch.seal(), deadline, signal: cancellation?.signal, isSecondTry })
-      .catch((error) => calls.map(() => error));
-    const hasAdvanced = !cancellation?.signal.aborted && !isOutage(outcomes[0]);
-    lane.advancedAt = Math.max(lane.advancedAt, hasAdvanced ? nowMs() : deadline.advancedAt);
-    (batch.sent ?? calls).forEach((call, index) => {
+    // A signal is costly. Without one, the last call stays until the deadline, which ends the request by itself.
+    batch.cancellation = calls.some((call) => call.stopListening) ? new AbortController() : undefined;
+    const signal = batch.cancellation?.signal;
+    last.endsWithRequest = !signal;
+    const shipment = {
+      bytes: calls.reduce((sum, call) => sum + call.item.json.length, 0),
+      seal: (bytesMax = Infinity) => batch.seal(bytesMax),
+      unseal: () => {
+        batch.unseal();
+        this.#expireCalls(lane);
+      },
+      deadline,
+      signal,
+      isSecondTry: batch.isSecondTry,
+    };
+    const outcomes = await this.#carrier.send(path, shipment).catch((error) => calls.map(() => error));
+    const hasAdvanced = !signal?.aborted && !isOutage(outcomes[0]);
+    lane.advancedAt = Math.max(lane.advancedAt, hasAdvanced ? clock.nowMs() : deadline.advancedAt);
+    // After an abort, only those are left that were not in the request.
+    const sent = signal?.aborted ? [] : (batch.sent ?? calls);
+    sent.forEach((call, index) => {
       const outcome = outcomes[index];
       if (outcome !== AGAIN && outcome !== IN_HALVES) call.settle(outcome, outcome instanceof Error);
     });
-    batch.sent = undefined;
-    batch.isSecondTry ||= outcomes.includes(AGAIN);
-    if (batch.calls.size > 1 && outcomes.includes(IN_HALVES)) lane.splitFirst(batch.calls.size >> 1);
+    batch.unseal();
+    last.endsWithRequest = false;
+    const isHalved = outcomes.includes(IN_HALVES);
+    batch.isSecondTry = outcomes.includes(AGAIN) || (batch.isSecondTry && isHalved);
+    const half = Math.min(sent.length, batch.calls.size) >> 1;
+    if (isHalved && half > 0) lane.splitFirst(half);
+    if (!hasAdvanced) this.#expireCalls(lane);
   }
 }

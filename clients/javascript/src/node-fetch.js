@@ -2,7 +2,8 @@
 
 import { Buffer } from "node:buffer";
 import { Agent, request } from "node:https";
-import { CLOSE } from "./servers.js";
+import { PIECES } from "./responses.js";
+import { CLOSE, IS_CONNECTING } from "./servers.js";
 
 /** @import { IncomingMessage } from "node:http" */
 
@@ -23,6 +24,9 @@ export function fetchTrusting(authority) {
   // The agent's timeout closes only connections that are not in use.
   const newAgent = () => new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
   let agent = newAgent();
+  /** @type {WeakMap<AbortSignal, {socket: {connecting: boolean} | null}>} */
+  const requests = new WeakMap();
+  const isConnecting = (/** @type {AbortSignal} */ signal) => requests.get(signal)?.socket?.connecting === true;
 
   function close() {
     // The connections that are in use then close with their responses.
@@ -36,13 +40,14 @@ export function fetchTrusting(authority) {
     const { method, headers, body, signal } = options;
     const incoming = await new Promise((resolve, reject) => {
       const outgoing = request(String(url), { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
+      if (signal) requests.set(signal, outgoing);
       outgoing.on("response", resolve);
       outgoing.on("error", (cause) => reject(errorOf(cause, signal)));
       outgoing.end(body);
     });
     return /** @type {any} */ (new NodeResponse(incoming, signal));
   };
-  return Object.assign(send, { [CLOSE]: close });
+  return Object.assign(send, { [CLOSE]: close, [IS_CONNECTING]: isConnecting });
 }
 
 /** As much of a Response as the client uses. A real one needs a web stream, which is costly for a short body. */
@@ -72,15 +77,23 @@ class NodeResponse {
     return this.#body;
   }
 
-  async json() {
-    this.bodyUsed = true;
+  async text() {
     const pieces = [];
+    for await (const piece of this[PIECES]()) pieces.push(piece);
+    return decoder.decode(Buffer.concat(pieces));
+  }
+
+  async json() {
+    return JSON.parse(await this.text());
+  }
+
+  async *[PIECES]() {
+    this.bodyUsed = true;
     try {
-      for await (const piece of this.#incoming) pieces.push(piece);
+      yield* this.#incoming;
     } catch (cause) {
       throw errorOf(cause, this.#signal);
     }
-    return JSON.parse(decoder.decode(Buffer.concat(pieces)));
   }
 }
 

@@ -1,11 +1,14 @@
+import { SMALL_BYTES } from "./link.js";
 import { ShardMap } from "./shards.js";
 import { nowMs, onAbort, onExpiry } from "./wait.js";
 
 /** @import { Deadline } from "./deadline.js" */
 /** @import { Request, Servers } from "./servers.js" */
+/** @import { Window } from "./window.js" */
 
-/** @typedef {{queue: Queue, url: string}} Turn The right to make one attempt at a server. */
-/** @typedef {{request: Request, isRetry: boolean, deadline: Deadline, admit: (turn: Turn) => void}} Waiter */
+/** @typedef {{request: Request, isRetry: boolean, bytes: number, deadline: Deadline}} Need An attempt that is due. */
+/** @typedef {{queue: Queue, url: string, bytes: number}} Turn The right to make one attempt at a server. */
+/** @typedef {Need & {admit: (turn: Turn) => void}} Waiter */
 
 // Idle connections stay open for a while, so a client that goes from server to server has some to each.
 const ATTEMPTS_MAX = 512;
@@ -16,13 +19,17 @@ const ATTEMPTS_PER_QUEUE_MAX = 32;
 const STALL_MS = 250;
 const MAP_INTERVAL_MS = 1_000;
 
+// On a slow link, queues stall all the time, and the map must not take much of it.
+const KNOWN_MAP_INTERVAL_MS = 10_000;
+
 /**
  * Limits the attempts, and so the connections, at each server. The others wait for whichever server is in use. Each
  * kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit. Those for
- * jobs divide a limit of their own.
+ * jobs divide a limit of their own. Large requests have queues apart, each of which also keeps to the window.
  */
 export class Pool {
   #servers;
+  #window;
   #shards = new ShardMap();
   /** @type {Map<string, Queue>} */
   #queues = new Map();
@@ -32,21 +39,24 @@ export class Pool {
   #stallTimer;
   #mapDueAt = -Infinity;
 
-  /** @param {Servers} servers After each change of the one in use, call `admitWaiting`. */
-  constructor(servers) {
+  /**
+   * @param {Servers} servers After each change of the one in use, call `admitWaiting`.
+   * @param {Window} window
+   */
+  constructor(servers, window) {
     this.#servers = servers;
+    this.#window = window;
   }
 
   /**
    * Returns undefined if the deadline or the request's signal comes before its turn.
-   * @param {Request} request
-   * @param {boolean} isRetry
-   * @param {Deadline} deadline
+   * @param {Need} need
    * @returns {Turn | Promise<Turn | undefined>}
    */
-  acquire(request, isRetry, deadline) {
-    const queue = this.#queueFor(request, isRetry);
-    if (!queue.hasWaiters && this.#hasRoomIn(queue)) return queue.begin(this.#servers.url);
+  acquire(need) {
+    const { request, deadline } = need;
+    const queue = this.#queueFor(need);
+    if (!queue.hasWaiters && this.#hasRoomIn(queue)) return this.#begin(queue, need);
     return new Promise((resolve) => {
       const end = (/** @type {Turn | undefined} */ turn = undefined) => {
         this.#waiters.delete(waiter);
@@ -56,7 +66,7 @@ export class Pool {
         deadline.waitIn(undefined);
         resolve(turn);
       };
-      const waiter = { request, isRetry, deadline, admit: end };
+      const waiter = { ...need, admit: end };
       const stopTimer = onExpiry(() => deadline.leftMs(), end);
       const stopListening = onAbort(request.signal, end);
       if (this.#waiters.size === 0) this.#watchForStalls();
@@ -67,29 +77,48 @@ export class Pool {
 
   /**
    * @param {Turn} turn
-   * @param {Request} request
+   * @param {Need} need
    * @param {boolean} hasOutcome
    */
-  release({ queue, url }, request, hasOutcome) {
+  release(turn, need, hasOutcome) {
+    const { queue } = turn;
     if (hasOutcome && this.#waiters.size > 0) {
-      queue.advancedAt = nowMs();
+      queue.advancedAt = this.#servers.clock.nowMs();
       // The outcome of a retry is also progress for those that have waited behind its first attempt.
-      const first = this.#queues.get(this.#queueNameOf(request, false));
+      const first = this.#queues.get(this.#queueNameOf({ ...need, isRetry: false }));
       if (first) first.advancedAt = queue.advancedAt;
     }
-    queue.end(url);
+    queue.end(turn);
     this.#admitFrom(queue);
+  }
+
+  /**
+   * Batches that share their queue take half the window each, so that the link has no idle time between them.
+   * @param {Turn} turn
+   */
+  batchBytesOf({ queue, url }) {
+    const isAlone = !queue.hasWaiters && queue.attemptsAt(url) === 1;
+    return this.#window.bytes / (isAlone ? 1 : 2);
   }
 
   admitWaiting() {
     for (const queue of this.#queues.values()) this.#admitFrom(queue);
   }
 
+  /**
+   * A batch that is still to be made counts as half the window, until its sender corrects that.
+   * @param {Queue} queue
+   * @param {Need} need
+   */
+  #begin(queue, { request, bytes }) {
+    return queue.begin(this.#servers.url, request.batch ? Math.min(bytes, this.#window.bytes / 2) : bytes);
+  }
+
   /** @param {Queue} queue */
   #admitFrom(queue) {
     while (queue.hasWaiters && this.#hasRoomIn(queue)) {
       const waiter = queue.shift();
-      if (this.#waiters.has(waiter)) waiter.admit(queue.begin(this.#servers.url));
+      if (this.#waiters.has(waiter)) waiter.admit(this.#begin(queue, waiter));
     }
     if (queue.isIdle) this.#queues.delete(queue.name);
   }
@@ -100,6 +129,7 @@ export class Pool {
     const attempts = queue.attemptsAt(url);
     if (attempts === 0) return true;
     if (attempts >= ATTEMPTS_PER_QUEUE_MAX) return false;
+    if (queue.isForLarge && queue.bytesAt(url) >= this.#window.bytes) return false;
     const limit = Math.min(ATTEMPTS_PER_SERVER_MAX, ATTEMPTS_MAX / count);
     const queues = [...this.#queues.values()];
     // Renewals must keep their pace, however many shards a burst of other calls reaches.
@@ -109,43 +139,37 @@ export class Pool {
     return queues.reduce((sum, one) => sum + one.attemptsAt(url), 0) < 2 * limit;
   }
 
-  /**
-   * @param {Request} request
-   * @param {boolean} isRetry
-   */
-  #queueFor(request, isRetry) {
-    const name = this.#queueNameOf(request, isRetry);
+  /** @param {Need} need */
+  #queueFor(need) {
+    const name = this.#queueNameOf(need);
     const queue = this.#queues.get(name) ?? new Queue(name);
     this.#queues.set(name, queue);
     return queue;
   }
 
-  /**
-   * @param {Request} request
-   * @param {boolean} isRetry
-   */
-  #queueNameOf(request, isRetry) {
-    const kind = kindOf(request, isRetry);
-    const shard = this.#shards.shardOf(request);
-    return shard === undefined ? kind : `${kind} ${shard}`;
+  /** @param {Need} need */
+  #queueNameOf({ request, isRetry, bytes }) {
+    const size = bytes > SMALL_BYTES ? "large" : "small";
+    return `${kindOf(request, isRetry)} ${size} ${this.#shards.shardOf(request)}`;
   }
 
   #watchForStalls() {
     this.#stallTimer = setTimeout(() => {
       this.#watchForStalls();
-      const now = nowMs();
+      const now = this.#servers.clock.nowMs();
       const isStalled = [...this.#queues.values()].some((one) => one.hasWaiters && now - one.advancedAt >= STALL_MS);
-      if (isStalled && now >= this.#mapDueAt) this.#sortByShard();
+      if (isStalled && nowMs() >= this.#mapDueAt) this.#sortByShard();
     }, STALL_MS);
   }
 
   async #sortByShard() {
     this.#mapDueAt = Infinity;
     const { status, json } = await this.#servers.askForSlots();
-    this.#mapDueAt = nowMs() + MAP_INTERVAL_MS;
-    if (!this.#shards.learn(status, json)) return;
+    const hasChanged = this.#shards.learn(status, json);
+    this.#mapDueAt = nowMs() + (status === 200 && !hasChanged ? KNOWN_MAP_INTERVAL_MS : MAP_INTERVAL_MS);
+    if (!hasChanged) return;
     for (const queue of this.#queues.values()) queue.clear();
-    for (const waiter of this.#waiters) this.#queueFor(waiter.request, waiter.isRetry).push(waiter);
+    for (const waiter of this.#waiters) this.#queueFor(waiter).push(waiter);
     this.admitWaiting();
   }
 }
@@ -166,7 +190,7 @@ function kindOf(request, isRetry) {
 export class Queue {
   /** When a request that has passed it last had a clear outcome. */
   advancedAt = -Infinity;
-  /** @type {string[]} The server of each attempt that is under way. */
+  /** @type {Turn[]} Those that are under way. */
   #attempts = [];
   /** @type {Waiter[]} The oldest ones, in reverse, because `shift` would copy a long array. */
   #front = [];
@@ -177,6 +201,7 @@ export class Queue {
   constructor(name) {
     this.name = name;
     this.isForJobs = name.startsWith("jobs");
+    this.isForLarge = name.includes("large");
   }
 
   get hasWaiters() {
@@ -205,20 +230,27 @@ export class Queue {
 
   /** @param {string} url */
   attemptsAt(url) {
-    return this.#attempts.filter((one) => one === url).length;
+    return this.#attempts.filter((turn) => turn.url === url).length;
+  }
+
+  /** @param {string} url */
+  bytesAt(url) {
+    return this.#attempts.reduce((sum, turn) => sum + (turn.url === url ? turn.bytes : 0), 0);
   }
 
   /**
    * @param {string} url
+   * @param {number} bytes
    * @returns {Turn}
    */
-  begin(url) {
-    this.#attempts.push(url);
-    return { queue: this, url };
+  begin(url, bytes) {
+    const turn = { queue: this, url, bytes };
+    this.#attempts.push(turn);
+    return turn;
   }
 
-  /** @param {string} url */
-  end(url) {
-    this.#attempts.splice(this.#attempts.indexOf(url), 1);
+  /** @param {Turn} turn */
+  end(turn) {
+    this.#attempts.splice(this.#attempts.indexOf(turn), 1);
   }
 }

@@ -1,7 +1,12 @@
 import { isOutage } from "./errors.js";
+import { nowMs, nowWithSleepMs } from "./wait.js";
 
 /** @import { ChorusError } from "./errors.js" */
 /** @import { Request } from "./servers.js" */
+
+// The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
+export const REPEAT_MS_MAX = 300_000;
+const LAST_BYTE_MS_MAX = 570_000;
 
 /** What the failed attempts of one request mean for the next. */
 export class Retries {
@@ -10,16 +15,38 @@ export class Retries {
   lastError;
   /** @type {Set<string>} The servers with a bad certificate. */
   untrusted = new Set();
+  /** @type {Set<string>} The servers that have had an attempt. */
+  tried = new Set();
+  mayHaveArrived = false;
   #isWrite;
-  #maybeApplied = false;
+  #clock;
+  /** Of the first attempt that may have arrived, or else of the latest. */
+  #sentAt = 0;
   #lane;
   #usesLane = false;
-  #mayHaveArrived = false;
 
   /** @param {Request} request */
-  constructor({ body, makeBody, lane }) {
-    this.#isWrite = (makeBody ?? body) !== undefined;
+  constructor({ body, batch, isRead, lane }) {
+    this.#isWrite = !isRead && (batch ?? body) !== undefined;
+    // The cluster forgets a write also while this machine sleeps.
+    this.#clock = this.#isWrite ? nowWithSleepMs : nowMs;
     this.#lane = lane;
+  }
+
+  /** Whether it is too late to begin another attempt. */
+  get isTooOld() {
+    return this.mayHaveArrived && this.#clock() - this.#sentAt > REPEAT_MS_MAX;
+  }
+
+  /**
+   * Returns for how long the attempt may go on sending.
+   * @param {string} url
+   */
+  noteAttempt(url) {
+    this.tried.add(url);
+    if (this.mayHaveArrived) return this.#sentAt + LAST_BYTE_MS_MAX - this.#clock();
+    this.#sentAt = this.#clock();
+    return Infinity;
   }
 
   /**
@@ -28,7 +55,7 @@ export class Retries {
    * @param {boolean | undefined} serversHaveLanes
    */
   chooseLane(serversHaveLanes) {
-    if (!this.#mayHaveArrived) this.#usesLane = Boolean(serversHaveLanes);
+    if (!this.mayHaveArrived) this.#usesLane = Boolean(serversHaveLanes);
     return this.#usesLane ? this.#lane : undefined;
   }
 
@@ -38,12 +65,11 @@ export class Retries {
     if (error.code === "bad_certificate") {
       this.untrusted.add(server);
     } else if (unsent === "old_server") {
-      if (!this.#mayHaveArrived) this.#lane = undefined;
+      if (!this.mayHaveArrived) this.#lane = undefined;
     } else if (isOutage(error)) {
-      this.#maybeApplied = this.#isWrite;
-      this.#mayHaveArrived ||= unsent !== "no_listener";
+      this.mayHaveArrived ||= unsent !== "no_connection";
     }
-    error.maybeApplied = this.#maybeApplied;
+    error.maybeApplied = this.#isWrite && this.mayHaveArrived;
     this.lastError = error;
     this.failures++;
   }

@@ -1,36 +1,46 @@
-import { Deadline, TIMEOUT_MS_MAX } from "./deadline.js";
-import { ChorusError, isOutage } from "./errors.js";
+import { Clock, Deadline } from "./deadline.js";
+import { ChorusError, connectTimeout, isOutage, lateness, unreachable } from "./errors.js";
+import { Link } from "./link.js";
 import { Pool } from "./pool.js";
-import { Retries } from "./retries.js";
+import { readJson } from "./responses.js";
+import { REPEAT_MS_MAX, Retries } from "./retries.js";
 import { backoffMs, nowMs, onAbort, onExpiry, pause } from "./wait.js";
+
+/** @import { Need, Turn } from "./pool.js" */
 
 /** The method by which a fetch of this package closes each of its connections once that is idle. */
 export const CLOSE = Symbol("close");
 
-// A server says within about ten seconds that it has no leader, so one that takes longer hangs.
-const ATTEMPT_MS = 15_000;
+/** The method by which it tells that the request with a certain signal has had no connection so far. */
+export const IS_CONNECTING = Symbol("is connecting");
+
+const DEFAULT_TIMEOUT_MS = 30_000;
+
+// A server says within about ten seconds that it has no leader, so an attempt without progress for longer hangs.
+const PATIENCE_MS = 15_000;
 
 // A new client knows nothing about the server that it has drawn, and soon tries another one.
-const FIRST_ATTEMPT_MS = 2_000;
+const FIRST_SILENCE_MS = 2_000;
 
-// A first attempt ends when its server has answered no request for this long, because other calls wait behind it.
+// The first attempt at a server ends when that has answered no request for this long. Other calls wait behind it.
 const SILENCE_MS = 3_000;
 
 // A call that is aborted after this long leaves its server. Otherwise callers whose own timeouts are shorter than an
 // attempt would stay at a hung server for ever.
 const SLOW_MS = 100;
 
+// How long a refusal of a connection may need to arrive.
+const CONNECT_MS = 1_000;
+
 // A server may close the connection during a longer body. That would look like an outage, for which a worker waits.
 const BODY_BYTES_MAX = 5 << 20;
-
-// Node's codes for a server that it does not trust, and has therefore sent nothing.
-const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|^(ERR_TLS_)?CERT_/;
 
 /**
  * @typedef {object} Request
  * @property {string} path
  * @property {string} [body] Makes it a POST.
- * @property {() => string} [makeBody] In place of `body`; is called when the first attempt begins.
+ * @property {boolean} [isRead] Whether it changes nothing, although it has a body.
+ * @property {Batched} [batch] In place of `body`.
  * @property {string} [lane] Is added to the path if the servers know lanes.
  * @property {string} [subject] The key or topic that decides its shard, unless the path begins with a topic.
  * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
@@ -39,6 +49,21 @@ const CERTIFICATE_ERRORS = /SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
  * @property {(json: any) => void} [check] Throws if a successful response is of no use.
+ */
+
+/**
+ * @typedef {object} Batched A body that is made only when an attempt begins.
+ * @property {number} bytes The most that it can have.
+ * @property {(bytesMax: number) => string} makeBody It exceeds the limit only with a single item.
+ * @property {() => void} discardBody Says that the body has certainly not arrived, and that another will be made.
+ */
+
+/**
+ * @typedef {object} Limits Of one attempt.
+ * @property {number} patienceMs For how long it may make no progress.
+ * @property {number} [silenceMs] For how long its server may also answer no other request.
+ * @property {number} [sendingMs] For how long it may wait for its response to begin.
+ * @property {Deadline} [deadline]
  */
 
 /** Sends requests to one server of a cluster, and moves on to the next when that fails. */
@@ -54,11 +79,12 @@ export class Servers {
   #answeredAt = new Map();
   /** @type {ChorusError | undefined} Since the last success. */
   #lastOutage;
-  #pool = new Pool(this);
+  #link;
+  #pool;
 
   /**
    * @param {string | string[]} servers
-   * @param {{token?: string, timeoutMs: number, fetch: typeof fetch}} options
+   * @param {{token?: string, timeoutMs?: number, fetch: typeof fetch}} options
    */
   constructor(servers, { token, timeoutMs, fetch }) {
     const urls = typeof servers === "string" ? servers.split(",") : (servers ?? []);
@@ -66,13 +92,16 @@ export class Servers {
     if (urls.length === 0 || !this.#urls.every((url) => /^https?:\/\/[^@\s]+$/.test(url))) {
       throw new TypeError('name the HTTP ports of the servers, such as "http://localhost:18000"');
     }
-    if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) {
-      throw new RangeError(`timeoutMs must be between 1 and ${TIMEOUT_MS_MAX}`);
+    if (timeoutMs !== undefined && !(timeoutMs > 0 && timeoutMs <= REPEAT_MS_MAX)) {
+      throw new RangeError(`timeoutMs must be between 1 and ${REPEAT_MS_MAX}`);
     }
     // The error of fetch would quote the token.
     if (token && /[\r\n]/.test(token.trim())) throw new TypeError("the token has a line break; pass only the token");
     this.#headers = token ? { Authorization: `Bearer ${token.trim()}` } : undefined;
-    this.timeoutMs = Number(timeoutMs);
+    this.timeoutMs = Number(timeoutMs ?? DEFAULT_TIMEOUT_MS);
+    this.clock = new Clock(timeoutMs === undefined);
+    this.#link = new Link(this.clock, (url, signal) => this.#isReady(url, signal));
+    this.#pool = new Pool(this, this.#link.window);
     this.#fetch = fetch;
     this.#current = Math.floor(Math.random() * this.#urls.length);
   }
@@ -80,6 +109,10 @@ export class Servers {
   /** The server that is in use. */
   get url() {
     return this.#urls[this.#current];
+  }
+
+  get urls() {
+    return this.#urls;
   }
 
   get count() {
@@ -99,54 +132,68 @@ export class Servers {
    * Repeats a request until a server responds or the time is over. It must be safe to repeat.
    * @param {Request} request
    */
-  async send(request, deadline = new Deadline(this.timeoutMs)) {
-    const { signal, makeBody } = request;
-    let { body } = request;
-    // One server that hangs must leave time for the others.
-    const attemptMs = Math.min(ATTEMPT_MS, this.timeoutMs / Math.min(this.count, 2));
+  async send(request, deadline = new Deadline(this.clock, this.timeoutMs)) {
+    const { path, signal, batch } = request;
+    let body = checkedBody(request.body);
     const retries = new Retries(request);
     while (true) {
       try {
-        const reply = await this.#inPool(request, retries.failures > 0, deadline, (url) => {
-          if (retries.failures === 0) body = checkedBody(makeBody?.() ?? body);
+        const bytes = batch && body === undefined ? batch.bytes : bytesOf(path, body);
+        const need = { request, isRetry: retries.failures > 0, bytes, deadline };
+        const reply = await this.#inPool(need, (turn) => {
+          if (retries.isTooOld || this.#isTooLateToConnect(retries, deadline)) return undefined;
+          if (batch) body ??= checkedBody(batch.makeBody(this.#pool.batchBytesOf(turn)));
+          turn.bytes = bytesOf(path, body);
           const lane = retries.chooseLane(this.hasLanes);
-          const isFirst = retries.failures === 0 && this.count > 1;
-          const isProbe = isFirst && this.#answeredAt.size === 0;
-          const limitMs = Math.min(isProbe ? FIRST_ATTEMPT_MS : attemptMs, attemptMs, deadline.leftMs());
-          const silenceMs = isFirst && !request.outwaitsSilence ? SILENCE_MS : Infinity;
-          return this.#attempt(url, { ...request, body, lane }, limitMs, silenceMs);
+          const limits = this.#limitsOf(turn.url, request, retries, deadline);
+          return this.#attempt(turn.url, { ...request, body, lane }, limits);
         });
         if (reply) return reply;
       } catch (error) {
         if (error === signal?.reason || !(error instanceof ChorusError)) throw error;
         retries.note(error);
         if (!isOutage(error) || retries.untrusted.size === this.count) throw error;
+        if (batch && !retries.mayHaveArrived) {
+          body = undefined;
+          batch.discardBody();
+        }
         await pause(Math.min(backoffMs(retries.failures), Math.max(0, deadline.leftMs())), signal);
         continue;
       }
-      throw retries.lastError ?? this.expiry(false);
+      if (!retries.mayHaveArrived && deadline.leftMs() > 0) {
+        await pause(Math.ceil(deadline.leftMs()), signal);
+        continue;
+      }
+      throw retries.lastError ?? this.expiry();
     }
   }
 
   /**
-   * Makes one attempt. Unless it is for a job, it bypasses the pool, because a take waits at its server.
+   * Makes one attempt, which lasts while it makes progress. Unless it is for a job, it bypasses the pool, because a
+   * take waits at its server. It never waits for room in the window, because a renewal must keep its pace.
    * @param {Request} request
    */
-  async sendOnce(request, timeoutMs = ATTEMPT_MS) {
-    const attempt = (/** @type {string} */ url) => this.#attempt(url, request, timeoutMs, Infinity);
-    if (!request.isForJob) return attempt(this.url);
-    const reply = await this.#inPool(request, false, new Deadline(timeoutMs), attempt);
-    if (!reply) throw this.expiry(false);
+  async sendOnce(request, patienceMs = PATIENCE_MS) {
+    const attempt = (/** @type {{url: string}} */ { url }) => this.#attempt(url, request, { patienceMs });
+    if (!request.isForJob) return attempt(this);
+    const need = { request, isRetry: false, bytes: 0, deadline: new Deadline(this.clock, patienceMs) };
+    const reply = await this.#inPool(need, attempt);
+    if (!reply) throw this.expiry();
     return reply;
   }
 
   /**
-   * The error of a call whose time has run out while it was waiting for others.
-   * @param {boolean} wasSent
+   * Makes one attempt at a certain server, for a request that it answers by itself.
+   * @param {string} url
+   * @param {Request} request
    */
-  expiry(wasSent) {
-    const { problem } = this.#lastOutage ?? unreachable(this.url, lateness());
-    return Object.assign(new ChorusError(problem), { maybeApplied: wasSent });
+  askOne(url, request) {
+    return this.#attempt(url, request, { patienceMs: Math.min(SILENCE_MS, this.timeoutMs) });
+  }
+
+  /** The error of a call whose time has run out while it was waiting for others. */
+  expiry() {
+    return new ChorusError((this.#lastOutage ?? unreachable(this.url, lateness())).problem);
   }
 
   /**
@@ -156,7 +203,7 @@ export class Servers {
   async askForSlots() {
     const fetch = this.#fetch;
     const end = new AbortController();
-    const timer = setTimeout(() => end.abort(), FIRST_ATTEMPT_MS);
+    const timer = setTimeout(() => end.abort(), FIRST_SILENCE_MS);
     // Without this header, the browser of a page that has only tickets would ask its user for a password.
     const headers = { ...this.#headers, "X-Requested-With": "XMLHttpRequest" };
     try {
@@ -176,57 +223,110 @@ export class Servers {
   }
 
   /**
+   * Whether a server could use an upload. A proxy that does not pass this route on proves at least that the link works.
+   * @param {string} url
+   * @param {AbortSignal} signal
+   */
+  async #isReady(url, signal) {
+    const fetch = this.#fetch;
+    try {
+      // A page of another origin may not read the response, but learns in this way that there is one.
+      const response = await fetch(`${url}/readyz`, { headers: {}, signal, mode: "no-cors", credentials: "omit" });
+      // A body that is read to its end leaves the connection open for the next probe.
+      await response.text?.();
+      return response.status < 500;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
    * Makes an attempt once it has its turn. Returns undefined if the time is over before that.
    * @template T
-   * @param {Request} request
-   * @param {boolean} isRetry
-   * @param {Deadline} deadline
-   * @param {(url: string) => Promise<T>} attempt
+   * @param {Need} need
+   * @param {(turn: Turn) => Promise<T> | undefined} attempt
    */
-  async #inPool(request, isRetry, deadline, attempt) {
-    const { signal } = request;
+  async #inPool(need, attempt) {
+    const { signal } = need.request;
     signal?.throwIfAborted();
-    const turn = await this.#pool.acquire(request, isRetry, deadline);
+    const turn = await this.#pool.acquire(need);
     let hasOutcome = false;
     try {
       signal?.throwIfAborted();
-      if (!turn || deadline.leftMs() <= 0) return undefined;
-      deadline.noteAttempt();
-      const reply = await attempt(turn.url);
-      hasOutcome = true;
+      if (!turn || need.deadline.leftMs() <= 0) return undefined;
+      const reply = await attempt(turn);
+      hasOutcome = reply !== undefined;
       return reply;
     } catch (error) {
       hasOutcome = error instanceof ChorusError && !isOutage(error);
       throw error;
     } finally {
-      if (turn) this.#pool.release(turn, request, hasOutcome);
+      if (turn) this.#pool.release(turn, need, hasOutcome);
     }
+  }
+
+  /**
+   * The global fetch does not tell whether a request that is cut off has had a connection. So an attempt in the last
+   * moment of an outage would only turn a certain failure into one with `maybeApplied`.
+   * @param {Retries} retries
+   * @param {Deadline} deadline
+   */
+  #isTooLateToConnect(retries, deadline) {
+    if (retries.mayHaveArrived || this.#lastOutage?.problem.unsent !== "no_connection") return false;
+    return deadline.leftMs() < Math.min(CONNECT_MS, this.timeoutMs / 10);
+  }
+
+  /**
+   * One server that hangs must leave time for the others. And if all are slow, one attempt must get its full patience.
+   * @param {string} url
+   * @param {Request} request
+   * @param {Retries} retries
+   * @param {Deadline} deadline
+   * @returns {Limits}
+   */
+  #limitsOf(url, request, retries, deadline) {
+    const patienceMs = Math.min(PATIENCE_MS, this.timeoutMs / Math.min(this.count, 2));
+    const isFirst = retries.failures === 0;
+    const mayMoveOn = isFirst || (!retries.tried.has(url) && deadline.leftMs() > SILENCE_MS + patienceMs);
+    let silenceMs = mayMoveOn && !request.outwaitsSilence ? SILENCE_MS : Infinity;
+    if (isFirst && this.#answeredAt.size === 0) silenceMs = FIRST_SILENCE_MS;
+    if (this.count === 1) silenceMs = Infinity;
+    return { patienceMs, silenceMs, sendingMs: retries.noteAttempt(url), deadline };
   }
 
   /**
    * @param {string} url
    * @param {Request} request
-   * @param {number} timeoutMs
-   * @param {number} silenceMs
-   * @returns {Promise<{json: any, headers: Headers}>}
+   * @param {Limits} limits
+   * @returns {Promise<{json: any, headers: Headers, download: {bytes: number, ms: number}}>}
    */
-  async #attempt(url, request, timeoutMs, silenceMs) {
+  async #attempt(url, request, { patienceMs, silenceMs = Infinity, sendingMs = Infinity, deadline }) {
     const { signal } = request;
-    const start = nowMs();
+    const transfer = this.#link.begin(url, bytesOf(request.path, request.body));
     const attempt = new AbortController();
-    let hasResponse = false;
-    const heardAt = () => (hasResponse ? Infinity : Math.max(start, this.#answeredAt.get(url) ?? start));
     /** @type {(reason: unknown) => void} */
     let abort = () => {};
+    const untilNextCheckMs = () => {
+      const pollMs = transfer.pollUpload();
+      let end = transfer.movedAt + patienceMs;
+      if (transfer.respondedAt === Infinity) {
+        const heardAt = Math.max(transfer.movedAt, this.#answeredAt.get(url) ?? -Infinity);
+        end = Math.min(end, heardAt + silenceMs, transfer.startedAt + sendingMs);
+      }
+      return Math.min(pollMs, end - nowMs(), deadline?.leftMs() ?? Infinity);
+    };
     const stopListening = onAbort(signal, () => abort(signal?.reason));
-    const stopTimer = onExpiry(
-      () => Math.min(start + timeoutMs, heardAt() + silenceMs) - nowMs(),
-      () => abort(lateness()),
-    );
+    const stopTimer = onExpiry(untilNextCheckMs, () => {
+      if (transfer.isLarge) this.#link.window.collapse();
+      const fetch = /** @type {{[IS_CONNECTING]?: (signal: AbortSignal) => boolean}} */ (this.#fetch);
+      abort(fetch[IS_CONNECTING]?.(attempt.signal) ? connectTimeout() : lateness());
+    });
     const exchange = async () => {
       const response = await this.open(url, request, attempt.signal);
-      hasResponse = true;
-      return { json: await response.json(), headers: response.headers };
+      transfer.noteResponse();
+      const json = await readJson(response, attempt.signal, (bytes) => transfer.noteReceived(bytes));
+      const download = { bytes: transfer.receivedBytes, ms: nowMs() - transfer.respondedAt };
+      return { json, headers: response.headers, download };
     };
     try {
       // A fetch that ignores its signal must not keep its turn and its lane for ever.
@@ -239,9 +339,10 @@ export class Servers {
       });
       request.check?.(reply.json);
       this.#lastOutage = undefined;
+      if (request.body) this.#link.noteDelivery(transfer);
       return reply;
     } catch (error) {
-      if (signal?.aborted && nowMs() - start >= SLOW_MS) this.#leave(url);
+      if (signal?.aborted && nowMs() - transfer.startedAt >= SLOW_MS) this.#leave(url);
       signal?.throwIfAborted();
       const failure = this.noteFailure(url, error);
       if (isOutage(failure)) this.#lastOutage = failure;
@@ -249,6 +350,7 @@ export class Servers {
     } finally {
       stopTimer();
       stopListening();
+      this.#link.end(transfer);
     }
   }
 
@@ -285,6 +387,7 @@ export class Servers {
       throw new ChorusError({ code: "unreachable", detail, cure: "Finish the upgrade", unsent: "old_server" });
     }
     if (!problem.code && status === 400 && url.startsWith("http:")) problem.cure = "If this port has TLS, use https://";
+    if (!problem.code && status === 414) problem.cure = "Use shorter keys, prefixes or patterns, or fewer of them";
     throw new ChorusError({ code: "http_error", detail: `${url} responds with status ${status}`, ...problem, status });
   }
 
@@ -308,7 +411,12 @@ export class Servers {
   }
 }
 
-const lateness = () => new Error("it has not responded in time");
+/**
+ * A key can make a path as long as a body.
+ * @param {string} path
+ * @param {string | undefined} body
+ */
+const bytesOf = (path, body) => path.length + (body?.length ?? 0);
 
 /** @param {string | undefined} body */
 function checkedBody(body) {
@@ -325,21 +433,3 @@ function checkedBody(body) {
  * @param {string} url
  */
 const resolveInPage = (url) => (/^[./]/.test(url) && globalThis.location ? new URL(url, location.href).href : url);
-
-/**
- * @param {string} url
- * @param {any} error Of fetch, which in Node keeps the reason in its cause.
- */
-function unreachable(url, error) {
-  const reason = error?.cause?.message || error?.cause?.code || error?.message;
-  const detail = `a request to ${url} has failed: ${reason}`;
-  if (CERTIFICATE_ERRORS.test(error?.cause?.code)) {
-    const cure =
-      "Name its authority's file in NODE_EXTRA_CA_CERTS (for fromKeyring, save it as ca.crt), " +
-      "and check the certificate's host names and dates";
-    return new ChorusError({ code: "bad_certificate", server: url, detail, cure });
-  }
-  const cure = "Check that the server runs, and that this is the address and certificate of its -http port";
-  const problem = { code: "unreachable", detail, cure };
-  return new ChorusError(error?.cause?.code === "ECONNREFUSED" ? { ...problem, unsent: "no_listener" } : problem);
-}

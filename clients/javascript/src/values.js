@@ -189,7 +189,7 @@ function refuseLossy(name, value) {
     throw new TypeError(`JSON cannot hold ${this[name]}; check how it was computed, or write null`);
   }
   if (typeof value !== "object") return value;
-  const lossy = [Promise, Map, Set, ArrayBuffer, Blob].find((type) => value instanceof type);
+  const lossy = [Promise, Map, Set, ArrayBuffer, DataView, Blob].find((type) => value instanceof type);
   if (lossy) throw new TypeError(`JSON cannot hold this ${lossy.name}; await or convert it first`);
   return value;
 }

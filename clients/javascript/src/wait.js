@@ -34,8 +34,11 @@ export function pause(ms, signal) {
  */
 export const backoffMs = (failures) => Math.min(20 * 2 ** failures, 2_000) * (0.5 + Math.random() / 2);
 
-/** A monotonic time. Unlike `performance.now()`, it also passes while the machine sleeps. */
-export function nowMs() {
+/** The monotonic time, which all timeouts use. */
+export const nowMs = () => performance.now();
+
+/** A monotonic time that also passes while the machine sleeps. It cannot tell that from a clock that is set ahead. */
+export function nowWithSleepMs() {
   const monotonic = performance.now();
   const jumpMs = Date.now() - monotonic - clockDifferenceMs;
   // A pause of the process between the two readings is no jump.
@@ -52,12 +55,13 @@ export function nowMs() {
  * @param {() => void} callback
  */
 export function onExpiry(leftMs, callback) {
-  const start = () => setTimeout(check, Math.max(0, Math.ceil(leftMs())));
+  const start = (/** @type {number} */ ms) => setTimeout(check, Math.max(0, Math.ceil(ms)));
   function check() {
-    if (leftMs() > 0) timer = start();
+    const ms = leftMs();
+    if (ms > 0) timer = start(ms);
     else callback();
   }
-  let timer = start();
+  let timer = start(leftMs());
   return () => clearTimeout(timer);
 }
 

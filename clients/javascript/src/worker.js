@@ -1,6 +1,7 @@
 // Takes the jobs of a queue. An Attempt does the rest for each.
 
 import { ChorusError, hasCode, isTemporary, refuseUnknown } from "./errors.js";
+import { Intake } from "./intake.js";
 import { Attempt } from "./job.js";
 import { Leases } from "./leases.js";
 import { durationOf, segmentOf } from "./values.js";
@@ -68,10 +69,12 @@ export async function work(target, options) {
   const places = new Places(concurrency);
   // Jobs whose workers may have crashed because of them. The cluster gives a worker one at a time.
   const suspects = new Set();
+  const intake = new Intake(leaseMs);
   let lastNote;
   while (!isStopping()) {
     try {
-      const { messages, note } = await take(queue, `${settings}&limit=${places.free}`, suspects.size > 0);
+      const query = `${settings}&limit=${Math.min(places.free, intake.jobsMax)}`;
+      const { messages, note } = await take(queue, query, intake, suspects.size > 0);
       // Such as a pause, or a topic that is missing because its name is mistyped.
       if (note && note !== lastNote)
         queue.onError(new ChorusError({ code: "idle", detail: `a worker waits: ${note}` }));
@@ -95,14 +98,18 @@ export async function work(target, options) {
  * Waits for the end of any outage.
  * @param {Queue} queue
  * @param {string} query
+ * @param {Intake} intake
  * @param {boolean} holdsSuspect
  * @returns {Promise<{messages: Fields[], note?: string}>}
  */
-async function take(queue, query, holdsSuspect) {
-  const headers = { "X-Chorus-Holds-Suspect": `${holdsSuspect}` };
+async function take(queue, query, intake, holdsSuspect) {
+  const headers = { "X-Chorus-Holds-Suspect": `${holdsSuspect}`, "X-Chorus-Bytes-Max": `${intake.bytesMax}` };
   for (let failures = 1; !queue.isStopping(); failures++) {
     try {
-      return (await queue.servers.sendOnce({ path: `${queue.path}/take?${query}`, body: "", headers })).json;
+      const request = { path: `${queue.path}/take?${query}`, body: "", headers };
+      const { json, download } = await queue.servers.sendOnce(request);
+      intake.noteTake(json.messages.length, download);
+      return json;
     } catch (error) {
       if (!isTemporary(error) && !hasCode(error, "no_topic")) throw error;
       queue.onError(error);

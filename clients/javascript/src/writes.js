@@ -7,7 +7,7 @@ import { randomName } from "./values.js";
 
 /** @import { Item } from "./batches.js" */
 /** @import { Shipment } from "./lanes.js" */
-/** @import { Request, Servers } from "./servers.js" */
+/** @import { Batched, Request, Servers } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
 
 /** @typedef {Item & {receipt: string, effects: Fields}} Acknowledgement */
@@ -60,15 +60,16 @@ export function messageLanes(servers, haveKeys) {
  * @param {Shipment<Item>} shipment
  * @returns {Promise<unknown[]>}
  */
-async function publishTogether(servers, names, path, { seal, deadline, signal, isSecondTry }) {
+async function publishTogether(servers, names, path, shipment) {
+  const { seal, deadline, signal, isSecondTry } = shipment;
   // A clone of this process may be using the same names.
   if (isSecondTry) names.forget(path);
   const name = names.borrow(path);
   const lane = `&lane=${name.name}&number=${name.number}`;
   const headers = { "Idempotency-Key": randomName() };
-  const makeBody = () => `[${seal().map((message) => message.json)}]`;
+  const batch = batchOf(shipment, (messages) => `[${messages.map((message) => message.json)}]`);
   try {
-    return [...(await servers.send({ path, lane, headers, makeBody, signal }, deadline)).json];
+    return [...(await servers.send({ path, lane, headers, batch, signal }, deadline)).json];
   } catch (error) {
     if (!(error instanceof ChorusError) || isOutage(error)) throw error;
     const messages = seal();
@@ -77,6 +78,16 @@ async function publishTogether(servers, names, path, { seal, deadline, signal, i
   } finally {
     names.giveBack(path, name);
   }
+}
+
+/**
+ * @template {Item} T
+ * @param {Shipment<T>} shipment
+ * @param {(items: T[]) => string} encode
+ * @returns {Batched}
+ */
+function batchOf({ bytes, seal, unseal }, encode) {
+  return { bytes, makeBody: (bytesMax) => encode(seal(bytesMax)), discardBody: unseal };
 }
 
 /**
@@ -110,7 +121,7 @@ export function acknowledgementOf(receipt, effects) {
   const keys = [...conditions.map((condition) => condition.key), ...Object.keys(effects.set), ...effects.delete];
   const messages = [...effects.cancel, ...effects.publish];
   const steps = keys.length + messages.length;
-  if (steps === 0) return { receipt, effects: {}, json: "", steps: 1 };
+  if (steps === 0) return { receipt, effects: {}, json: JSON.stringify(receipt), steps: 1 };
   const timers = messages.flatMap((message) => message.timer ?? []);
   return { receipt, effects, json: JSON.stringify(effects), steps, names: [...keys, ...timers] };
 }
@@ -125,12 +136,13 @@ export function acknowledgementOf(receipt, effects) {
 export function acknowledger(servers, path) {
   const lanes = new Lanes(servers, {
     stepsMax: STEPS_MAX,
-    async send(_, { seal, deadline }) {
+    async send(_, shipment) {
+      const { seal, deadline, signal } = shipment;
       try {
-        await servers.send({ path, makeBody: () => bodyOf(seal()), isForJob: true }, deadline);
+        await servers.send({ path, batch: batchOf(shipment, bodyOf), isForJob: true, signal }, deadline);
         return seal().map(() => true);
       } catch (error) {
-        if (isOutage(error) || seal().length === 1) throw error;
+        if (signal?.aborted || isOutage(error) || seal().length === 1) throw error;
         return seal().map(() => false);
       }
     },

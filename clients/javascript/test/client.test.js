@@ -70,6 +70,13 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.equal((await collect(chorus.list(prefix))).length, 1_099);
   });
 
+  it("gets a key that is too long for a URL", async (name) => {
+    const key = name + "ü".repeat(30_000);
+    await chorus.set(key, "long");
+    assert.equal((await chorus.get(key)).value, "long");
+    await assert.rejects(collect(chorus.list(key)), { status: 414, message: /shorter keys/ });
+  });
+
   it("writes once although responses are lost", async (name) => {
     const lossy = connect({ fetch: lossyFetch() });
     const order = (steps) => steps.ifAbsent(name).set(name, "new").publish(name, "a");
@@ -95,6 +102,7 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     await assert.rejects(chorus.schedule(name, "x", { cron: "0 9 * * *" }), /option name/);
     await assert.rejects(chorus.set(name, { total: Promise.resolve(1) }), /Promise/);
     await assert.rejects(chorus.publish(name, undefined), /undefined/);
+    await assert.rejects(chorus.publish(name, new DataView(new ArrayBuffer(1))), /DataView/);
     await assert.rejects(collect(chorus.subscribe(name, { keys: [] })), /empty/);
     await assert.rejects(
       chorus.work(name, "c", () => {}, { tries: 0 }),
@@ -302,9 +310,11 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
       effects.ifAbsent(name + job.value).set(name + job.value, 1);
       effects.publish(job.value === "bad" ? "not a name" : `${name}.out`, job.value);
     }
-    await workOff(name, ["a", "b", "b", "c", "bad"], handler, { concurrency: 5, tries: 1 }, client);
-    assert.deepEqual([bodies[0].receipts.length, bodies[1].receipts.length], [2, 3]);
-    assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["a", "b", "c"]);
+    await workOff(name, ["first", "a", "b", "b", "c", "bad"], handler, { concurrency: 6, tries: 1 }, client);
+    // A worker's first take has only one job.
+    const sizes = bodies.map((body) => body.receipts.length);
+    assert.deepEqual(sizes.filter((size) => size > 1).sort(), [2, 3]);
+    assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["a", "b", "c", "first"]);
   });
 
   it("lists from a start up to a limit, and warns once of an unknown option", async (name) => {
@@ -410,6 +420,17 @@ test("a subscription closes its stream although fetch has forgotten the signal",
   });
   await collect(connect({ fetch: async () => new Response(body) }).subscribe("t"), 1);
   assert.equal(cancels, 1);
+});
+
+test("the subscribers of all servers are united, and a server that fails is named", async () => {
+  const lists = { a: ["7", "9"], b: ["7", "10"] };
+  async function scripted(url) {
+    const subscribers = lists[url.split("/")[3]];
+    return subscribers ? Response.json({ subscribers }) : new Response("", { status: 404 });
+  }
+  const ask = (...names) => connect({ fetch: scripted }, `${names.map((name) => `${URL}/${name}`)}`).subscribers("t");
+  assert.deepEqual(await ask("a", "old", "b"), { names: ["10", "7", "9"], unanswered: [`${URL}/old`] });
+  await assert.rejects(ask("old"), { status: 404 });
 });
 
 test("effects can be recorded", () => {

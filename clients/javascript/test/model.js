@@ -1,6 +1,11 @@
 // A cluster, a network and a clock in memory. model.test.js compares the cluster with a real replica.
 
+import { Chorus } from "../src/index.js";
 import { Heap } from "./heap.js";
+import { Link } from "./link.js";
+
+// What HTTP adds to each request and response.
+const HEADER_BYTES = 200;
 
 export function seededRandom(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1) | 1;
@@ -85,15 +90,47 @@ export class ModelCluster {
   }
 }
 
+const CONNECT_ERRORS = [
+  { code: "ECONNREFUSED", syscall: "connect" },
+  { code: "ENETUNREACH", syscall: "connect" },
+  { code: "EAI_AGAIN", syscall: "getaddrinfo" },
+  { code: "UND_ERR_CONNECT_TIMEOUT" },
+];
+
+const withoutNulls = (fields) => Object.entries(fields).filter(([, value]) => value !== null);
+
+export const connect = ({ servers, fetch }, options) =>
+  new Chorus(`${servers.map(({ url }) => url)}`, { fetch, ...options });
+
+export const times = (length, make) => Array.from({ length }, (_, i) => make(i));
+
+/** Runs a function for each seed. CHORUS_SEEDS sets their number, and CHORUS_FIRST_SEED the first. */
+export async function forSeeds(usualCount, run) {
+  const first = Number(process.env.CHORUS_FIRST_SEED ?? 0);
+  for (let seed = first; seed < first + Number(process.env.CHORUS_SEEDS ?? usualCount); seed++) {
+    try {
+      await run(seed);
+    } catch (cause) {
+      throw new Error(`seed ${seed}: ${cause.message}`, { cause });
+    }
+  }
+}
+
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Three servers before a cluster. The faults are probabilities for each request. */
 export class World {
+  /** The client's monotonic clock, which stands still while its machine sleeps. */
   now = 0;
+  sleptMs = 0;
+  /** By how much its wall clock has been set ahead. */
+  steppedMs = 0;
+  uplink = new Link();
+  downlink = new Link();
   faults = {};
   latencyMs = 20;
   requests = [];
-  /** When the client last got a clear response. */
+  /** When the client last got a clear response. That to a probe counts, because it lets an upload go on. */
   answeredAt = 0;
   /** Responses in place of the usual ones, by the last part of the path. */
   routes = {};
@@ -105,6 +142,11 @@ export class World {
     this.random = seededRandom(seed);
     this.cluster = new ModelCluster(this.random);
     this.servers = kinds.map((kind, i) => ({ url: `http://s${i}.invalid`, kind, state: "up", open: 0, openMax: 0 }));
+  }
+
+  set bytesPerSecond(rate) {
+    this.uplink.bytesPerSecond = rate;
+    this.downlink.bytesPerSecond = rate;
   }
 
   chance(probability = 0) {
@@ -125,7 +167,7 @@ export class World {
     const fakes = [
       [globalThis, "setTimeout", setTimer],
       [globalThis, "clearTimeout", (timer) => Object.assign(timer ?? {}, { callback: undefined })],
-      [Date, "now", () => this.now],
+      [Date, "now", () => this.now + this.sleptMs + this.steppedMs],
       [performance, "now", () => this.now],
       [Math, "random", this.random],
     ];
@@ -135,26 +177,32 @@ export class World {
       const result = scenario();
       result.catch(() => {});
       do await new Promise(setImmediate);
-      while (this.#fireTimer() && this.now < 3_600_000);
+      while (this.#fireTimer() && this.now < 7_200_000);
       await Promise.race([result, Promise.reject(new Error("the scenario never ends"))]);
     } finally {
       for (const [owner, name, original] of originals) owner[name] = original;
     }
   }
 
-  fetch = async (address, { body, headers, signal }) => {
+  fetch = async (address, { body, headers = {}, signal }) => {
     const { origin, pathname, searchParams } = new URL(address);
     const server = this.servers.find(({ url }) => url === origin);
     const request = {
       server,
       at: this.now,
+      trueTime: this.now + this.sleptMs,
+      order: this.requests.length,
+      query: searchParams,
+      headers,
+      signal,
+      bytes: HEADER_BYTES + (body?.length ?? 0),
       isLeaderless: this.leaderless?.test(decodeURIComponent(address) + body),
       route: pathname.split("/").at(-1),
       lane: searchParams.get("lane"),
       number: Number(searchParams.get("number")),
       key: headers["Idempotency-Key"],
       messages: searchParams.has("batch") ? JSON.parse(body) : undefined,
-      receipts: pathname.endsWith("/extend") ? JSON.parse(body).receipts : [],
+      receipts: /extend$|ack$/.test(pathname) ? JSON.parse(body).receipts : [],
     };
     this.requests.push(request);
     server.openMax = Math.max(server.openMax, ++server.open);
@@ -164,8 +212,14 @@ export class World {
         this.#exchange(request).then(resolve, reject);
       });
       if (json instanceof Response) return json;
-      if (request.route !== "slots") this.answeredAt = this.now;
+      if (request.route !== "slots" && server.state !== "trickling") this.answeredAt = this.now;
+      if (request.route === "readyz") return new Response("", { status: this.leaderless ? 503 : 200 });
       const fields = { "Content-Type": "application/json", "X-Chorus-Lanes": server.kind === "new" ? "1" : null };
+      const link = server.state === "trickling" ? Object.assign(new Link(), { bytesPerSecond: 10 }) : this.downlink;
+      if (link.bytesPerSecond < Infinity) {
+        const text = JSON.stringify(json).padEnd(server.state === "trickling" ? 1_000 : 0);
+        return new Response(link.bodyOf(text, signal), { status: json.status, headers: withoutNulls(fields) });
+      }
       return {
         ok: !json.status,
         status: json.status ?? 200,
@@ -180,11 +234,13 @@ export class World {
   async #exchange(request) {
     const { server, messages } = request;
     const apply = () => {
-      if (!messages) return this.routes[request.route]?.() ?? [];
+      if (!messages) return this.routes[request.route]?.(request) ?? [];
       return this.cluster.publish(request, server.kind === "new", this.chance(this.faults.growth));
     };
     await sleep(this.latencyMs * (0.5 + this.random()));
-    if (server.state === "down") throw new Error("failed", { cause: { code: "ECONNREFUSED" } });
+    if (server.state === "down") throw new Error("failed", { cause: this.pick(CONNECT_ERRORS) });
+    request.hasConnected = true;
+    if (this.uplink.bytesPerSecond < Infinity) await this.uplink.cross(request.bytes, request.signal);
     if (server.state === "hung" || this.chance(this.faults.lateCopy)) {
       setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
       return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
@@ -196,7 +252,8 @@ export class World {
       this.cluster.publish({ ...request, number, key, messages: [{ value: `${key} a` }, { value: `${key} b` }] }, true);
     }
     if (this.chance(this.faults.eviction)) this.cluster.forget();
-    const json = apply();
+    const json = await apply();
+    if (this.downlink.bytesPerSecond < Infinity) await this.downlink.cross(HEADER_BYTES, request.signal);
     if (this.chance(this.faults.lostResponse)) throw new Error("reset");
     return json;
   }

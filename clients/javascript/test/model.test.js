@@ -1,21 +1,16 @@
-// How the client sends, under seeded faults in simulated time. CHORUS_SEEDS sets the number of seeds.
+// How the client sends, under seeded faults in simulated time.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Chorus } from "../src/index.js";
-import { ModelCluster, seededRandom, sleep, World } from "./model.js";
+import { connect, forSeeds, ModelCluster, seededRandom, sleep, times, World } from "./model.js";
 
-const SEEDS = Number(process.env.CHORUS_SEEDS ?? 45);
 const TIMEOUT_MS = 30_000;
 const BUSY_MS = 2_000;
 const KINDS = ["new new new", "old old old", "new old new"].map((kinds) => kinds.split(" "));
 
 // No sound call may fail because of the first ones.
-const MILD = { lostResponse: 0.15, lateCopy: 0.1, eviction: 0.03, cancel: 0.1, busy: 0.1, bad: 0.01 };
+const MILD = { lostResponse: 0.15, lateCopy: 0.1, eviction: 0.03, cancel: 0.1, busy: 0.1, bad: 0.01, step: 0.3 };
 const HARSH = { growth: 0.03, clone: 0.1, full: 0.3, outage: 0.4 };
-
-const connect = ({ servers, fetch }, options) => new Chorus(`${servers.map(({ url }) => url)}`, { fetch, ...options });
-const times = (length, make) => Array.from({ length }, (_, i) => make(i));
 
 function startCall(world, client, number) {
   const call = {
@@ -47,6 +42,8 @@ async function runSchedule(world, calls) {
     cluster.full = new Set(world.chance(faults.full) ? [world.pick([0, 1, 2, 3])] : []);
     times(world.pick([1, 1, 5, 20, 150]), () => calls.push(startCall(world, client, calls.length)));
     if (world.chance(faults.busy)) world.now += BUSY_MS;
+    // Even all steps together leave a write young enough to be repeated.
+    if (world.chance(faults.step)) world.steppedMs += world.pick([-3_600_000, world.steppedMs === 0 ? 120_000 : 0]);
     const earlier = [...calls];
     flushes.push(client[world.pick(["flush", "close"])]().then(() => earlier.every((call) => "stalledMs" in call)));
     await sleep(world.pick([1, 10, 100, 4_000, 35_000]));
@@ -54,11 +51,14 @@ async function runSchedule(world, calls) {
   assert.ok((await Promise.all(flushes)).every(Boolean), "no earlier write outlives a flush");
 }
 
-function checkOutcomes({ cluster, servers, faults }, calls, mayFail) {
+function checkOutcomes({ cluster, servers, faults, requests }, calls, mayFail) {
+  const connected = requests.filter((request) => request.hasConnected);
+  const batched = new Set(connected.flatMap(({ messages }) => messages?.map(({ value }) => value) ?? []));
   const lastOfKey = new Map();
   for (const { value, key, isBad, place, error, stalledMs } of calls) {
     const copies = cluster.copies.get(value) ?? [];
-    assert.ok(stalledMs <= TIMEOUT_MS + (faults.busy ? 2 * BUSY_MS : 0) + 2, "a call ends when nothing advances");
+    const limitMs = batched.has(value) ? 2 * TIMEOUT_MS : TIMEOUT_MS;
+    assert.ok(stalledMs <= limitMs + (faults.busy ? 2 * BUSY_MS : 0) + 2, "a call ends when nothing advances");
     assert.equal(new Set(copies.map((copy) => copy.epoch)).size, copies.length, "nothing doubles");
     if (error && error !== "cancelled") {
       assert.ok(error.maybeApplied || copies.length === 0, "a clear failure is not stored");
@@ -76,19 +76,15 @@ function checkOutcomes({ cluster, servers, faults }, calls, mayFail) {
 }
 
 test("each call gets a true outcome in time, under any mix of faults", async () => {
-  for (let seed = 0; seed < SEEDS; seed++) {
+  await forSeeds(45, async (seed) => {
     const world = new World(seed, KINDS[seed % KINDS.length]);
     const isHarsh = seed % 4 > 0;
     const faults = Object.entries(isHarsh ? { ...MILD, ...HARSH } : MILD);
     world.faults = Object.fromEntries(faults.filter(() => world.chance(0.6)));
     const calls = [];
-    try {
-      await world.run(() => runSchedule(world, calls));
-      checkOutcomes(world, calls, isHarsh);
-    } catch (cause) {
-      throw new Error(`seed ${seed}: ${cause.message}`, { cause });
-    }
-  }
+    await world.run(() => runSchedule(world, calls));
+    checkOutcomes(world, calls, isHarsh);
+  });
 });
 
 function scenario(name, run, options) {
@@ -164,7 +160,7 @@ scenario("calls do not wait behind transactions that stay at a hung server", asy
 scenario("messages without a key spread, share requests and take few entries", async (world, client) => {
   const sizes = () => world.cluster.partitions.map((messages) => messages.length);
   await Promise.all(times(4_001, (i) => client.publish("t", i)));
-  assert.ok(world.requests.length <= 10 && sizes().every((size) => size > 990), `${sizes()}`);
+  assert.ok(world.requests.length <= 15 && sizes().every((size) => size > 990), `${sizes()}`);
   const before = sizes();
   for (let i = 0; i < 400; i++) await client.publish("t", `single ${i}`);
   assert.deepEqual(
@@ -269,8 +265,18 @@ scenario("a call ends in whichever microtask the other half of its batch is canc
 });
 
 scenario("large messages use all lanes", async (world, client) => {
-  await Promise.all(times(96, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: `${i}` })));
-  assert.ok(world.now <= 3 * 1.5 * world.latencyMs, `${world.now} ms`);
+  const burst = () => Promise.all(times(96, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: `${i}` })));
+  await burst();
+  const start = world.now;
+  assert.ok(start <= 4 * 1.5 * world.latencyMs, `the window opens in ${start} ms`);
+  await burst();
+  assert.ok(world.now - start <= 3 * 1.5 * world.latencyMs, `${world.now - start} ms`);
+});
+
+scenario("a key with toJSON keeps its order", async (_, client) => {
+  const key = { toJSON: () => "k" };
+  const places = await Promise.all(times(10_000, (i) => client.publish("t", i, { key })));
+  assert.ok(places.every(({ offset }, i) => offset === i));
 });
 
 scenario("callers in a loop stay in one batch", async (world, client) => {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
+import dns from "node:dns";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
@@ -41,6 +42,15 @@ test("it sends the token, and repeats a request whose response breaks off", asyn
   });
   assert.equal(await fromKeyring(pathToFileURL(folder)).get("k"), null);
   assert.deepEqual(tokens, ["Bearer chorus_x", "Bearer chorus_x"]);
+});
+
+test("only a write that has had a connection is maybe applied", async (t) => {
+  const folder = await keyringFor(t, () => {});
+  await assert.rejects(fromKeyring(folder, { timeoutMs: 2_000 }).set("k", 1), { maybeApplied: true });
+  // A name that never resolves keeps the connection from being made, as lost packets would.
+  t.mock.method(dns, "lookup", () => {});
+  writeFileSync(join(folder, "addresses.json"), '{"http": ["https://localhost:1"]}');
+  await assert.rejects(fromKeyring(folder, { timeoutMs: 300 }).set("k", 1), { maybeApplied: false });
 });
 
 test("it refuses a server of another authority", async (t) => {

@@ -114,6 +114,23 @@ async function repeat(others) {
   await client.publish(`${PREFIX}repeated`, 0);
 }
 
-const roles = { order, follow, burst, repeat, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
+// These two run behind a slow link, and keep the default timeout and lease.
+async function backlog(count, devices) {
+  const client = new Chorus(SERVERS, { token: TOKEN });
+  const publish = (_, number) =>
+    client.publish(`${PREFIX}readings`, `${number}`.padEnd(300), { key: `${Math.floor((number * devices) / count)}` });
+  await Promise.all(Array.from({ length: count }, publish));
+}
+
+function scale() {
+  const stop = new AbortController();
+  process.once("SIGTERM", () => stop.abort());
+  const handler = (job, effects) => effects.publish(`${PREFIX}thumbnails`, job.json());
+  const options = { concurrency: 32, deadLetters: `${PREFIX}dead`, signal: stop.signal };
+  return new Chorus(SERVERS, { token: TOKEN }).work(`${PREFIX}photos`, "scaler", handler, options);
+}
+
+const workers = { scale, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
+const roles = { order, follow, burst, repeat, backlog, ...workers };
 const [role, ...numbers] = process.argv.slice(2);
 await roles[role](...numbers.map(Number));

@@ -5,6 +5,7 @@ from ._client import Chorus
 from ._errors import ChorusError, RejectJob
 from ._job import Job
 from ._reading import AsyncReading, Reading
+from ._subscribers import Subscribers
 from ._subscription import StreamMessage
 from ._testing import RecordedEffects, make_job
 from ._transaction import Transaction
@@ -25,6 +26,7 @@ __all__ = [
     "RecordedEffects",
     "RejectJob",
     "StreamMessage",
+    "Subscribers",
     "Transaction",
     "make_job",
 ]

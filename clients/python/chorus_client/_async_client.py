@@ -13,6 +13,7 @@ from ._pages import Pages, filter_of
 from ._reading import AsyncReading
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
+from ._subscribers import Subscribers, subscribers_of
 from ._subscription import StreamMessage, Subscription
 from ._transaction import Transaction, finish
 from ._values import Duration, Entry, Place, duration_of, message_of
@@ -34,7 +35,7 @@ class AsyncChorus:
         servers: str | Sequence[str],
         *,
         token: str | None = None,
-        timeout: float = 30,
+        timeout: float | None = None,
         tls: Tls = None,
     ) -> None:
         # The package must load without aiohttp.
@@ -45,7 +46,7 @@ class AsyncChorus:
         self._servers = Servers(self._runtime, urls, token, timeout)
 
     @classmethod
-    def from_keyring(cls, folder: Folder, *, timeout: float = 30) -> "AsyncChorus":
+    def from_keyring(cls, folder: Folder, *, timeout: float | None = None) -> "AsyncChorus":
         """A client with the addresses, token and authority in the folder that `Client cluster admit` has written."""
         keyring = read_keyring(folder)
         return cls(keyring.urls, token=keyring.token, timeout=timeout, tls=keyring.tls)
@@ -185,6 +186,10 @@ class AsyncChorus:
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or asyncio.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         await Worker(queue, concurrency, settings).run()
+
+    async def subscribers(self, topic: str) -> Subscribers:
+        """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""
+        return await subscribers_of(self._servers, topic)
 
     def read(
         self,

@@ -33,6 +33,7 @@ class Call:
     start: float
     mailbox: Mailbox
     batch: "Batch"
+    is_sent: bool = False
 
     def settle(self, outcome: object) -> None:
         if self in self.batch.calls:
@@ -44,8 +45,12 @@ class Call:
 class Shipment:
     """A batch whose turn has come. If its sender is interrupted, the next one goes on with the same request."""
 
-    # Returns its items, which stay the same from then on. Call it just before sending them.
-    seal: Callable[[], list[Item]]
+    # The bytes of all its items.
+    size: int
+    # Gets a limit of bytes, and returns the items to send. They stay the same from then on, and share their outcome.
+    seal: Callable[[float], list[Item]]
+    # Lets its calls expire alone again. Call it only if they have certainly not arrived.
+    unseal: Callable[[], None]
     # That of its last caller.
     deadline: RequestDeadline
     # Whether its items were refused for a reason that a second request may not meet.
@@ -53,6 +58,9 @@ class Shipment:
     retries: Retries | None = None
     # Is called when the request will not be repeated again.
     on_end: Callable[[], None] | None = None
+
+    def items(self) -> list[Item]:
+        return self.seal(math.inf)
 
     def end(self) -> None:
         if self.on_end:
@@ -64,7 +72,7 @@ class Batch:
         self.lane = lane
         # Those that have no outcome yet, in their order.
         self.calls: dict[Call, None] = {}
-        # Those in the request that is under way.
+        # The first of them, which are in the request that is under way.
         self.sent: list[Call] | None = None
         self.shipment: Shipment | None = None
         self.keys: list[str] = []
@@ -89,10 +97,32 @@ class Batch:
         self.is_full |= not self._has_room_for(item)
         return True
 
+    def seal(self, bytes_max: float) -> list[Item]:
+        """Chooses the calls of a request, unless that has been done. The others wait for the next."""
+        if self.sent is None:
+            self.sent, size = [], 0
+            for call in self.calls:
+                size += len(call.item.json)
+                if size > bytes_max and self.sent:
+                    break
+                call.is_sent = True
+                self.sent.append(call)
+        return [call.item for call in self.sent]
+
+    def unseal(self) -> None:
+        for call in self.sent or []:
+            call.is_sent = False
+        self.sent = None
+
+    def is_abandoned(self) -> bool:
+        """Whether all callers of its request have left."""
+        return not self.calls or (self.sent is not None and not next(iter(self.calls)).is_sent)
+
     def end_shipment(self) -> None:
         if self.shipment:
             self.shipment.end()
-        self.shipment = self.sent = None
+        self.shipment = None
+        self.unseal()
 
     def _has_room_for(self, item: Item) -> bool:
         return self._steps + item.steps <= self.lane.steps_max and self._bytes + len(item.json) <= BYTES_MAX
@@ -166,6 +196,8 @@ class Target:
                     del self._batch_of_key[key]
         if not lane.batches:
             self.lanes.remove(lane)
+        elif lane.batches[0].is_abandoned():
+            lane.batches[0].end_shipment()
 
     def _place_anywhere(self, item: Item) -> Batch:
         if not self._filling or not self._filling.reserve(item):

@@ -13,6 +13,7 @@ from ._reading import Reading
 from ._runtime import Stopped
 from ._servers import Servers, Tls, context_of, urls_of
 from ._stream import Stream
+from ._subscribers import Subscribers, subscribers_of
 from ._subscription import StreamMessage, Subscription
 from ._threads import ThreadRuntime, complete
 from ._transaction import Transaction, finish
@@ -32,7 +33,8 @@ class Chorus:
     Args:
         servers: The URLs of the HTTP ports, as a list or separated by commas.
         token: For servers with -auth.
-        timeout: For how many seconds a call keeps trying; at most 300.
+        timeout: For how many seconds a call keeps trying; at most 300. Without it, a call has 30 seconds, not counting
+            the time in which its bytes move on a slow link.
         tls: The file with a private authority's certificate, or a context, which can also have a client certificate.
     """
 
@@ -41,7 +43,7 @@ class Chorus:
         servers: str | Sequence[str],
         *,
         token: str | None = None,
-        timeout: float = 30,
+        timeout: float | None = None,
         tls: Tls = None,
     ) -> None:
         urls = urls_of(servers)
@@ -49,7 +51,7 @@ class Chorus:
         self._servers = Servers(self._runtime, urls, token, timeout)
 
     @classmethod
-    def from_keyring(cls, folder: Folder, *, timeout: float = 30) -> "Chorus":
+    def from_keyring(cls, folder: Folder, *, timeout: float | None = None) -> "Chorus":
         """A client with the addresses, token and authority in the folder that `Client cluster admit` has written."""
         keyring = read_keyring(folder)
         return cls(keyring.urls, token=keyring.token, timeout=timeout, tls=keyring.tls)
@@ -204,6 +206,10 @@ class Chorus:
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or threading.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
         complete(Worker(queue, concurrency, settings).run())
+
+    def subscribers(self, topic: str) -> Subscribers:
+        """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""
+        return complete(subscribers_of(self._servers, topic))
 
     def read(
         self,

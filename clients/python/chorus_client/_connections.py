@@ -6,14 +6,13 @@ import selectors
 import socket
 import ssl
 from collections import deque
-from collections.abc import Iterator
 from contextlib import suppress
 from http.client import HTTPConnection, HTTPResponse, HTTPSConnection, IncompleteRead
 from typing import Any, cast
 from urllib.parse import urlsplit
 
-from ._clock import Deadline
-from ._runtime import Request, Stopped
+from ._clock import Deadline, now_with_sleep
+from ._runtime import NotConnected, Request, Stopped, discard_unsent
 
 # Servers and proxies close idle connections, and a request on one of those would look like a lost write.
 IDLE_SECONDS_MAX = 20
@@ -33,16 +32,17 @@ class Connections:
         self.root = parts.path
         self._address = parts.netloc
         self._tls = tls if parts.scheme == "https" else None
-        self._idle: deque[tuple[HTTPConnection, int, Deadline]] = deque()
+        self._idle: deque[tuple[HTTPConnection, int, float]] = deque()
         # Counts the calls of close().
         self.generation = 0
 
     def take(self, timeout: float) -> HTTPConnection:
         with suppress(IndexError):
             while True:
-                connection, process, deadline = self._idle.popleft()
+                connection, process, kept_at = self._idle.popleft()
+                is_fresh = now_with_sleep() - kept_at < IDLE_SECONDS_MAX
                 # After a fork, two processes would read each other's responses.
-                if connection.sock and process == os.getpid() and deadline.left() and not was_closed(connection.sock):
+                if connection.sock and process == os.getpid() and is_fresh and not was_closed(connection.sock):
                     return connection
                 connection.close()
         if self._tls:
@@ -51,7 +51,7 @@ class Connections:
 
     def keep(self, connection: HTTPConnection, generation: int) -> None:
         """`generation` is that from before the connection was taken."""
-        self._idle.append((connection, os.getpid(), Deadline(IDLE_SECONDS_MAX)))
+        self._idle.append((connection, os.getpid(), now_with_sleep()))
         if generation != self.generation:
             self.close_idle()
 
@@ -80,6 +80,8 @@ class Exchange:
         try:
             self._response = self._send()
         except BaseException:
+            if request.body and self._connection.sock:
+                discard_unsent(self._connection.sock)
             self._connection.close()
             raise
         self.status = self._response.status
@@ -105,22 +107,30 @@ class Exchange:
 
     def _send(self) -> HTTPResponse:
         connection, request = self._connection, self._request
-        if not connection.sock:
-            connection.connect()
-        limit_wait(connection.sock, self._deadline)
+        try:
+            if not connection.sock:
+                connection.connect()
+            limit_wait(connection.sock, self._deadline.left())
+        except ssl.SSLCertVerificationError:
+            raise
+        except OSError as error:
+            raise NotConnected(error) from error
         headers = dict(request.headers)
         if request.body:
             headers["Content-Length"] = str(len(request.body))
-        body = self._pieces_of(request.body) if request.body else None
-        connection.request(request.method, self._connections.root + request.path, body, headers)
+        connection.request(request.method, self._connections.root + request.path, None, headers)
+        self._send_body(memoryview(request.body or b""))
         reader = self._reader = LimitedReader(connection.sock, self._deadline, request)
         connection.response_class = cast(Any, lambda *_, method: HTTPResponse(cast(Any, reader), method=method))
         return connection.getresponse()
 
-    def _pieces_of(self, body: bytes) -> Iterator[bytes]:
-        for start in range(0, len(body), PIECE_BYTES):
-            limit_wait(self._connection.sock, self._deadline)
-            yield body[start : start + PIECE_BYTES]
+    def _send_body(self, rest: memoryview) -> None:
+        """It does not use sendall, which cannot go on after a timeout."""
+        sock = self._connection.sock
+        while rest:
+            limit_wait(sock, self._deadline.wait_seconds())
+            with suppress(TimeoutError):
+                rest = rest[sock.send(rest[:PIECE_BYTES]) :]
 
 
 class LimitedReader(io.RawIOBase):
@@ -141,7 +151,7 @@ class LimitedReader(io.RawIOBase):
 
     def readinto(self, buffer: Any) -> int:
         while not (self._stop and self._stop.is_set()):
-            limit_wait(self._socket, self.deadline, POLL_SECONDS if self._stop else float("inf"))
+            limit_wait(self._socket, min(self.deadline.wait_seconds(), POLL_SECONDS if self._stop else float("inf")))
             with suppress(TimeoutError):
                 return self._socket.recv_into(buffer)
         raise Stopped
@@ -151,11 +161,10 @@ class LimitedReader(io.RawIOBase):
         super().close()
 
 
-def limit_wait(sock: socket.socket, deadline: Deadline, seconds_max: float = float("inf")) -> None:
-    left = deadline.left()
-    if not left:
+def limit_wait(sock: socket.socket, seconds: float) -> None:
+    if not seconds:
         raise TimeoutError("it has not responded in time")
-    sock.settimeout(min(left, seconds_max))
+    sock.settimeout(seconds)
 
 
 def was_closed(idle: socket.socket) -> bool:

@@ -8,9 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._batches import Batch, Call, Item, Lane, Shipment, Target
-from ._clock import now
 from ._errors import is_outage
-from ._pool import RequestDeadline
 from ._servers import Servers
 
 # The outcomes by which an item returns to the front of its lane: with all others, or in one of two halves.
@@ -68,7 +66,8 @@ class Lanes:
 
     async def _send_alone(self, item: Item) -> object:
         for is_second_try in (False, True):
-            shipment = Shipment(lambda: [item], RequestDeadline(self.servers.timeout), is_second_try)
+            deadline = self.servers.new_deadline()
+            shipment = Shipment(len(item.json), lambda _: [item], lambda: None, deadline, is_second_try)
             try:
                 [outcome] = await self._carrier.send(self, shipment)
             finally:
@@ -90,12 +89,18 @@ class Lanes:
                 elif outcome is not None:
                     return outcome
                 with self.scope.lock:
-                    left = max(0, lane.start_of(call) + self.servers.timeout - now())
-                    if not left and call in call.batch.calls:
+                    left = self._left_of(call)
+                    # A call in a request does not expire alone: the request is repeated unchanged, and would store it.
+                    if not left and call.is_sent:
+                        left = self.servers.timeout
+                    elif not left and call in call.batch.calls:
                         del call.batch.calls[call]
-                        return self.servers.expiry(was_sent=call.batch.sent is not None)
+                        return self.servers.expiry()
         finally:
             self._leave(call)
+
+    def _left_of(self, call: Call) -> float:
+        return max(0, call.batch.lane.start_of(call) + self.servers.timeout - self.servers.clock.now())
 
     def _enqueue(self, item: Item) -> Call:
         with self.scope.lock:
@@ -103,7 +108,7 @@ class Lanes:
             if self.target not in targets:
                 targets[self.target] = Target(self._carrier.steps_max)
             batch = targets[self.target].place(item)
-            call = Call(item, now(), self.servers.runtime.mailbox(), batch)
+            call = Call(item, self.servers.clock.now(), self.servers.runtime.mailbox(), batch)
             batch.calls[call] = None
             if not batch.lane.is_running:
                 batch.lane.is_running = True
@@ -117,7 +122,7 @@ class Lanes:
             if lane.sender is call:
                 self._hand_over(lane)
             # Its retries would store the messages long after their callers have given up, or have published anew.
-            elif lane.cancel and not batch.calls and batch is lane.batches[0]:
+            elif lane.cancel and batch is lane.batches[0] and batch.is_abandoned():
                 lane.cancel()
 
     def _choose_sender(self, lane: Lane) -> None:
@@ -142,7 +147,11 @@ class Lanes:
             if not batch.calls:
                 return
             shipment = batch.shipment = batch.shipment or Shipment(
-                lambda: self._seal(batch), RequestDeadline(self.servers.timeout), batch.is_second_try
+                sum([len(call.item.json) for call in batch.calls]),
+                lambda bytes_max: self._seal(batch, bytes_max),
+                lambda: self._unseal(batch),
+                self.servers.new_deadline(),
+                batch.is_second_try,
             )
             deadline = shipment.deadline
             # A busy loop may have kept the lane from beginning.
@@ -160,27 +169,37 @@ class Lanes:
             has_advanced = True
         with self.scope.lock:
             if has_advanced:
-                lane.advanced_at = now()
+                lane.advanced_at = self.servers.clock.now()
             self._settle(batch, outcomes)
 
-    def _seal(self, batch: Batch) -> list[Item]:
+    def _seal(self, batch: Batch, bytes_max: float) -> list[Item]:
         with self.scope.lock:
-            if batch.sent is None:
-                batch.sent = list(batch.calls)
-            return [call.item for call in batch.sent]
+            return batch.seal(bytes_max)
+
+    def _unseal(self, batch: Batch) -> None:
+        """Also ends the calls whose time has run out during the attempt. The last one ends with the request."""
+        with self.scope.lock:
+            batch.unseal()
+            for call in list(batch.calls)[:-1]:
+                if self._left_of(call):
+                    break
+                call.settle(self.servers.expiry())
 
     def _settle(self, batch: Batch, outcomes: Sequence[object]) -> None:
         """Leaves in the batch the calls that must be sent again."""
-        for call, outcome in zip(batch.sent or list(batch.calls), outcomes, strict=False):
+        sent = batch.sent or list(batch.calls)
+        for call, outcome in zip(sent, outcomes, strict=False):
             if outcome is not AGAIN and outcome is not IN_HALVES:
                 call.settle(outcome)
         batch.end_shipment()
         batch.lane.cancel = None
         if not batch.calls:
             return
-        batch.is_second_try |= AGAIN in outcomes
-        if len(batch.calls) > 1 and IN_HALVES in outcomes:
-            batch.lane.split_first(len(batch.calls) // 2)
+        is_halved = IN_HALVES in outcomes
+        batch.is_second_try = AGAIN in outcomes or (batch.is_second_try and is_halved)
+        half = min(len(sent), len(batch.calls)) // 2
+        if is_halved and half:
+            batch.lane.split_first(half)
 
     def _hand_over(self, lane: Lane) -> None:
         """Follows each sender, however that has ended."""

@@ -4,7 +4,11 @@ import gc
 import sys
 import threading
 import time
+import traceback
+from collections.abc import Iterator
 from contextlib import suppress
+from types import FrameType, FunctionType, TracebackType
+from typing import cast
 
 # The pause after a collection is this many times its duration, so that a series of failures costs little.
 PAUSE_FACTOR = 20
@@ -18,14 +22,29 @@ def close_django_connections() -> None:
             database.connections.close_all()
 
 
-def drop_tracebacks(error: BaseException | None) -> None:
-    """A traceback holds the local variables of the handler."""
-    chain = [error]
+def detach_tracebacks(error: BaseException | None) -> None:
+    """A traceback holds the local variables of the handler. This replaces it by one that has only the places."""
+    chain, seen = [error], set()
     while chain:
         error = chain.pop()
-        if error is not None and error.__traceback__:
-            error.with_traceback(None)
-            chain += [error.__cause__, error.__context__]
+        if error is None or id(error) in seen:
+            continue
+        seen.add(id(error))
+        detached = None
+        for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
+            detached = TracebackType(detached, empty_frame_like(frame), -1, line or 0)
+        error.with_traceback(detached)
+        chain += [error.__cause__, error.__context__]
+
+
+def empty_frame_like(frame: FrameType) -> FrameType:
+    """Clearing the frame would not do, because it would keep its callers and the closure of its function."""
+
+    def stand_in() -> Iterator[None]:
+        yield
+
+    code = stand_in.__code__.replace(co_filename=frame.f_code.co_filename, co_name=frame.f_code.co_name)
+    return cast(FrameType, FunctionType(code, frame.f_globals)().gi_frame)
 
 
 class Collector:

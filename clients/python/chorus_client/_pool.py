@@ -7,7 +7,8 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ._clock import Deadline, now
+from ._clock import CallClock, Deadline, now
+from ._link import SMALL_BYTES, Link
 from ._rotation import Rotation
 from ._runtime import Mailbox, Request, Runtime
 from ._shards import ShardMap
@@ -21,11 +22,11 @@ ATTEMPTS_PER_QUEUE_MAX = 32
 STALL_SECONDS = 0.25
 MAP_INTERVAL_SECONDS = 1
 
+# On a slow link, queues stall all the time, and the map must not take much of it.
+KNOWN_MAP_INTERVAL_SECONDS = 10
+
 # Gets a timeout, and returns the status and content of GET /slots.
 AskForSlots = Callable[[float], Awaitable[tuple[int, object]]]
-
-# The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
-TIMEOUT_SECONDS_MAX = 300
 
 
 class RequestDeadline(Deadline):
@@ -34,49 +35,54 @@ class RequestDeadline(Deadline):
     So a burst of any size succeeds, and yet all its calls fail together in an outage.
     """
 
-    def __init__(self, seconds: float) -> None:
-        super().__init__(seconds)
-        self._created_at = self.start
-        self._first_sent_at = math.inf
+    def __init__(self, clock: CallClock, seconds: float) -> None:
+        self.seconds = seconds
+        self.start = self._created_at = clock.now()
+        self._clock = clock
         # The credit of earlier waits, the queue of the present one, and its start. Other threads read them together.
         self._wait: tuple[float, Queue | None, float] = (0, None, 0)
 
     def advanced_at(self) -> float:
         """No timeout of the request, or of a call behind it, counts from before this time."""
         credit = self._credit()
-        if not credit:
-            return -math.inf
-        return min(self._created_at + credit, self._first_sent_at + TIMEOUT_SECONDS_MAX - self.seconds)
+        return self._created_at + credit if credit else -math.inf
 
     def left(self) -> float:
-        return max(0, max(self.start, self.advanced_at()) + self.seconds - now())
+        return max(0, max(self.start, self.advanced_at()) + self.seconds - self._clock.now())
 
     def restart(self) -> None:
-        self.start = min(now(), self._first_sent_at + TIMEOUT_SECONDS_MAX - self.seconds)
+        self.start = self._clock.now()
 
     def wait_in(self, queue: "Queue | None") -> None:
-        self._wait = (self._credit(), queue, now())
-
-    def note_attempt(self, start: float) -> None:
-        self._first_sent_at = min(self._first_sent_at, start)
+        self._wait = (self._credit(), queue, self._clock.now())
 
     def _credit(self) -> float:
         credit, queue, queued_at = self._wait
         return credit + max(0, queue.advanced_at - queued_at) if queue else credit
 
 
-class Turn(NamedTuple):
+class Need(NamedTuple):
+    """An attempt that is due."""
+
+    request: Request
+    is_retry: bool
+    # The most bytes that it sends.
+    size: int
+    deadline: RequestDeadline
+
+
+@dataclass(slots=True, eq=False)
+class Turn:
     """The right to make one attempt at a server."""
 
     queue: "Queue"
     url: str
+    size: float
 
 
 @dataclass(slots=True, eq=False)
 class Waiter:
-    request: Request
-    is_retry: bool
-    deadline: RequestDeadline
+    need: Need
     mailbox: Mailbox
     queue: "Queue"
     turn: Turn | None = None
@@ -86,15 +92,17 @@ class Waiter:
 class Queue:
     name: object
     is_for_jobs: bool
+    is_for_large: bool
     # When a request that has passed it last had a clear outcome.
     advanced_at: float = -math.inf
     # The server of each attempt that is under way.
     attempts: list[str] = field(default_factory=list)
+    turns: set[Turn] = field(default_factory=set)
     waiters: OrderedDict[Waiter, None] = field(default_factory=OrderedDict)
 
     def push(self, waiter: Waiter) -> None:
         waiter.queue = self
-        waiter.deadline.wait_in(self)
+        waiter.need.deadline.wait_in(self)
         self.waiters[waiter] = None
 
 
@@ -107,17 +115,19 @@ def kind_of(request: Request, is_retry: bool) -> str:
     # These stay at a hung server for long, and other calls must not wait behind them.
     if request.outwaits_silence:
         return "transactions"
-    return "batches" if request.make_body else "calls"
+    return "batches" if request.batch else "calls"
 
 
 class Pool:
     """The attempts beyond the limit wait for whichever server is in use. Thread-safe.
 
     Each kind of request has a queue for each shard, and the queues that are in use have equal shares of the limit.
-    Those for jobs divide a limit of their own.
+    Those for jobs divide a limit of their own. Large requests have queues apart, each of which keeps to the window.
     """
 
-    def __init__(self, runtime: Runtime, lock: threading.RLock, rotation: Rotation) -> None:
+    def __init__(self, runtime: Runtime, lock: threading.RLock, rotation: Rotation, link: Link) -> None:
+        self._window = link.window
+        self._clock = link.clock
         self._runtime = runtime
         self._lock = lock
         self._rotation = rotation
@@ -126,15 +136,13 @@ class Pool:
         self._queues: dict[object, Queue] = {}
         self._map_due_at = -math.inf
 
-    async def acquire(
-        self, request: Request, is_retry: bool, deadline: RequestDeadline, ask_for_slots: AskForSlots
-    ) -> Turn | None:
+    async def acquire(self, need: Need, ask_for_slots: AskForSlots) -> Turn | None:
         """Returns None if the deadline comes before the request's turn."""
         with self._lock:
-            queue = self._queue_for(request, is_retry)
-            if not queue.waiters and (turn := self._begin(queue)):
+            queue = self._queue_for(need)
+            if not queue.waiters and (turn := self._begin(queue, need)):
                 return turn
-            waiter = Waiter(request, is_retry, deadline, self._runtime.mailbox(), queue)
+            waiter = Waiter(need, self._runtime.mailbox(), queue)
             queue.push(waiter)
             # The server in use may have changed.
             self._admit_from(queue)
@@ -142,64 +150,79 @@ class Pool:
             await self._wait(waiter, ask_for_slots)
         except BaseException:
             if turn := self._stop_waiting(waiter):
-                self.release(turn, request, has_outcome=False)
+                self.release(turn, need, has_outcome=False)
             raise
         return self._stop_waiting(waiter)
 
-    def release(self, turn: Turn, request: Request, has_outcome: bool) -> None:
+    def release(self, turn: Turn, need: Need, has_outcome: bool) -> None:
         with self._lock:
             if has_outcome:
                 # The outcome of a retry is also progress for those that have waited behind its first attempt.
-                first = self._queues.get(self._queue_name_of(request, is_retry=False), turn.queue)
-                first.advanced_at = turn.queue.advanced_at = now()
+                first = self._queues.get(self._queue_name_of(need, is_retry=False), turn.queue)
+                first.advanced_at = turn.queue.advanced_at = self._clock.now()
             turn.queue.attempts.remove(turn.url)
+            turn.queue.turns.remove(turn)
             self._admit_from(turn.queue)
+
+    def batch_bytes_of(self, turn: Turn) -> float:
+        """Batches that share their queue take half the window each, so that the link has no idle time between them."""
+        is_alone = not turn.queue.waiters and turn.queue.attempts.count(turn.url) == 1
+        return self._window.size if is_alone else self._window.size / 2
 
     async def _wait(self, waiter: Waiter, ask_for_slots: AskForSlots) -> None:
         """The blocking client has no thread of its own, so the last waiter of a queue watches for a stall."""
-        is_last = True
-        while not waiter.turn and (left := waiter.deadline.left()):
+        is_last, deadline = True, waiter.need.deadline
+        while not waiter.turn and (left := deadline.left()):
             await waiter.mailbox.get(min(left, STALL_SECONDS) if is_last else left)
             with self._lock:
                 is_last = next(reversed(waiter.queue.waiters), None) is waiter
-                is_stalled = not waiter.turn and now() - waiter.queue.advanced_at >= STALL_SECONDS
+                is_stalled = not waiter.turn and self._clock.now() - waiter.queue.advanced_at >= STALL_SECONDS
                 if not is_stalled or now() < self._map_due_at:
                     continue
                 self._map_due_at = math.inf
+            interval = MAP_INTERVAL_SECONDS
             try:
                 # A server that hangs must leave this caller time for its own request.
-                self._sort_by_shard(*await ask_for_slots(waiter.deadline.left() / 4))
+                status, content = await ask_for_slots(deadline.left() / 4)
+                if not self._sort_by_shard(status, content) and status == 200:
+                    interval = KNOWN_MAP_INTERVAL_SECONDS
             finally:
-                self._map_due_at = now() + MAP_INTERVAL_SECONDS
+                self._map_due_at = now() + interval
 
-    def _sort_by_shard(self, status: int, content: object) -> None:
+    def _sort_by_shard(self, status: int, content: object) -> bool:
+        """Returns whether the map has changed."""
         with self._lock:
             if not self._shards.learn(status, content):
-                return
+                return False
             for waiter in [waiter for queue in self._queues.values() for waiter in queue.waiters]:
                 del waiter.queue.waiters[waiter]
-                self._queue_for(waiter.request, waiter.is_retry).push(waiter)
+                self._queue_for(waiter.need).push(waiter)
             for queue in list(self._queues.values()):
                 self._admit_from(queue)
+            return True
 
     def _stop_waiting(self, waiter: Waiter) -> Turn | None:
         with self._lock:
-            waiter.deadline.wait_in(None)
+            waiter.need.deadline.wait_in(None)
             waiter.queue.waiters.pop(waiter, None)
             return waiter.turn
 
-    def _queue_for(self, request: Request, is_retry: bool) -> Queue:
-        name = self._queue_name_of(request, is_retry)
-        return self._queues.get(name) or self._queues.setdefault(name, Queue(name, request.is_for_job))
+    def _queue_for(self, need: Need) -> Queue:
+        name = self._queue_name_of(need, need.is_retry)
+        if name not in self._queues:
+            self._queues[name] = Queue(name, need.request.is_for_job, need.size > SMALL_BYTES)
+        return self._queues[name]
 
-    def _queue_name_of(self, request: Request, is_retry: bool) -> object:
-        return kind_of(request, is_retry), self._shards.shard_of(request)
+    def _queue_name_of(self, need: Need, is_retry: bool) -> object:
+        return kind_of(need.request, is_retry), need.size > SMALL_BYTES, self._shards.shard_of(need.request)
 
     def _has_room(self, queue: Queue, url: str) -> bool:
         attempts = queue.attempts.count(url)
         if attempts == 0:
             return True
         if attempts >= ATTEMPTS_PER_QUEUE_MAX:
+            return False
+        if queue.is_for_large and sum(turn.size for turn in queue.turns if turn.url == url) >= self._window.size:
             return False
         queues = list(self._queues.values())
         # Renewals must keep their pace, however many shards a burst of other calls reaches.
@@ -210,15 +233,18 @@ class Pool:
         # Earlier queues keep their larger shares until those attempts end.
         return sum(one.attempts.count(url) for one in queues) < 2 * self._attempts_max
 
-    def _begin(self, queue: Queue) -> Turn | None:
+    def _begin(self, queue: Queue, need: Need) -> Turn | None:
         url = self._rotation.url()
         if not self._has_room(queue, url):
             return None
+        # A batch that is still to be made counts as half the window, until its sender corrects that.
+        turn = Turn(queue, url, min(need.size, self._window.size / 2) if need.request.batch else need.size)
         queue.attempts.append(url)
-        return Turn(queue, url)
+        queue.turns.add(turn)
+        return turn
 
     def _admit_from(self, queue: Queue) -> None:
-        while queue.waiters and (turn := self._begin(queue)):
+        while queue.waiters and (turn := self._begin(queue, next(iter(queue.waiters)).need)):
             waiter, _ = queue.waiters.popitem(last=False)
             waiter.turn = turn
             waiter.mailbox.put(turn)

@@ -1,5 +1,12 @@
+import math
+
+from ._clock import now, now_with_sleep
 from ._errors import ChorusError, is_outage
 from ._runtime import Request
+
+# The cluster recognizes a repeat for ten minutes. Half of that is left for a copy that is under way.
+REPEAT_SECONDS_MAX = 300
+LAST_BYTE_SECONDS_MAX = 570
 
 
 class Retries:
@@ -7,15 +14,39 @@ class Retries:
 
     def __init__(self, request: Request) -> None:
         self.request = request
+        self.body = request.body
         self.failures = 0
         self.last_error: ChorusError | None = None
         # The servers with a bad certificate.
         self.untrusted: set[str] = set()
-        self._is_write = request.method != "GET"
-        self._maybe_applied = False
+        # The servers that have had an attempt.
+        self.tried: set[str] = set()
+        self._is_write = request.method != "GET" and not request.is_read
+        # The cluster forgets a write also while this machine sleeps.
+        self._now = now_with_sleep if self._is_write else now
+        # Of the first attempt that may have arrived, or else of the latest.
+        self._sent_at = 0.0
         self._lane = request.lane
         self._uses_lane = False
         self._may_have_arrived = False
+
+    def is_too_old(self) -> bool:
+        """Whether it is too late to begin another attempt."""
+        return self._may_have_arrived and self._now() - self._sent_at > REPEAT_SECONDS_MAX
+
+    def note_attempt(self, url: str) -> float:
+        """Returns for how long the attempt may go on sending."""
+        self.tried.add(url)
+        if self._may_have_arrived:
+            return self._sent_at + LAST_BYTE_SECONDS_MAX - self._now()
+        self._sent_at = self._now()
+        return math.inf
+
+    def reopen_batch(self) -> None:
+        """A batch that has certainly not arrived is made anew, without the calls that end in the meantime."""
+        if self.request.batch and not self._may_have_arrived:
+            self.body = None
+            self.request.batch.discard_body()
 
     def choose_lane(self, servers_have_lanes: bool | None) -> str:
         """The lane that the next attempt names, if any.
@@ -36,17 +67,15 @@ class Retries:
             if not self._may_have_arrived:
                 self._lane = ""
         elif is_outage(error):
-            self._maybe_applied = self._is_write
-            self._may_have_arrived |= unsent != "no_listener"
-        error.maybe_applied = self._maybe_applied
+            self._may_have_arrived |= unsent != "no_connection"
+        error.maybe_applied = self._is_write and self._may_have_arrived
         self.last_error = error
         self.failures += 1
 
     def note_interruption(self) -> None:
         self._may_have_arrived = True
-        self._maybe_applied = self._is_write
 
     def final_error(self, expiry: ChorusError) -> ChorusError:
         error = self.last_error or expiry
-        error.maybe_applied = self._maybe_applied
+        error.maybe_applied = self._is_write and self._may_have_arrived
         return error

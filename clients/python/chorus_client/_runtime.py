@@ -5,15 +5,29 @@ blocks instead of suspending, so a coroutine is an ordinary call, and needs no l
 """
 
 import random
+import socket
+import struct
 import threading
 from collections.abc import Callable, Coroutine, Mapping
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from ._clock import Deadline
 
 
+class Batched(NamedTuple):
+    """A body that is made only when an attempt begins."""
+
+    # The most bytes that it can have.
+    size: int
+    # Gets a limit of bytes, which it exceeds only with a single item.
+    make_body: Callable[[float], bytes]
+    # Says that the body has certainly not arrived, and that another will be made.
+    discard_body: Callable[[], None]
+
+
 class Request(NamedTuple):
-    """The timeout of a stream limits each silence, and that of any other request the whole exchange."""
+    """The timeout of a stream limits each silence. Any other request has one deadline, which may be postponed."""
 
     path: str
     body: bytes | None = None
@@ -24,8 +38,8 @@ class Request(NamedTuple):
     stop: threading.Event | None = None
     # Gets the JSON of a successful response, and raises if that is of no use.
     check: Callable[[Any], None] | None = None
-    # In place of the body; is called when an attempt begins, and always returns the same.
-    make_body: Callable[[], bytes] | None = None
+    # In place of the body.
+    batch: Batched | None = None
     # Is added to the path if the servers know lanes.
     lane: str = ""
     # Whether it renews, acknowledges or releases jobs.
@@ -34,10 +48,16 @@ class Request(NamedTuple):
     subject: str | bytes | None = None
     # Whether its first attempt goes on at a silent server.
     outwaits_silence: bool = False
+    # Whether it changes nothing, although it is a POST.
+    is_read: bool = False
 
 
 class Stopped(Exception):
     """The caller has ended a stream."""
+
+
+class NotConnected(OSError):
+    """No connection was made, so nothing was sent. Its argument is the cause."""
 
 
 class Flag(Protocol):
@@ -73,7 +93,7 @@ class Runner(Protocol):
         """Puts the result or the exception into `outcomes`. Returns a function that cancels it, if that is possible."""
 
     def clean_up_after(self, failure: BaseException) -> None:
-        """Frees what failed work still holds. The exception may lose its traceback."""
+        """Frees what failed work still holds. The traceback may lose its local variables."""
 
     def close(self) -> None:
         """Cancels the tasks, or lets each thread end once it is idle."""
@@ -93,6 +113,16 @@ class Runtime(Protocol):
     def mailbox(self) -> Mailbox: ...
 
     def runner(self) -> Runner: ...
+
+
+def discard_unsent(sock: socket.socket) -> None:
+    """Call this before closing a connection whose request has failed.
+
+    Otherwise the kernel goes on sending the request, which takes a slow link from its repeat, and may deliver a write
+    long after its call has ended.
+    """
+    with suppress(OSError):
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 def backoff(failures: int) -> float:

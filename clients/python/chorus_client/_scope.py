@@ -7,7 +7,9 @@ from collections.abc import Awaitable
 from typing import TypeVar
 
 from ._batches import Target
+from ._clock import CallClock
 from ._lane_names import LaneNames
+from ._link import Link
 from ._pool import Pool
 from ._rotation import Rotation
 from ._runtime import Mailbox, Runtime
@@ -47,10 +49,11 @@ class PendingWrites:
 class Scope:
     """What the callers of one event loop share, or all threads of the blocking client."""
 
-    def __init__(self, runtime: Runtime, rotation: Rotation, lane_names: LaneNames) -> None:
+    def __init__(self, runtime: Runtime, rotation: Rotation, clock: CallClock, lane_names: LaneNames) -> None:
         # Guards the pool and the lanes.
         self.lock = threading.RLock()
-        self.pool = Pool(runtime, self.lock, rotation)
+        self.link = Link(runtime, clock)
+        self.pool = Pool(runtime, self.lock, rotation, self.link)
         self.targets: dict[object, Target] = {}
         self.threads_in_lanes: set[int] = set()
         self.lane_names = lane_names
@@ -60,10 +63,11 @@ class Scope:
 class Scopes:
     """The scopes of one client in one process."""
 
-    def __init__(self, runtime: Runtime, rotation: Rotation) -> None:
+    def __init__(self, runtime: Runtime, rotation: Rotation, clock: CallClock) -> None:
         self.process = os.getpid()
         self._runtime = runtime
         self._rotation = rotation
+        self._clock = clock
         # They outlast a loop, because some programs make a new one for each call.
         self._lane_names = LaneNames()
         self._by_loop: dict[asyncio.AbstractEventLoop | None, Scope] = {}
@@ -75,4 +79,4 @@ class Scopes:
         for other in self._by_loop.copy():
             if other and other.is_closed():
                 self._by_loop.pop(other, None)
-        return self._by_loop.setdefault(loop, Scope(self._runtime, self._rotation, self._lane_names))
+        return self._by_loop.setdefault(loop, Scope(self._runtime, self._rotation, self._clock, self._lane_names))

@@ -4,32 +4,35 @@ import math
 import os
 import random
 import ssl
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from http.client import BadStatusLine, HTTPException, RemoteDisconnected, UnknownProtocol
 from numbers import Number
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
-from ._clock import Deadline, now
+from ._clock import CallClock, Deadline, now
 from ._errors import OUTAGES, ChorusError, check_type, is_outage
-from ._pool import TIMEOUT_SECONDS_MAX, RequestDeadline
-from ._retries import Retries
+from ._link import Limits, Transfer
+from ._pool import Need, RequestDeadline, Turn
+from ._retries import REPEAT_SECONDS_MAX, Retries
 from ._rotation import Rotation
-from ._runtime import Request, Response, Runtime, backoff
+from ._runtime import NotConnected, Request, Response, Runtime, backoff
 from ._scope import Scope, Scopes
 
-# A server says within about ten seconds that it has no leader, so one that takes longer hangs.
-ATTEMPT_SECONDS = 15.0
+DEFAULT_TIMEOUT = 30
+
+# A server says within about ten seconds that it has no leader, so an attempt without progress for longer hangs.
+PATIENCE_SECONDS = 15.0
 
 # A new client knows nothing about the server that it has drawn, and soon tries another one.
-FIRST_ATTEMPT_SECONDS = 2.0
+FIRST_SILENCE_SECONDS = 2.0
 
 # A call that is cancelled after this long leaves its server. Otherwise callers whose own timeouts are shorter than an
 # attempt would stay at a hung server for ever.
 SLOW_SECONDS = 0.1
 
-# A first attempt ends when its server has answered no request for this long, because other calls wait behind it.
+# The first attempt at a server ends when that has answered no request for this long. Other calls wait behind it.
 SILENCE_SECONDS = 3.0
 
 # A server may close the connection during a longer body. That would look like an outage, for which a worker waits.
@@ -42,6 +45,9 @@ class Reply(NamedTuple):
     json: Any
     # Where the next page of a list begins.
     more: str | None
+    # Of the body.
+    size: int
+    download_seconds: float
 
 
 def encode(body: object) -> bytes:
@@ -81,25 +87,18 @@ def context_of(tls: Tls, urls: list[str]) -> ssl.SSLContext | None:
     return tls
 
 
-class AttemptDeadline(Deadline):
-    # If it is set, it tells when the server has last answered any request, and a silence ends the attempt early.
-    answered_at: Callable[[], float] | None = None
-
-    def left(self) -> float:
-        end = self.start + self.seconds
-        if self.answered_at:
-            end = min(end, max(self.start, self.answered_at()) + SILENCE_SECONDS)
-        return max(0, end - now())
-
-
 class Servers:
     """Sends requests to one server of a cluster, and moves on to the next when that fails. Thread-safe."""
 
-    def __init__(self, runtime: Runtime, urls: list[str], token: str | None, timeout: float) -> None:
+    def __init__(self, runtime: Runtime, urls: list[str], token: str | None, timeout: float | None) -> None:
+        self._arguments = (runtime, urls, token, timeout)
+        self.clock = CallClock(can_pause=timeout is None)
+        if timeout is None:
+            timeout = DEFAULT_TIMEOUT
         check_type("timeout", timeout, Number, "a number of seconds")
         check_type("token", token or "", str, "a string")
-        if not 0 < timeout <= TIMEOUT_SECONDS_MAX:
-            raise ValueError(f"timeout must be above 0, and at most {TIMEOUT_SECONDS_MAX} seconds")
+        if not 0 < timeout <= REPEAT_SECONDS_MAX:
+            raise ValueError(f"timeout must be above 0, and at most {REPEAT_SECONDS_MAX} seconds")
         # The error of the HTTP library would quote the token.
         if token and not token.strip().isprintable():
             raise ValueError("the token has a line break or another control character; pass only the token")
@@ -115,13 +114,20 @@ class Servers:
         self._answered_at: dict[str, float] = {}
         # The problem of the last outage, unless an attempt has succeeded since.
         self._last_outage: dict[str, Any] | None = None
-        self._scopes = Scopes(runtime, self._rotation)
+        self._scopes = Scopes(runtime, self._rotation, self.clock)
+
+    def __reduce__(self) -> tuple[object, ...]:
+        """A copy, as pickle makes it, begins anew: it must not share locks, lanes or times with this client."""
+        return Servers, self._arguments
 
     def scope(self) -> Scope:
         # A child process lacks the threads of its parent's calls, and must not use the names of its lanes.
         if self._scopes.process != os.getpid():
-            self._scopes = Scopes(self.runtime, self._rotation)
+            self._scopes = Scopes(self.runtime, self._rotation, self.clock)
         return self._scopes.current()
+
+    def new_deadline(self) -> RequestDeadline:
+        return RequestDeadline(self.clock, self.timeout)
 
     def url_except(self, excluded: set[str]) -> str:
         """The server that is in use, or any other if that is excluded."""
@@ -130,7 +136,7 @@ class Servers:
 
     async def send(self, request: Request) -> Reply:
         """Repeats a request until a server responds or the time is over. It must be safe to repeat."""
-        deadline = RequestDeadline(self.timeout)
+        deadline = self.new_deadline()
         if self.runtime.is_async:
             # The loop begins all tasks of a gather before it attends to any socket, which can take long.
             asyncio.get_running_loop().call_soon(deadline.restart)
@@ -146,44 +152,61 @@ class Servers:
                 retries.note(error)
                 if not is_outage(error) or len(retries.untrusted) == len(self.urls):
                     raise
+            retries.reopen_batch()
             await self.runtime.sleep(min(backoff(retries.failures), deadline.left()))
         if reply is None:
-            raise retries.final_error(self.expiry(was_sent=False))
+            raise retries.final_error(self.expiry())
         return reply
 
-    async def send_once(self, request: Request, timeout: float = ATTEMPT_SECONDS) -> Reply:
-        """Makes one attempt. Unless it is for a job, it bypasses the pool, because a take waits at its server."""
+    async def send_once(self, request: Request, patience: float = PATIENCE_SECONDS) -> Reply:
+        """Makes one attempt, which lasts while it makes progress.
+
+        Unless it is for a job, it bypasses the pool, because a take waits at its server. It never waits for room in the
+        window, because a renewal must keep its pace.
+        """
         if not request.is_for_job:
-            return await self.attempt(self._rotation.url(), request, AttemptDeadline(timeout))
-        reply = await self._attempt_in_pool(request, RequestDeadline(timeout), None)
+            return await self.attempt(self._rotation.url(), request, Limits(patience))
+        reply = await self._attempt_in_pool(request, RequestDeadline(self.clock, patience), None)
         if reply is None:
-            raise self.expiry(was_sent=False)
+            raise self.expiry()
         return reply
 
-    def expiry(self, was_sent: bool) -> ChorusError:
+    async def ask_one(self, url: str, request: Request) -> Reply:
+        """Makes one attempt at a certain server, for a request that it answers by itself."""
+        return await self.attempt(url, request, Limits(min(SILENCE_SECONDS, self.timeout)))
+
+    def expiry(self) -> ChorusError:
         """The error of a call whose time has run out while it was waiting for others."""
         silence = TimeoutError("it has not responded in time")
-        error = ChorusError(self._last_outage or unreachable(self._rotation.url(), silence).problem)
-        error.maybe_applied = was_sent
-        return error
+        return ChorusError(self._last_outage or unreachable(self._rotation.url(), silence).problem)
 
-    async def attempt(self, url: str, request: Request, deadline: AttemptDeadline) -> Reply:
+    async def attempt(self, url: str, request: Request, limits: Limits) -> Reply:
+        link = self.scope().link
+        transfer = link.begin(url, size_of(request.path, request.body), limits, self._answered_at)
         try:
-            with self.noting_failures(url), closing(await self.open(url, request, deadline)) as response:
-                deadline.answered_at = None
-                content = json.loads(await body_of(response))
+            with self.noting_failures(url), closing(await self.open(url, request, transfer)) as response:
+                transfer.note_response()
+                body = await body_of(response, transfer)
+                seconds = now() - transfer.responded_at
+                content = json.loads(body)
                 if request.check:
                     request.check(content)
                 self._last_outage = None
-                return Reply(content, response.header("X-Chorus-More"))
+                if request.body:
+                    link.note_delivery(transfer)
+                return Reply(content, response.header("X-Chorus-More"), len(body), seconds)
         except ChorusError as error:
             if is_outage(error):
                 self._last_outage = error.problem
+            if transfer.is_large and not transfer.left():
+                link.window.collapse()
             raise
         except asyncio.CancelledError:
-            if now() - deadline.start >= SLOW_SECONDS:
+            if now() - transfer.start >= SLOW_SECONDS:
                 self._rotation.leave(url)
             raise
+        finally:
+            link.end(transfer)
 
     async def open(self, url: str, request: Request, deadline: Deadline) -> Response:
         """Returns a successful response, which the caller must close. Use it within `noting_failures`."""
@@ -225,22 +248,22 @@ class Servers:
         self, request: Request, deadline: RequestDeadline, retries: Retries | None
     ) -> Reply | None:
         """Returns None if the time is over before it has its turn."""
-        pool, turn = self.scope().pool, None
+        scope, turn = self.scope(), None
+        need = need_of(request, deadline, retries)
         if self.runtime.can_queue():
-            turn = await pool.acquire(request, bool(retries and retries.failures), deadline, self._ask_for_slots)
+            turn = await scope.pool.acquire(need, self._ask_for_slots)
             if not turn:
                 return None
         url = turn.url if turn else self._rotation.url()
         has_outcome = False
         try:
-            limit = AttemptDeadline(deadline.left())
-            if not limit.seconds:
+            if not deadline.left() or (retries and retries.is_too_old()):
                 return None
-            deadline.note_attempt(limit.start)
             if retries:
-                request = request._replace(body=checked_body(request), lane=retries.choose_lane(self.has_lanes))
-                self._shorten(limit, url, request, is_first=retries.failures == 0)
-            reply = await self.attempt(url, request, limit)
+                body = make_body(scope, turn, retries)
+                request = request._replace(body=body, lane=retries.choose_lane(self.has_lanes))
+            limits = self._limits_of(url, retries, deadline) if retries else Limits(deadline.seconds)
+            reply = await self.attempt(url, request, limits)
             has_outcome = True
             return reply
         except ChorusError as error:
@@ -252,12 +275,12 @@ class Servers:
             raise
         finally:
             if turn:
-                pool.release(turn, request, has_outcome)
+                scope.pool.release(turn, need, has_outcome)
 
     async def _ask_for_slots(self, timeout: float) -> tuple[int, object]:
         """The status is 0 after a failure. This is no attempt: a server that is cut off responds, and must be left."""
         request = Request("/slots", headers=self._headers)
-        deadline = Deadline(min(timeout, FIRST_ATTEMPT_SECONDS))
+        deadline = Deadline(min(timeout, FIRST_SILENCE_SECONDS))
         try:
             with closing(await self.runtime.open(self._rotation.url(), request, deadline)) as response:
                 body = await body_of(response)
@@ -265,29 +288,49 @@ class Servers:
         except (OSError, HTTPException, ValueError):
             return 0, None
 
-    def _shorten(self, limit: AttemptDeadline, url: str, request: Request, is_first: bool) -> None:
-        """One server that hangs must leave time for the others."""
-        limit.seconds = min(limit.seconds, ATTEMPT_SECONDS, self.timeout / min(len(self.urls), 2))
-        if not is_first or len(self.urls) == 1:
-            return
-        if not request.outwaits_silence:
-            limit.answered_at = lambda: self._answered_at.get(url, -math.inf)
-        if not self._answered_at:
-            limit.seconds = min(limit.seconds, FIRST_ATTEMPT_SECONDS)
+    def _limits_of(self, url: str, retries: Retries, deadline: RequestDeadline) -> Limits:
+        """One server that hangs must leave time for the others. If all are slow, one attempt must get its patience."""
+        patience = min(PATIENCE_SECONDS, self.timeout / min(len(self.urls), 2))
+        is_first = retries.failures == 0
+        may_move_on = is_first or (url not in retries.tried and deadline.left() > SILENCE_SECONDS + patience)
+        silence = SILENCE_SECONDS if may_move_on and not retries.request.outwaits_silence else math.inf
+        if is_first and not self._answered_at:
+            silence = FIRST_SILENCE_SECONDS
+        if len(self.urls) == 1:
+            silence = math.inf
+        return Limits(patience, silence, retries.note_attempt(url), deadline)
 
 
-def checked_body(request: Request) -> bytes | None:
-    body = request.make_body() if request.make_body else request.body
-    if len(body or b"") > BODY_BYTES_MAX:
+def size_of(path: str, body: bytes | None) -> int:
+    """A key can make a path as long as a body."""
+    return len(path) + len(body or b"")
+
+
+def need_of(request: Request, deadline: RequestDeadline, retries: Retries | None) -> Need:
+    if not retries:
+        return Need(request, False, 0, deadline)
+    size = request.batch.size if request.batch and retries.body is None else size_of(request.path, retries.body)
+    return Need(request, retries.failures > 0, size, deadline)
+
+
+def make_body(scope: Scope, turn: Turn | None, retries: Retries) -> bytes | None:
+    request = retries.request
+    if request.batch and retries.body is None:
+        retries.body = request.batch.make_body(scope.pool.batch_bytes_of(turn) if turn else math.inf)
+    if turn:
+        turn.size = size_of(request.path, retries.body)
+    if len(retries.body or b"") > BODY_BYTES_MAX:
         detail = f"a request can have at most {BODY_BYTES_MAX} bytes"
         raise ChorusError({"code": "too_large", "status": 413, "detail": detail, "cure": "Write less at once"})
-    return body
+    return retries.body
 
 
-async def body_of(response: Response) -> bytearray:
+async def body_of(response: Response, transfer: Transfer | None = None) -> bytearray:
     body = bytearray()
     while piece := await response.read():
         body += piece
+        if transfer:
+            transfer.note_received(len(piece))
     return body
 
 
@@ -298,7 +341,7 @@ def unreachable(url: str, cause: Exception) -> ChorusError:
         return ChorusError({"code": "bad_certificate", "server": url, "detail": detail, "cure": cure})
     cure = "Check that the server runs, and that this is the address and certificate of its -http port"
     problem = {"code": "unreachable", "detail": detail, "cure": cure}
-    return ChorusError({**problem, "unsent": "no_listener"} if isinstance(cause, ConnectionRefusedError) else problem)
+    return ChorusError({**problem, "unsent": "no_connection"} if isinstance(cause, NotConnected) else problem)
 
 
 def refusal_of(url: str, response: Response, body: bytearray) -> ChorusError:
@@ -306,5 +349,7 @@ def refusal_of(url: str, response: Response, body: bytearray) -> ChorusError:
     problem = json.loads(body) if "application/problem+json" in (response.header("Content-Type") or "") else {}
     if not problem and response.status == 400 and url.startswith("http:"):
         problem["cure"] = "If this port has TLS, use https://"
+    if not problem and response.status == 414:
+        problem["cure"] = "Use shorter keys, prefixes or patterns, or fewer of them"
     detail = f"{url} responds with status {response.status}"
     return ChorusError({"code": "http_error", "detail": detail, **problem, "status": response.status})

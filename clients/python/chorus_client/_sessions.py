@@ -1,20 +1,26 @@
 """HTTP for the asyncio client. Only this module needs aiohttp."""
 
 import asyncio
-import errno
 import ssl
 import sys
 from collections.abc import AsyncGenerator
+from contextlib import suppress
 from http.client import BadStatusLine
+from typing import Any
 
 from ._clock import Deadline
-from ._runtime import Request
+from ._runtime import NotConnected, Request, discard_unsent
+
+INSTALLATION = "install it with: pip install 'aiohttp>=3.9'"
 
 try:
     import aiohttp
     import yarl
 except ImportError as missing:
-    raise ImportError("AsyncChorus needs aiohttp; install it with: pip install 'aiohttp>=3.9'") from missing
+    raise ImportError(f"AsyncChorus needs aiohttp; {INSTALLATION}") from missing
+
+if [int(number) for number in aiohttp.__version__.split(".")[:2]] < [3, 9]:
+    raise ImportError(f"AsyncChorus needs aiohttp 3.9 or later, and this is {aiohttp.__version__}; {INSTALLATION}")
 
 # The header X-Chorus-More holds an escaped key.
 HEADER_BYTES_MAX = 64 << 10
@@ -22,12 +28,25 @@ HEADER_BYTES_MAX = 64 << 10
 NO_TIMEOUT = aiohttp.ClientTimeout(total=None)
 
 
+class Connector(aiohttp.TCPConnector):  # type: ignore[misc, unused-ignore]
+    """Notes which task has got a connection. Of a request that is cancelled, aiohttp does not tell that."""
+
+    def __init__(self, tls: ssl.SSLContext | None, is_for_streams: bool) -> None:
+        # The pool limits the connections. A limit here would let takes hold up all other calls.
+        super().__init__(limit=0, ssl=tls or True, force_close=is_for_streams)
+        self.transport_of_task: dict[object, Any] = {}
+
+    async def connect(self, *arguments: Any, **options: Any) -> Any:
+        connection = await super().connect(*arguments, **options)
+        self.transport_of_task[asyncio.current_task()] = connection.transport
+        return connection
+
+
 class Session:
     """Connections of one event loop. Once it is retired, it closes with its last response."""
 
     def __init__(self, tls: ssl.SSLContext | None, is_for_streams: bool) -> None:
-        # The pool limits the connections. A limit here would let takes hold up all other calls.
-        connector = aiohttp.TCPConnector(limit=0, ssl=tls or True, force_close=is_for_streams)
+        connector = self._connector = Connector(tls, is_for_streams)
         jar = aiohttp.DummyCookieJar()
         self._client = aiohttp.ClientSession(connector=connector, cookie_jar=jar, max_field_size=HEADER_BYTES_MAX)
         self._holder: AsyncGenerator[None, None] | None = None
@@ -47,6 +66,7 @@ class Session:
         else:
             limits, alarm = NO_TIMEOUT, Alarm(deadline)
         self._users += 1
+        task, transports = asyncio.current_task(), self._connector.transport_of_task
         try:
             response = await self._client.request(
                 request.method,
@@ -59,8 +79,12 @@ class Session:
             )
         except BaseException as error:
             self.end_exchange(alarm)
-            raise_standard(error, alarm)
+            if request.body and transports.get(task):
+                abort(transports[task])
+            raise_standard(error, alarm, was_connected=task in transports)
             raise
+        finally:
+            transports.pop(task, None)
         return TaskResponse(self, response, alarm)
 
     def end_exchange(self, alarm: "Alarm | None") -> None:
@@ -90,7 +114,7 @@ class Alarm:
         if sys.version_info >= (3, 11) and self._task:
             self._cancellations = self._task.cancelling()
         self._has_rung = False
-        self._timer = asyncio.get_running_loop().call_later(deadline.left(), self._check)
+        self._timer = asyncio.get_running_loop().call_later(deadline.wait_seconds(), self._check)
 
     def stop(self) -> None:
         self._timer.cancel()
@@ -102,7 +126,7 @@ class Alarm:
         return self._has_rung
 
     def _check(self) -> None:
-        if left := self._deadline.left():
+        if left := self._deadline.wait_seconds():
             self._timer = asyncio.get_running_loop().call_later(left, self._check)
         elif self._task:
             self._has_rung = self._task.cancel()
@@ -140,16 +164,24 @@ async def hold(client: aiohttp.ClientSession) -> AsyncGenerator[None, None]:
         yield
 
 
-def raise_standard(error: BaseException, alarm: Alarm | None) -> None:
+def abort(transport: asyncio.Transport) -> None:
+    """A transport that is only closed would still send all that it has buffered."""
+    # A transport of TLS that is closed already may have let go of its socket.
+    with suppress(AttributeError):
+        if sock := transport.get_extra_info("socket"):
+            discard_unsent(sock)
+        transport.abort()
+
+
+def raise_standard(error: BaseException, alarm: Alarm | None, was_connected: bool = True) -> None:
     """Raises the error of the standard library that stands for this one, if there is any."""
     is_late = isinstance(error, asyncio.CancelledError) and alarm and alarm.claim_cancellation()
     if is_late or isinstance(error, asyncio.TimeoutError):
-        raise TimeoutError("it has not responded in time") from None
+        lateness = TimeoutError("it has not responded in time")
+        raise (lateness if was_connected else NotConnected(lateness)) from None
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         raise error.certificate_error from None
-    if isinstance(error, aiohttp.ClientConnectorError) and error.errno == errno.ECONNREFUSED:
-        raise ConnectionRefusedError(str(error)) from error
     if isinstance(error, aiohttp.ClientResponseError):
         raise BadStatusLine(error.message) from None
     if isinstance(error, aiohttp.ClientError | aiohttp.http.HttpProcessingError):
-        raise ConnectionError(str(error)) from error
+        raise (ConnectionError if was_connected else NotConnected)(str(error)) from error

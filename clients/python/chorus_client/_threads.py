@@ -13,7 +13,7 @@ from typing import Any, TypeVar, cast
 
 from ._clock import Deadline
 from ._connections import Connections, Exchange
-from ._leftovers import Collector, close_django_connections, drop_tracebacks
+from ._leftovers import Collector, close_django_connections, detach_tracebacks
 from ._runtime import Mailbox, Request
 
 T = TypeVar("T")
@@ -84,7 +84,7 @@ class ThreadRunner:
         return assignment.cancel
 
     def clean_up_after(self, failure: BaseException) -> None:
-        drop_tracebacks(failure)
+        detach_tracebacks(failure)
         self._collector.collect_soon()
 
     def close(self) -> None:
@@ -116,7 +116,7 @@ class ThreadRunner:
     def _report_after_end(self, thread: threading.Thread, assignment: Assignment, outcome: object) -> None:
         thread.join()
         if assignment.is_cancelled:
-            drop_tracebacks(outcome if isinstance(outcome, BaseException) else None)
+            detach_tracebacks(outcome if isinstance(outcome, BaseException) else None)
             self._collector.collect_soon()
         elif assignment.outcomes:
             assignment.outcomes.put(outcome)

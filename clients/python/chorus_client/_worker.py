@@ -5,6 +5,7 @@ from numbers import Number
 from urllib.parse import urlencode
 
 from ._errors import ChorusError, check_type, is_temporary, log
+from ._intake import Intake
 from ._job import NOT_PLAIN, Attempt, Queue
 from ._leases import Leases
 from ._runtime import Request, backoff
@@ -41,6 +42,7 @@ class Worker:
         self._take_path = f"{queue.path}/take?wait={WAIT_SECONDS}&{urlencode(given)}"
         self._queue = queue
         self._leases = Leases(queue.servers, queue.path, queue.lease)
+        self._intake = Intake(queue.lease)
         self._concurrency = concurrency
         self._runtime = queue.servers.runtime
         self._running = 0
@@ -83,7 +85,7 @@ class Worker:
             self._queue.background.start(self._leases.renew_until_closed())
             while not self._queue.is_stopping():
                 await self._await_attempts(self._concurrency - 1)
-                for fields in await self._take(self._concurrency - self._running):
+                for fields in await self._take(min(self._concurrency - self._running, self._intake.jobs_max())):
                     if fields.get("suspect"):
                         self._suspects.add(fields["receipt"])
                     self._queue.background.start(self._attempt(fields), self._ended_attempts)
@@ -105,12 +107,17 @@ class Worker:
         """Waits for the end of any outage."""
         failures = 0
         while not self._queue.is_stopping():
-            headers = {"X-Chorus-Holds-Suspect": "true" if self._suspects else "false"}
+            headers = {
+                "X-Chorus-Holds-Suspect": "true" if self._suspects else "false",
+                "X-Chorus-Bytes-Max": str(self._intake.bytes_max()),
+            }
             request = Request(f"{self._take_path}&limit={limit}", b"", headers, "POST")
             try:
-                taken = (await self._queue.servers.send_once(request)).json
-                self._report(taken.get("note"))
-                return list(taken["messages"])
+                reply = await self._queue.servers.send_once(request)
+                self._report(reply.json.get("note"))
+                jobs = list(reply.json["messages"])
+                self._intake.note_take(len(jobs), reply.size, reply.download_seconds)
+                return jobs
             except ChorusError as error:
                 if not is_temporary(error) and error.code != "no_topic":
                     raise

@@ -2,7 +2,7 @@
 
 import copy
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from ._batches import Item, Shipment
@@ -10,7 +10,7 @@ from ._errors import ChorusError, is_outage
 from ._lane_names import random_name
 from ._lanes import AGAIN, IN_HALVES, Carrier, Lanes
 from ._retries import Retries
-from ._runtime import Request
+from ._runtime import Batched, Request
 from ._servers import Servers, encode
 from ._transaction import Transaction, finish, keys_in, messages_in
 from ._values import Fields, Place, escape, segment_of
@@ -74,6 +74,11 @@ async def write_once(servers: Servers, request: Request, idempotency_key: str | 
     return (await servers.scope().writes.track(servers.send(request))).json
 
 
+def batched(shipment: Shipment, join: Callable[[list[Item]], bytes]) -> Batched:
+    seal = shipment.seal
+    return Batched(shipment.size, lambda bytes_max: join(seal(bytes_max)), shipment.unseal)
+
+
 def prepare_publish(lanes: Lanes, shipment: Shipment) -> Request:
     names = lanes.scope.lane_names
     # A clone of this process may be using the same names.
@@ -81,12 +86,11 @@ def prepare_publish(lanes: Lanes, shipment: Shipment) -> Request:
         names.forget(lanes.target)
     name = names.borrow(lanes.target)
     shipment.on_end = lambda: names.give_back(lanes.target, name)
-    seal = shipment.seal
     return Request(
         lanes.path,
         headers={"Idempotency-Key": random_name()},
         method="POST",
-        make_body=lambda: b"[%b]" % b",".join([message.json for message in seal()]),
+        batch=batched(shipment, lambda messages: b"[%b]" % b",".join([message.json for message in messages])),
         lane=f"&lane={name.name}&number={name.number}",
     )
 
@@ -95,11 +99,11 @@ async def publish_together(lanes: Lanes, shipment: Shipment) -> Sequence[object]
     shipment.retries = shipment.retries or Retries(prepare_publish(lanes, shipment))
     try:
         places = (await lanes.servers.resume(shipment.retries, shipment.deadline)).json
-        return [place for place, _ in zip(places, shipment.seal(), strict=True)]
+        return [place for place, _ in zip(places, shipment.items(), strict=True)]
     except ChorusError as error:
         if is_outage(error):
             raise
-        count = len(shipment.seal())
+        count = len(shipment.items())
         retry = judge_refusal(error, count, shipment.is_second_try)
         return [place or retry or copy.copy(error) for place in error.problem.get("places") or [None] * count]
 
@@ -125,14 +129,14 @@ def judge_refusal(error: ChorusError, count: int, is_second_try: bool) -> object
 
 async def acknowledge_together(lanes: Lanes, shipment: Shipment) -> Sequence[object]:
     """Returns for each job whether it is acknowledged."""
-    request = Request(lanes.path, method="POST", make_body=lambda: merge(shipment.seal()), is_for_job=True)
+    request = Request(lanes.path, method="POST", batch=batched(shipment, merge), is_for_job=True)
     try:
         await lanes.servers.resume(Retries(request), shipment.deadline)
-        return [True] * len(shipment.seal())
+        return [True] * len(shipment.items())
     except ChorusError as error:
-        if is_outage(error) or len(shipment.seal()) == 1:
+        if is_outage(error) or len(shipment.items()) == 1:
             raise
-        return [False] * len(shipment.seal())
+        return [False] * len(shipment.items())
 
 
 def merge(jobs: list[Item]) -> bytes:

@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import json
+import os
 import random
 import selectors
 import threading
@@ -13,7 +14,29 @@ from unittest.mock import patch
 from urllib.parse import parse_qsl, urlsplit
 
 from chorus_client import AsyncChorus
+from chorus_client._runtime import NotConnected
 from chorus_client._tasks import TaskMailbox, TaskRuntime
+from tests.link import Link
+
+# What HTTP adds to each request and response.
+HEADER_BYTES = 200
+
+
+def seeds(usual_count):
+    """CHORUS_SEEDS sets their number, and CHORUS_FIRST_SEED the first."""
+    first = int(os.environ.get("CHORUS_FIRST_SEED", "0"))
+    return range(first, first + int(os.environ.get("CHORUS_SEEDS", usual_count)))
+
+
+def scenario(**options):
+    def decorate(run):
+        def test(self):
+            world = World(1, self.is_async)
+            world.run(lambda client: run(self, world, client), **options)
+
+        return test
+
+    return decorate
 
 
 class ModelCluster:
@@ -78,18 +101,33 @@ class ModelCluster:
 
 
 class ModelResponse:
-    def __init__(self, content, server):
+    def __init__(self, content, request, link, deadline):
         is_stream = isinstance(content, bytes)
         self.status = content.get("status", 200) if isinstance(content, dict) else 200
-        self._pieces = [b"", content if is_stream else json.dumps(content).encode()]
         kind = "text/event-stream" if is_stream else "application/problem+json"
-        self.header = {"Content-Type": kind, "X-Chorus-Lanes": "1" if server.kind == "new" else None}.get
+        self.header = {"Content-Type": kind, "X-Chorus-Lanes": "1" if request.server.kind == "new" else None}.get
+        self._rest = content if is_stream else json.dumps(content).encode()
+        if request.server.state == "trickling":
+            self._rest, link = self._rest.ljust(1000), Link(10)
+        self._request = request
+        self._deadline = deadline
+        self._sizes = TaskMailbox()
+        link.carry(len(self._rest), request, lambda size, _: size and self._sizes.put(size))
 
     async def read(self):
-        return self._pieces.pop()
+        size = await receive(self._sizes, self._deadline) if self._rest else 0
+        piece, self._rest = self._rest[:size], self._rest[size:]
+        return piece
 
     def close(self):
-        pass
+        self._request.is_open = False
+
+
+async def receive(mailbox, deadline):
+    while (item := await mailbox.get(deadline.wait_seconds())) is None:
+        if not deadline.wait_seconds():
+            raise TimeoutError
+    return item
 
 
 class World(TaskRuntime):
@@ -107,17 +145,25 @@ class World(TaskRuntime):
             f"http://s{number}.invalid": SimpleNamespace(kind=kind, state="up", open=0, open_max=0)
             for number, kind in enumerate(kinds)
         }
+        # The client's monotonic clock, which stands still while its machine sleeps.
         self.now = 0.0
+        self.slept = 0
+        # By how much its wall clock has been set ahead.
+        self.stepped = 0
+        self.uplink, self.downlink = Link(), Link()
         self.process = 1
         self.latency = 0.02
         self.faults = {}
         self.requests = []
-        # When the client last got a clear response.
+        # When the client last got a clear response. That to a probe counts, because it lets an upload go on.
         self.answered_at = 0.0
         # Responses in place of the usual ones, by the last part of the path.
         self.routes = {}
         # Occurs in the path or body of the requests for a shard without a leader.
         self.leaderless = None
+
+    def set_rate(self, bytes_per_second):
+        self.uplink.bytes_per_second = self.downlink.bytes_per_second = bytes_per_second
 
     def strikes(self, fault):
         return self.random.random() < self.faults.get(fault, 0)
@@ -135,7 +181,7 @@ class World(TaskRuntime):
         loop.set_exception_handler(lambda _, context: errors.append(context))
         threads = SimpleNamespace(RLock=threading.RLock, get_ident=asyncio.current_task)
         fakes = {
-            "_clock.time": SimpleNamespace(time=loop.time, monotonic=loop.time),
+            "_clock.time": SimpleNamespace(time=lambda: self.now + self.slept + self.stepped, monotonic=loop.time),
             "_lanes.threading": threads,
             "_scope.threading": threads,
             "_scope.os.getpid": lambda: self.process,
@@ -158,6 +204,14 @@ class World(TaskRuntime):
         sent = SimpleNamespace(
             server=server,
             at=self.now,
+            true_time=self.now + self.slept,
+            order=len(self.requests),
+            query=query,
+            headers=request.headers,
+            size=HEADER_BYTES + len(request.body or b""),
+            is_open=True,
+            has_connected=False,
+            wait=0,
             is_leaderless=self.leaderless and self.leaderless in f"{request.path} {request.body}",
             process=self.process,
             route=parts.path.split("/")[-1],
@@ -165,30 +219,40 @@ class World(TaskRuntime):
             number=int(query.get("number", 0)),
             key=request.headers.get("Idempotency-Key"),
             messages=json.loads(request.body) if parts.query.startswith("batch") else None,
-            receipts=json.loads(request.body)["receipts"] if parts.path.endswith("/extend") else [],
+            receipts=json.loads(request.body)["receipts"] if parts.path.endswith(("/extend", "/ack")) else [],
         )
         self.requests.append(sent)
         responses = TaskMailbox()
-        asyncio.get_running_loop().call_later(self.latency * (0.5 + self.random.random()), self._serve, sent, responses)
+        asyncio.get_running_loop().call_later(self.latency * (0.5 + self.random.random()), self._dial, sent, responses)
         server.open += 1
         server.open_max = max(server.open_max, server.open)
         try:
-            while (content := await responses.get(deadline.left())) is None:
-                if not deadline.left():
-                    raise TimeoutError
+            content = await receive(responses, deadline)
+        except BaseException as error:
+            sent.is_open = False
+            if isinstance(error, TimeoutError) and not sent.has_connected:
+                # The connection is never made.
+                sent.server = SimpleNamespace(state="cut_off")
+                raise NotConnected(error) from None
+            raise
         finally:
             server.open -= 1
         if isinstance(content, OSError):
             raise content
-        if sent.route != "slots":
+        if sent.route != "slots" and server.state != "trickling":
             self.answered_at = self.now
-        return ModelResponse(content, server)
+        return ModelResponse(content, sent, self.downlink, deadline)
+
+    def _dial(self, request, responses):
+        if request.server.state == "down":
+            responses.put(NotConnected(ConnectionRefusedError()))
+        elif request.server.state != "cut_off":
+            request.has_connected = True
+            self.uplink.cross(request.size, request, lambda: self._serve(request, responses))
 
     def _serve(self, request, responses):
         state = request.server.state
-        if state == "down":
-            responses.put(ConnectionRefusedError())
-        elif state == "hung" or self.strikes("late_copy"):
+        if state == "hung" or self.strikes("late_copy"):
             delay = self.random.choice([0.05, 0.5, 40]) * self.random.random()
             asyncio.get_running_loop().call_later(delay, self._apply, request)
             if state != "hung":
@@ -197,11 +261,16 @@ class World(TaskRuntime):
             asyncio.get_running_loop().call_later(10, responses.put, {"status": 503, "code": "no_leader"})
         else:
             content = self._apply(request)
-            responses.put(ConnectionResetError() if self.strikes("lost_response") else content)
+            response = ConnectionResetError() if self.strikes("lost_response") else content
+            arguments = (HEADER_BYTES, request, lambda: responses.put(response))
+            asyncio.get_running_loop().call_later(request.wait, self.downlink.cross, *arguments)
 
     def _apply(self, request):
+        if request.route == "readyz":
+            return {"status": 503 if self.leaderless else 200}
         if request.messages is None:
-            return self.routes.get(request.route, [None])
+            route = self.routes.get(request.route, [None])
+            return route(request) if callable(route) else route
         if request.lane and self.strikes("clone"):
             key = f"clone {self.random.random()}"
             number = request.number + self.random.choice([0, 0, 3])
@@ -212,6 +281,6 @@ class World(TaskRuntime):
         return self.cluster.publish(request.lane, request.number, request.key, request.messages, is_new, grows)
 
     def _pass_time(self, timeout):
-        assert timeout is not None and self.now < 3600, "the scenario never ends"
+        assert timeout is not None and self.now < 7200, "the scenario never ends"
         self.now += timeout + 1e-6
         return []

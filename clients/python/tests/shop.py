@@ -108,7 +108,30 @@ def repeat(others):
     client.publish(f"{PREFIX}repeated", 0)
 
 
+def backlog(count, devices):
+    """This and the next run behind a slow link, and keep the default timeout and lease."""
+
+    def publish(number):
+        client.publish(f"{PREFIX}readings", str(number).ljust(300), key=str(number * devices // count))
+
+    client = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    with ThreadPoolExecutor(500) as pool:
+        list(pool.map(publish, range(count)))
+
+
+def scale():
+    def handler(job, effects):
+        effects.publish(f"{PREFIX}thumbnails", job.json())
+
+    stop = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stop.set())
+    client = Chorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    client.work(f"{PREFIX}photos", "scaler", handler, stop=stop, concurrency=32, dead_letters=f"{PREFIX}dead")
+
+
 ROLES = {
+    "backlog": backlog,
+    "scale": scale,
     "order": order,
     "follow": follow,
     "burst": burst,

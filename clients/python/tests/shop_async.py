@@ -114,7 +114,29 @@ async def repeat(others):
     await client.publish(f"{PREFIX}repeated", 0)
 
 
+async def backlog(count, devices):
+    """This and the next run behind a slow link, and keep the default timeout and lease."""
+
+    def publish(number):
+        return client.publish(f"{PREFIX}readings", str(number).ljust(300), key=str(number * devices // count))
+
+    client = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    await asyncio.gather(*map(publish, range(count)))
+
+
+async def scale():
+    async def handler(job, effects):
+        effects.publish(f"{PREFIX}thumbnails", job.json())
+
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    client = AsyncChorus(os.environ["SERVERS"], token=os.environ["TOKEN"])
+    await client.work(f"{PREFIX}photos", "scaler", handler, stop=stop, concurrency=32, dead_letters=f"{PREFIX}dead")
+
+
 ROLES = {
+    "backlog": backlog,
+    "scale": scale,
     "order": order,
     "follow": follow,
     "burst": burst,

@@ -4,6 +4,9 @@ import asyncio
 import gc
 import logging
 import os
+import socket
+import subprocess
+import sys
 import threading
 import unittest
 import uuid
@@ -112,17 +115,35 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((stored.offset, refused.maybe_applied), (5, False))
         self.assertEqual([error.maybe_applied for error in await self.publish_all("ab")], [True, True])
 
+    async def test_only_a_write_that_has_had_a_connection_is_maybe_applied(self):
+        with socket.socket() as server:
+            server.bind(("127.0.0.1", 0))
+            for listens in (False, True):
+                if listens:
+                    server.listen()
+                async with AsyncChorus(f"http://127.0.0.1:{server.getsockname()[1]}", timeout=2) as chorus:
+                    with self.assertRaises(ChorusError) as caught:
+                        await chorus.publish("t", 1)
+                self.assertEqual(caught.exception.maybe_applied, listens)
+
+    def test_an_old_aiohttp_is_named(self):
+        code = "import aiohttp, chorus_client; aiohttp.__version__ = '3.8.4'; chorus_client.AsyncChorus('http://a')"
+        run = subprocess.run([sys.executable, "-B", "-c", code], capture_output=True, text=True, check=False)
+        self.assertIn("ImportError: AsyncChorus needs aiohttp 3.9 or later, and this is 3.8.4", run.stderr)
+
     async def test_acknowledgements_share_a_request_unless_they_share_a_key(self):
         stop = asyncio.Event()
 
         async def handler(job, effects):
             effects.set(f"{self.name}/{job.value}", 1)
-            stop.set()
+            # A worker's first take has only one job.
+            if job.offset > 0:
+                stop.set()
 
-        await self.publish_all("abcdd")
+        await self.publish_all("xabcdd")
         requests = self.count_requests("/ack")
-        await self.chorus.work(self.name, "c", handler, concurrency=5, stop=stop)
-        self.assertEqual((requests(), len([one async for one in self.chorus.list(self.name)])), (2, 4))
+        await self.chorus.work(self.name, "c", handler, concurrency=6, stop=stop)
+        self.assertEqual((requests(), len([one async for one in self.chorus.list(self.name)])), (3, 5))
 
     async def test_a_handler_is_cancelled_by_its_timeout_and_with_its_worker(self):
         events = asyncio.Queue()

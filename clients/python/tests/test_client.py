@@ -6,6 +6,7 @@ import json
 import logging
 import multiprocessing
 import os
+import pickle
 import re
 import signal
 import socket
@@ -14,6 +15,7 @@ import ssl
 import sys
 import tempfile
 import threading
+import traceback
 import unittest
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -619,7 +621,7 @@ class ClientTests(unittest.TestCase):
         self.assertIn("in time", str(self.failure_of(Chorus(slow, timeout=0.3).get, "a")))
         with patch.object(Servers, "attempt", autospec=True, side_effect=Servers.attempt) as attempts:
             self.connect_in_order(slow, URL).get(self.name)
-        self.assertEqual([call.args[3].seconds for call in attempts.call_args_list[:2]], [2, 15])
+        self.assertEqual([call.args[3].silence for call in attempts.call_args_list[:2]], [2, 3])
 
     def test_a_connection_that_a_proxy_has_closed_is_not_used_again(self):
         closed = threading.Semaphore(0)
@@ -634,6 +636,47 @@ class ClientTests(unittest.TestCase):
         for _ in range(2):
             self.assertFalse(self.failure_of(client.set, "a", 1).maybe_applied)
             closed.acquire()
+
+    def test_a_key_that_is_too_long_for_a_url_is_read(self):
+        key = self.name + "ü" * 30_000
+        self.chorus.set(key, "long")
+        self.assertEqual(self.chorus.get(key).value, "long")
+
+    def test_a_client_that_was_used_and_closed_can_be_pickled(self):
+        self.chorus.publish(self.name, "a")
+        self.chorus.close()
+        with closing(pickle.loads(pickle.dumps(self.chorus))) as copy:
+            copy.publish(self.name, "b")
+        self.chorus.publish(self.name, "c")
+        self.assertEqual(self.values(), ["a", "b", "c"])
+
+    def test_the_exception_of_a_handler_keeps_its_traceback_but_not_its_variables(self):
+        def print_label(job, effects):
+            errors.append(RejectJob("no ink"))
+            raise errors[0]
+
+        errors = []
+        self.work_off(["a"], print_label)
+        self.assertRegex("".join(traceback.format_exception(errors[0])), r"in print_label\n +raise errors")
+        self.assertFalse(any(frame.f_locals for frame, _ in traceback.walk_tb(errors[0].__traceback__)))
+
+    def test_a_write_that_has_had_no_connection_is_not_maybe_applied(self):
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            client = Chorus(f"http://127.0.0.1:{closed.getsockname()[1]}", timeout=0.3)
+            self.assertFalse(self.failure_of(client.publish, "t", 1).maybe_applied)
+
+    def test_the_subscribers_of_all_servers_are_united_and_a_server_that_fails_is_named(self):
+        def respond(request):
+            names = {"a": ["7", "9"], "b": ["7", "10"]}.get(request.path.split("/")[1])
+            request.send_response(200 if names else 404)
+            request.end_headers()
+            request.wfile.write(json.dumps({"subscribers": names}).encode())
+
+        url = self.serve(respond)
+        found = Chorus([f"{url}/a", f"{url}/old", f"{url}/b"]).subscribers("t")
+        self.assertEqual(found, (["10", "7", "9"], [f"{url}/old"]))
+        self.assertEqual(self.failure_of(Chorus(f"{url}/old").subscribers, "t").status, 404)
 
     def test_effects_can_be_recorded(self):
         job, effects = make_job({"id": 7}, headers={"via": "web"}, attempt=2), RecordedEffects()

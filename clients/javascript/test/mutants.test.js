@@ -1,0 +1,72 @@
+// The model must find a deliberate bug against each invariant of docs/design/http-clients.md.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+
+const MUTANTS = [
+  {
+    name: "an upload gets no time for its size",
+    file: "link.js",
+    change: ["this.isLarge ? bytes : 0", "0"],
+    tests: "no call fails",
+    failure: "slow is not dead",
+  },
+  {
+    name: "a worker takes all that it has room for",
+    file: "intake.js",
+    change: ["this.#targetMs * FIRST_BYTES_PER_MS", "4 << 20"],
+    tests: "a worker's jobs",
+    failure: "no job loses an attempt",
+  },
+  {
+    name: "any trickle counts as progress",
+    file: "link.js",
+    change: ["bytes / BYTES_PER_MS_MIN", "bytes * 1_000"],
+    tests: "dead is found",
+    failure: "dead is found quickly, and not",
+  },
+  {
+    name: "a call expires alone while its batch is repeated",
+    file: "lanes.js",
+    change: ["call.isSent || call.endsWithRequest", "call.endsWithRequest"],
+    tests: "dead is found",
+    failure: "seed \\d+: (a reported failure is final|maybeApplied says)",
+  },
+  {
+    name: "timeouts follow the wall clock",
+    file: "wait.js",
+    change: ["nowMs = () => performance.now()", "nowMs = () => nowWithSleepMs()"],
+    tests: "the wall clock",
+    failure: "seed \\d+: the wall clock ends no call",
+  },
+  {
+    name: "a write is repeated after a sleep",
+    file: "retries.js",
+    change: ["this.#isWrite ? nowWithSleepMs : nowMs", "nowMs"],
+    tests: "the wall clock",
+    failure: "no copy is sent too late",
+  },
+];
+
+for (const { name, file, change, tests, failure } of MUTANTS) {
+  test(`the model finds that ${name}`, (t) => {
+    const copy = mkdtempSync(join(tmpdir(), "chorus-mutant-"));
+    t.after(() => rmSync(copy, { recursive: true }));
+    for (const part of ["src", "test", "package.json"]) {
+      cpSync(new URL(`../${part}`, import.meta.url), join(copy, part), { recursive: true });
+    }
+    const path = join(copy, "src", file);
+    const source = readFileSync(path, "utf8");
+    assert.ok(source.includes(change[0]), `${file} has changed; adapt this mutant`);
+    writeFileSync(path, source.replace(...change));
+    // It runs the usual seeds, and reports on its own.
+    const { CHORUS_SEEDS, CHORUS_FIRST_SEED, NODE_TEST_CONTEXT, ...env } = process.env;
+    const options = [`--test-name-pattern=${tests}`, "--test-reporter=spec", "test/link.test.js"];
+    const { stdout } = spawnSync(process.execPath, options, { cwd: copy, env, encoding: "utf8" });
+    assert.match(stdout, new RegExp(`Error: .*(${failure})`));
+  });
+}
