@@ -10,6 +10,7 @@ namespace Chorus.SystemTest;
 /// Each shop takes 2,000 orders over TLS, while its handlers throw and hang. Each order must have one job, one bill
 /// and one confirmation, which travel in batches, and one reminder unless that was cancelled. A worker that bills
 /// outside its effects must fail this check. Then each client, which has 1,024 descriptors, makes a burst of calls.
+/// Before all that, each publishes a backlog and works off large jobs behind a <see cref="ThinLink"/>.
 /// </remarks>
 internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster)
 {
@@ -17,6 +18,12 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     private const int Rounds = 4;
     private const int ControlOrders = 20;
     private const int BurstCalls = 10_000;
+
+    // Each needs about 27 seconds of the link, which is far more than the 15 that an attempt may be silent.
+    private const int Readings = 10_000;
+    private const int Devices = 40;
+    private const int Photos = 32;
+    private const int PhotoBytes = 100_000;
 
     // More than the table of producers has entries.
     private const int FloodMessages = 40_000;
@@ -31,6 +38,8 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             _ = run.Spawn("a proxy", proxy.ServeAsync);
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
         string[] scripts = ["shop.mjs", "shop.py", "shop_async.py"];
+        run.Say("each client goes behind a link of 1 Mbit/s with outages");
+        await Task.WhenAll(scripts.Select(script => GoFarAsync(store, script)));
         foreach (string script in scripts)
         {
             await SellAsync(new Shop(store, script, $"m/{script}/"));
@@ -142,6 +151,51 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
         run.Say($"  a repeat was recognized after {FloodMessages} other publishes");
     }
 
+    private async Task GoFarAsync(KeyValueStore store, string script)
+    {
+        var link = new ThinLink(run, programs, cluster.Nodes.Select(node => node.Http));
+        var shop = new Shop(store, script, $"m/far-{script}/") { Servers = link.Urls };
+        await link.CarryAsync(async () =>
+        {
+            await SendBacklogAsync(shop);
+            await ScalePhotosAsync(shop);
+        });
+        run.Say($"  {script} has sent its backlog and handled its jobs over {link.Outages} outages");
+    }
+
+    private async Task SendBacklogAsync(Shop shop)
+    {
+        Server program = Start(shop, "backlog", "backlog", $"{Readings}", $"{Devices}");
+        for (int count = 0; count < Readings; count += Readings / 5)
+        {
+            await run.UntilAsync(
+                "the backlog advances", async () => !program.IsRunning || await shop.CountAsync("readings") > count);
+        }
+        await AwaitEndAsync(program);
+        List<int> readings = await shop.ReadAsync("readings");
+        ExpectOnce(Enumerable.Range(0, Readings), readings, "readings");
+        bool isOrdered = readings.GroupBy(number => number * Devices / Readings)
+            .All(numbers => numbers.SequenceEqual(numbers.Order()));
+        Run.Expect(isOrdered || shop.Script == "shop.py", "the readings of a device have overtaken each other");
+    }
+
+    private async Task ScalePhotosAsync(Shop shop)
+    {
+        for (int number = 0; number < Photos; number++)
+            await shop.Topic("photos").PublishAsync($"{number}".PadRight(PhotoBytes));
+        Server worker = Start(shop, "scaler", "scale");
+        for (int count = 1; count <= Photos; count++)
+        {
+            await run.UntilAsync("photos are scaled", async () =>
+            {
+                Run.Expect(await shop.CountAsync("dead") == 0, "a job has died on its way to its worker");
+                return await shop.CountAsync("thumbnails") >= count;
+            });
+        }
+        await worker.StopAsync();
+        ExpectOnce(Enumerable.Range(0, Photos), await shop.ReadAsync("thumbnails"), "thumbnails");
+    }
+
     private Task AwaitBillingAsync(Shop shop) => run.UntilAsync(
         "all jobs are finished", async () => await shop.Topic("orders").DescribeAsync() is { Consumers: [{ Lag: 0 }] });
 
@@ -153,20 +207,24 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
 
     private Server Start(Shop shop, string name, params string[] arguments)
     {
+        string servers = shop.Servers ?? string.Join(',', _proxies.Select(proxy => proxy.Url));
         string[] settings =
         [
-            $"SERVERS={string.Join(',', _proxies.Select(proxy => proxy.Url))}", $"TOKEN={PortAccess.Token}",
+            $"SERVERS={servers}", $"TOKEN={PortAccess.Token}",
             $"PREFIX={shop.Prefix}", $"NODE_EXTRA_CA_CERTS={PortAccess.Pem}", $"SSL_CERT_FILE={PortAccess.Pem}",
         ];
         var program = new Server(run, programs, $"{shop.Script}-{name}", "/usr/bin/env", 0);
         program.Start(
             [.. settings, "prlimit", "--nofile=1024", shop.Interpreter, $"shop/{shop.Script}", .. arguments],
-            mayExit: arguments[0] is "order" or "follow" or "burst" or "repeat");
+            mayExit: arguments[0] is "order" or "follow" or "burst" or "repeat" or "backlog");
         return program;
     }
 
     private sealed record Shop(KeyValueStore Store, string Script, string Prefix)
     {
+        /// <summary>In place of the proxies that lose responses.</summary>
+        public string? Servers { get; init; }
+
         public string Interpreter => Path.GetExtension(Script) == ".py" ? "python3" : "node";
 
         public TopicClient Topic(string name) => Store.Topic(Prefix + name);
