@@ -5,6 +5,7 @@ import shutil
 import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 
 import harness
 import runner
@@ -15,6 +16,7 @@ PACKAGES = "bullmq@6.9.0", "ioredis@6.2.0"
 CALLERS = 32
 # The last one has the option enableAutoPipelining of ioredis.
 CHORUS, BULLMQ, PIPELINED = "Chorus", "BullMQ", "BullMQ, pipelined"
+OLD = "Chorus, old version"
 TITLES = {
     "publishes": "publishes a second",
     "jobs": "jobs a second",
@@ -49,11 +51,13 @@ def compare(options: Options) -> None:
         return
 
     def measure(name: str) -> Result:
-        command = ["node", f"{ROOT}/bench/node_load.mjs", name, *map(str, (ports[name], CALLERS, options.dur))]
+        clients = os.path.join(versions["old version"], "../clients") if name == OLD else f"{ROOT}/clients"
+        command = ["node", f"{ROOT}/bench/node_load.mjs", name, *map(str, (ports[name], CALLERS, options.dur)), clients]
         return json.loads(subprocess.check_output(command, cwd=folder, timeout=120 + 60 * options.dur))
 
     subprocess.run([redis, "--version"], check=True)
-    with Replicas("node", voters=1) as cluster, harness.Cluster("redis") as peer:
+    versions = runner.versions(options.old)
+    with Replicas("node", voters=1) as cluster, harness.Cluster("redis") as peer, ExitStack() as stack:
         ports = {CHORUS: cluster.door("-http"), BULLMQ: cluster.door("-http", 1), PIPELINED: cluster.door("-http", 1)}
         cluster.start("-init-newest", doors=["-http"]).wait_until_ready()
         peer.sp(redis, "--bind", "127.0.0.1", "--port", ports[BULLMQ], "--appendonly", "yes", "--appendfsync", "always",
@@ -61,5 +65,10 @@ def compare(options: Options) -> None:
         wait(lambda: listens(ports[BULLMQ]), "Redis does not start")
         # A portable replica compiles its hot code in its first seconds.
         measure(CHORUS)
+        if options.old:
+            old = stack.enter_context(Replicas("node", voters=1, number=1, programs=versions["old version"]))
+            ports[OLD] = old.door("-http")
+            old.start("-init-newest", doors=["-http"]).wait_until_ready()
+            measure(OLD)
         found = runner.repeat(options, ports, measure)
     runner.print_versions({name: results.renamed(TITLES) for name, results in found.items()})

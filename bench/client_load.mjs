@@ -1,9 +1,9 @@
-// The load of client_sending.py: client_load.mjs CLIENTS KEYRING TOPIC CALLERS CALLS_EACH SIZE
+// The load of client_sending.py: client_load.mjs CLIENTS KEYRING TOPIC CALLERS CALLS_EACH SIZE KEYS
 
 import { readFileSync } from "node:fs";
 
 const [clients, keyring, topic] = process.argv.slice(2);
-const [callers, callsEach, size] = process.argv.slice(5).map(Number);
+const [callers, callsEach, size, keys] = process.argv.slice(5).map(Number);
 const { fromKeyring } = await import(`${clients}/javascript/src/node.js`);
 const { Chorus } = await import(`${clients}/javascript/src/index.js`);
 const { http } = JSON.parse(readFileSync(`${keyring}/addresses.json`, "utf8"));
@@ -14,8 +14,9 @@ let failures = 0;
 // The figure of getrusage begins at that of the parent process.
 const peakKib = () => Number(/VmHWM:\s*(\d+)/.exec(readFileSync("/proc/self/status", "utf8"))[1]);
 
-async function publishAll() {
-  for (let call = 0; call < callsEach; call++) await chorus.publish(topic, value).catch(() => failures++);
+async function publishAll(_, caller) {
+  const options = keys ? { key: `${Math.floor((caller * keys) / callers)}` } : undefined;
+  for (let call = 0; call < callsEach; call++) await chorus.publish(topic, value, options).catch(() => failures++);
 }
 
 await chorus.publish(topic, value);

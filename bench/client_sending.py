@@ -1,4 +1,4 @@
-"""The part `clients` of bench/topics: publishes of the clients for Node and asyncio at one replica, with TLS."""
+"""The parts `clients` and `uplink` of bench/topics: publishes of the clients for Node and asyncio at one replica, with TLS."""
 import asyncio
 import functools
 import json
@@ -6,12 +6,15 @@ import shutil
 import socket
 import subprocess
 import threading
+import time
 import uuid
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
 import runner
+import slow_network
 from replicas import ROOT, Replicas
 from runner import Options, Result
 
@@ -29,6 +32,7 @@ class Load(NamedTuple):
     calls_each: int
     size: int = 100
     is_distant: bool = False
+    keys: int = 0
 
 
 LOADS = {
@@ -40,6 +44,12 @@ LOADS = {
     "40 ms, 10,000 at once": Load(10_000, 1, is_distant=True),
     "40 ms, 500 of 100 kB at once": Load(500, 1, 100_000, is_distant=True),
 }
+
+UPLINK_BITS = 1_000_000
+UP_SECONDS, OUTAGE_SECONDS = 15, 5
+BACKLOG = Load(10_000, 1, 300, is_distant=True, keys=40)
+# Each with whether its link has outages.
+BACKLOGS = {"40 keys": (BACKLOG, False), "1 key": (BACKLOG._replace(keys=1), False), "40 keys, outages": (BACKLOG, True)}
 
 
 def start_distant_proxy(port: int) -> int:
@@ -79,20 +89,28 @@ def start(cluster: Replicas) -> Replicas:
     return cluster
 
 
+def publish(cluster: Replicas, language: str, load: Load) -> dict[str, float]:
+    arguments = [Path(cluster.programs).parent / "clients", "distant" if load.is_distant else "near", uuid.uuid4().hex,
+                 load.callers, load.calls_each, load.size, load.keys]
+    return dict(json.loads(subprocess.check_output([*PROGRAMS[language], *map(str, arguments)], cwd=cluster.dir, timeout=600)))
+
+
+def start_versions(stack: ExitStack, options: Options) -> dict[str, Replicas]:
+    return {version: start(stack.enter_context(Replicas("clients", 1, number=number, programs=programs)))
+            for number, (version, programs) in enumerate(runner.versions(options.old).items())}
+
+
 def compare(options: Options) -> None:
     def measure(language: str, title: str, version: str) -> Result:
-        cluster, load, topic = clusters[version], LOADS[title], uuid.uuid4().hex
-        arguments = [Path(cluster.programs).parent / "clients", "distant" if load.is_distant else "near", topic,
-                     load.callers, load.calls_each, load.size]
-        found = json.loads(subprocess.check_output([*PROGRAMS[language], *map(str, arguments)], cwd=cluster.dir, timeout=600))
+        load = LOADS[title]
+        found = publish(clusters[version], language, load)
         count = load.callers * load.calls_each
         figures = {"publishes a second": count / found["seconds"], "CPU for each, µs": 1e6 * found["cpu"] / count,
                    "added memory, MiB": found["kib"] / 1024, "failures": found["failures"]}
         return {f"{language}, {title}: {name}": value for name, value in figures.items()}
 
     with ExitStack() as stack:
-        clusters = {version: start(stack.enter_context(Replicas("clients", 1, number=number, programs=programs)))
-                    for number, (version, programs) in enumerate(runner.versions(options.old).items())}
+        clusters = start_versions(stack, options)
         for version in clusters:
             # A portable replica compiles its hot code in its first seconds.
             measure("Node", "32 callers", version)
@@ -102,7 +120,62 @@ def compare(options: Options) -> None:
                 # The requests of a burst are too few for the kind of fetch to matter.
                 if language == GLOBAL_FETCH and (load.calls_each == 1 or load.is_distant):
                     continue
-                # A client before 0.10.0 would open a connection for each of so many calls.
-                versions = list(clusters)[:1] if load.callers > 10_000 else list(clusters)
-                parts.append(runner.repeat(options, versions, functools.partial(measure, language, title)))
+                parts.append(runner.repeat(options, clusters, functools.partial(measure, language, title)))
+    runner.print_versions(*parts)
+
+
+def shape_link(ports: list[int]) -> None:
+    """Limits the traffic to these ports of the namespace's loopback, and that from them."""
+    slow_network.ip("link set lo mtu 1500 gso_max_size 4096")
+    commands = ["qdisc add dev lo root handle 1: htb"]
+    for number, side in enumerate(["dport", "sport"], 1):
+        commands.append(f"class add dev lo parent 1: classid 1:{number} htb rate {UPLINK_BITS}bit quantum 1500")
+        # The buffer of a modem, which holds a quarter of a second.
+        commands.append(f"qdisc add dev lo parent 1:{number} bfifo limit {UPLINK_BITS // 32}")
+        commands += [f"filter add dev lo parent 1: protocol ip u32 match ip {side} {port} 0xffff flowid 1:{number}" for port in ports]
+    subprocess.run(["tc", "-batch", "-"], input="\n".join(commands) + "\n", text=True, check=True)
+
+
+@contextmanager
+def outages(port: int) -> Iterator[list[float]]:
+    """Now and then drops all packets of a port. Yields a list that gets the seconds of each outage."""
+    def run() -> None:
+        rules = f"tcp dport {port} drop; tcp sport {port} drop;"
+        while not ended.wait(UP_SECONDS):
+            subprocess.run(["nft", f"table ip outage {{ chain arriving {{ type filter hook input priority 0; {rules} }}; }}"], check=True)
+            began = time.monotonic()
+            ended.wait(OUTAGE_SECONDS)
+            subprocess.run(["nft", "delete table ip outage"], check=True)
+            durations.append(time.monotonic() - began)
+
+    durations: list[float] = []
+    ended = threading.Event()
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield durations
+    finally:
+        ended.set()
+        thread.join()
+
+
+def compare_backlogs(options: Options) -> None:
+    def port_of(cluster: Replicas) -> int:
+        return int(json.loads(Path(cluster.dir, "distant/addresses.json").read_text())["http"][0].rpartition(":")[2])
+
+    def measure(language: str, title: str, version: str) -> Result:
+        load, has_outages = BACKLOGS[title]
+        with ExitStack() as stack:
+            durations = stack.enter_context(outages(port_of(clusters[version]))) if has_outages else []
+            found = publish(clusters[version], language, load)
+        bits = 8 * load.size * (load.callers - found["failures"])
+        share = bits / UPLINK_BITS / (found["seconds"] - sum(durations))
+        return {f"{language}, {title}: share of the link": share, f"{language}, {title}: failures": found["failures"]}
+
+    slow_network.ip("link set lo up")
+    with ExitStack() as stack:
+        clusters = start_versions(stack, options)
+        shape_link([port_of(cluster) for cluster in clusters.values()])
+        parts = [runner.repeat(options, clusters, functools.partial(measure, language, title))
+                 for language in ("Node", "asyncio") for title in BACKLOGS]
     runner.print_versions(*parts)

@@ -1,10 +1,10 @@
-// The load of bullmq.py: node_load.mjs SYSTEM PORT CALLERS SECONDS, in the folder that has BullMQ.
+// The load of bullmq.py: node_load.mjs SYSTEM PORT CALLERS SECONDS CLIENTS, in the folder that has BullMQ.
 
 import { createRequire } from "node:module";
-import { Chorus } from "../clients/javascript/src/index.js";
 
 const [systemName, variant] = process.argv[2].split(", ");
-const [port, callers, seconds] = process.argv.slice(3).map(Number);
+const [port, callers, seconds] = process.argv.slice(3, 6).map(Number);
+const { Chorus } = await import(`${process.argv[6]}/javascript/src/index.js`);
 const ORDER = { id: 7, note: "x".repeat(100) };
 
 /**
