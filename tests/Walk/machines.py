@@ -9,7 +9,7 @@ from pathlib import Path
 
 TREE = Path(os.environ["MACHINES_TREE"])
 CGROUPS = Path("/run/cgroups")
-PATIENCE_SECONDS = int(os.environ.get("P", 180))
+PATIENCE_SECONDS = 180
 
 # systemd-nspawn takes the cgroup in which it runs for its own, and must see no other hierarchy.
 BOOT = """

@@ -333,11 +333,25 @@ def replace_machine(world, cluster):
     hand_out(world, cluster)
 
 
-def can_change_address(world, cluster):
-    return cluster.is_whole and not world.guests_of(cluster) and "guest=" not in Path(cluster.name, "plan").read_text()
+def has_no_guests(world, cluster):
+    return not world.guests_of(cluster) and "guest=" not in Path(cluster.name, "plan").read_text()
 
 
-@when(can_change_address)
+@when(lambda world, one: one.is_whole and one.logger and has_no_guests(world, one) and world.unused(), 3)
+def move_logger(world, cluster):
+    old = cluster.logger
+    new = f"log{int(old.removeprefix('log')) + 1}"
+    (machine,) = take_machines(world, 1)
+    world.tool(cluster, "launch", new, "-host", machine.line, "-wait", 300)
+    world.client("wait", "-lag", "5s", "-time", 300, *cluster.keyring)
+    remove(world, cluster, old)
+    if cluster.servers_on(cluster.servers[old]) == [old]:
+        leave(world, cluster, cluster.servers[old])
+    del cluster.servers[old]
+    cluster.servers[new] = machine
+
+
+@when(lambda world, cluster: cluster.is_whole and has_no_guests(world, cluster))
 def change_address(world, cluster):
     machine = world.random.choice(cluster.machines)
     address = f"10.0.0.{100 + int(world.new_name(''))}"
@@ -374,7 +388,13 @@ def find_upload_lag(world, cluster):
     return not (commit and uploaded and int(uploaded[1]) >= int(commit[1])) and f"the bucket lags: {status}"
 
 
-@when(lambda world, cluster: cluster.is_whole and (cluster.logger is None or cluster.is_recorded), 2)
+def can_restore(world, cluster):
+    # The Logger of a restored cluster is log0, under which its guests would have other names.
+    keeps_names = cluster.logger == "log0" or has_no_guests(world, cluster)
+    return cluster.is_whole and keeps_names and (cluster.logger is None or cluster.is_recorded)
+
+
+@when(can_restore, 2)
 def restore(world, cluster):
     if cluster.has_bucket:
         wait_until(lambda: find_upload_lag(world, cluster))
@@ -396,7 +416,7 @@ def restore(world, cluster):
         machines = cluster.machines
         for machine in machines:
             aside = f"/var/lib/{world.new_name('old')}"
-            data = [f"log0/{name}" if name == "log0" else name for name in cluster.servers_on(machine)]
+            data = [f"{name}/{name}" if name == cluster.logger else name for name in cluster.servers_on(machine)]
             world.ssh(machine, f"mkdir {aside} && cd /var/lib/chorus && mv {' '.join(data)} {aside}")
     world.say(f"mv {cluster.name}/plan {cluster.name}/plan.old")
     Path(cluster.name, "plan").replace(Path(cluster.name, "plan.old"))
