@@ -180,6 +180,15 @@ tests:
       - {expr: *firing, eval_time: 3m, exp_samples: []}
       - {expr: *firing, eval_time: 10m, exp_samples: [
           {labels: '{alertname="ChorusArchiveLags",severity="warning"}', value: 1}]}
+  - name: only the leader tells of a logger that stays behind with messages
+    interval: 1m
+    input_series:
+      - {series: 'up{job="chorus",instance="a"}', values: '1+0x400'}
+      - {series: 'chorus_observer_lacks_messages{job="chorus",instance="a",member="log0"}', values: '1+0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 10m, exp_samples: [
+          {labels: '{alertname="ChorusArchiveLags",severity="warning"}', value: 1}]}
   - name: moves of slots succeed, then one is stuck, and a write is misrouted
     interval: 1m
     input_series:

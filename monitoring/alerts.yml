@@ -196,11 +196,14 @@ groups:
           description: Client status names the cause and the cure.
       # The next five alerts need the metrics of the Loggers themselves.
       - alert: ChorusArchiveLags
-        expr: chorus_archive_lag_seconds > 30 unless chorus_record_recording == 0
+        # Prometheus may not reach a Logger off site, so the leader's word counts too.
+        expr: >-
+          (chorus_archive_lag_seconds > 30 unless chorus_record_recording == 0)
+          or on (job, observer) label_replace(chorus_observer_lacks_messages == 1, "observer", "$1", "member", "(.*)")
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.observer }} is {{ $value | humanizeDuration }} behind with messages"
+          summary: "{{ $labels.observer }} is behind with messages"
           description: See Client status. Until it has them, it may be unable to restore the cluster. If it stays behind, its link or disk is too slow.
       - alert: ChorusLoggerDoesNotRecord
         expr: chorus_record_recording == 0

@@ -39,12 +39,9 @@ internal sealed class LoggerRestore
         _stop = stop;
     }
 
-    /// <summary>Whether the log ends at a gap, or inherited messages are missing.</summary>
-    public bool HasLostWrites => _endsAtGap || _lost.Count > 0;
-
-    /// <summary>How to start the Logger that inherits.</summary>
-    public string HeirAdvice =>
-        $"then start the Logger with -id {Name} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming that node";
+    /// <summary>Whether the state or the inherited history lacks, or may lack, what the Logger has served.</summary>
+    public bool HasLostWrites =>
+        _endsAtGap || _lost.Count > 0 || _archive is null || (_unrestored.Newer.Count > 0 && !_isCutOnPurpose);
 
     private string Name => _folder.Identity!.NodeId;
 
@@ -58,6 +55,13 @@ internal sealed class LoggerRestore
     /// <summary>Whether a folder is neither a backup nor a replica's.</summary>
     public static bool IsOfLogger(LogFolder folder) =>
         folder.Identity is { IsObserver: true, NodeId: not BackupRun.NodeName };
+
+    /// <summary>How to start the Logger that inherits.</summary>
+    public string HeirAdvice(bool isShard) => isShard
+        ? "when all shards are restored and bound again, start one Logger with -shards, the -id of the home's "
+            + $"recording, -logfolder {Path.GetDirectoryName(_heir)}, and -join naming a node of the home"
+        : $"then start the Logger with -id {Name} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming that "
+            + "node";
 
     /// <summary>Chooses the folder of the Logger that inherits, and refuses one that is in use.</summary>
     /// <param name="logFolder">The value of <c>-logfolder</c>; null: beside the data directory.</param>
@@ -158,6 +162,8 @@ internal sealed class LoggerRestore
             Warn($"the history of {Describe(_unrestored.Older, "trimmed or deleted message")} stays behind in "
                 + $"{source}, so keep that folder. For the new cluster to serve it, run Client restore with -inherit");
         }
+        if (_heir is not null && !_hasCreatedHeir)
+            _terminal.Error.WriteLine("note: a dry run does not read the history, so it cannot tell what that lacks");
         if (_lost.Count > 0)
             Warn($"the inherited history lacks {Describe(_lost, "message")}. The new Logger reports those too");
     }
@@ -166,9 +172,9 @@ internal sealed class LoggerRestore
     public void AddTo(JsonObject json)
     {
         json["ends_at_gap"] = _endsAtGap;
-        json["newer_messages"] = JsonOf(_unrestored.Newer);
-        json["older_messages"] = JsonOf(_unrestored.Older);
-        json["lost_messages"] = JsonOf(_lost);
+        json["newer_messages"] = _archive is null ? null : JsonOf(_unrestored.Newer);
+        json["older_messages"] = _archive is null ? null : JsonOf(_unrestored.Older);
+        json["lost_messages"] = _heir is not null && !_hasCreatedHeir ? null : JsonOf(_lost);
         json["logger_folder"] = _hasCreatedHeir ? _heir : null;
     }
 

@@ -240,7 +240,7 @@ internal sealed class RestoreCommands(CommandContext context)
             && logger is not { HasLostWrites: true };
         string? heirAdvice = null;
         if (parsed.GetValue(_inherit))
-            heirAdvice = logger?.HeirAdvice ?? BucketAdvice;
+            heirAdvice = logger?.HeirAdvice(isShard: part is not null) ?? BucketAdvice;
         answer.Tell(Text(state, digest, part, founder, data, clusterId, heirAdvice), () =>
         {
             JsonObject json = Node(state, digest, founder, clusterId, isComplete);

@@ -16,8 +16,7 @@ internal static class LastCopies
         foreach (LoggerStatus logger in status.Loggers.Where(logger => leaving.Contains(logger.Id)))
         {
             ulong? history = logger.Counter(LoggerStatus.HistoryMessages);
-            if (history == 0 || IsInBucket(logger)
-                || staying.Any(other => other.Counter(LoggerStatus.HistoryMessages) >= history))
+            if (history == 0 || IsInBucket(logger) || staying.Any(other => history is not null && Has(other, history)))
                 continue;
             string what = history is { } count
                 ? $"keeps {Plural.Grouped(count, "trimmed message")}"
@@ -27,6 +26,10 @@ internal static class LastCopies
                 + $"-upstream {logger.Id} and without -keep";
         }
     }
+
+    // A larger count proves nothing: that Logger may have heard of one more trim, and yet lack a deleted topic.
+    private static bool Has(LoggerStatus other, ulong? history) => other is { State: "live" }
+        && other.Counter(LoggerStatus.HistoryMessages) == history && !(other.Counter(LoggerStatus.DamagedFiles) > 0);
 
     private static bool IsInBucket(LoggerStatus logger) => logger is { State: "live" }
         && logger.Counter(LoggerStatus.RestorableIndex) > 0 && logger.Counter(LoggerStatus.BucketImpaired) == 0;

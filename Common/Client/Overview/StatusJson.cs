@@ -83,6 +83,7 @@ public static class StatusJson
             ["lag_entries"] = isKnown ? member.LagEntries : null,
             ["lag_bytes"] = isKnown ? member.LagBytes : null,
             ["lag_ms"] = isKnown ? member.LagMs : null,
+            ["lacks_messages"] = ReportedFindings.LacksMessages(teller, member.Member.Id),
             ["recently_active"] = member.RecentlyActive,
             ["held"] = member.Member.Held,
             ["waits_for"] = member.WaitsFor,

@@ -49,6 +49,9 @@ public static class MetricCatalogue
             "chorus_observer_lag_seconds", MetricKind.Gauge, "member",
             "Same as chorus_member_lag_seconds, for observers only."),
         new(
+            "chorus_observer_lacks_messages", MetricKind.Gauge, "member",
+            "At the leader: 1 while a Logger reports that it is behind with messages."),
+        new(
             "chorus_observer_finding", MetricKind.Gauge, "member,code,severity",
             "At the leader: 1 for each finding that a Logger reports; absent while there are none."),
         new(

@@ -152,6 +152,8 @@ public static class ReplicaMetrics
             string id = member.Member.Id;
             (string, string)[] labels = [("member", id), ("kind", member.Member.Kind.ToString().ToLowerInvariant())];
             set.Add("chorus_member_up", member.RecentlyActive, labels);
+            if (member.Member.Kind == Member.Types.Kind.Observer)
+                set.Add("chorus_observer_lacks_messages", ReportedFindings.LacksMessages(leader, id), ("member", id));
             foreach (FindingKind kind in ReportedFindings.Of(leader, id))
             {
                 set.Add(

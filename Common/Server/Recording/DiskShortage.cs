@@ -1,4 +1,5 @@
 using Chorus.Common.Backup;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Overview;
 using Microsoft.Extensions.Logging;
@@ -6,6 +7,11 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Says how much an unattended Logger without a bucket deletes so that it can go on. Thread-safe.</summary>
+/// <remarks>
+/// A restore with -inherit shares message files with another folder by hard links, and deleting those frees nothing.
+/// The Logger would go on deleting until its whole history and its log are gone. So it deletes only once
+/// <see cref="Maintain"/> has seen that no file is shared, and otherwise stops at a full disk like an attended one.
+/// </remarks>
 internal sealed class DiskShortage(string name, IStorage storage, ILogger logger)
 {
     /// <summary>The free space below which it deletes.</summary>
@@ -15,6 +21,8 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
     private const long KeptBytesMin = 1 << 30;
 
     private bool _hasWarned;
+    private bool _hasWarnedOfSharing;
+    private volatile bool _mayDelete;
     private volatile bool _isMarkOwed;
     private volatile int _baseFailures;
 
@@ -38,7 +46,7 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
     public long Of(long ownBytes)
     {
         long bytes = Math.Min(LackingBytes, ownBytes - KeptBytesMin);
-        if (bytes <= 0)
+        if (bytes <= 0 || !_mayDelete)
             return 0;
         NoteDeletion();
         return bytes;
@@ -47,6 +55,7 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
     /// <summary>Deletes the oldest log from before a gap if space is short, and stores the mark. Blocks.</summary>
     public void Maintain()
     {
+        _mayDelete = LackingBytes > 0 && !SharesFiles();
         if (LackingBytes > 0 && RecordArchive.RemoveExpendable(storage.Location))
             NoteDeletion();
         if (!_isMarkOwed)
@@ -61,6 +70,15 @@ internal sealed class DiskShortage(string name, IStorage storage, ILogger logger
         {
             // The deletion makes room for the next attempt.
         }
+    }
+
+    private bool SharesFiles()
+    {
+        var files = new TopicFolder(storage);
+        bool shares = files.List().Any(file => LibC.HasOtherNames(Path.Combine(files.Location, file)));
+        if (shares && !Interlocked.Exchange(ref _hasWarnedOfSharing, true))
+            logger.CannotMakeRoom(name);
+        return shares;
     }
 
     private void NoteDeletion()

@@ -114,15 +114,18 @@ public sealed class ArchiveLagTests : IDisposable
     }
 
     [Fact]
-    public void A_logger_that_leaves_is_named_unless_another_has_as_much_history()
+    public void A_logger_that_leaves_is_named_unless_another_has_the_same_history()
     {
         Hear(end: 9);
         LoggerStatus empty = Report();
         Hear(end: 9, first: 6);
         Reach(9);
         LoggerStatus full = Report();
+        Hear(end: 9, first: 7);
+        LoggerStatus other = Report() with { Id = "log1" };
         var silent = new LoggerStatus("log0", "", null);
 
+        Assert.Single(Warnings(full, other));
         Assert.Empty(Warnings(empty));
         Assert.Contains("log0 keeps 6 trimmed messages", Assert.Single(Warnings(full)));
         Assert.Single(Warnings(full, empty with { Id = "log1" }));

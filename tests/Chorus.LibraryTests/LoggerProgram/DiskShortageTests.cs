@@ -16,6 +16,7 @@ public sealed class DiskShortageTests
         var shortage = new DiskShortage("log0", storage, NullLogger.Instance);
 
         shortage.Observe(baseFailures: 1_000_000_000);
+        shortage.Maintain();
         Assert.Equal(0, shortage.Of(1L << 30));
         Assert.False(shortage.HasDeleted);
         Assert.Equal(2L << 30, shortage.Of(3L << 30));
@@ -24,5 +25,25 @@ public sealed class DiskShortageTests
         Assert.True(new DiskShortage("log0", storage, NullLogger.Instance).HasDeleted);
         storage.Delete(LoggerStatus.DeletionMark);
         Assert.False(shortage.HasDeleted);
+    }
+
+    [LinuxFact]
+    public void Nothing_is_deleted_while_another_folder_shares_the_message_files()
+    {
+        using var folder = new TemporaryDirectory();
+        string own = Path.Combine(Directory.CreateDirectory(Path.Combine(folder.Path, "topics")).FullName, "file");
+        string inherited = Path.Combine(folder.Path, "inherited");
+        File.WriteAllText(own, "messages");
+        Assert.Equal(LinkOutcome.Created, LibC.Link(own, inherited));
+        var shortage = new DiskShortage("log0", new PosixStorage(folder.Path), NullLogger.Instance);
+        shortage.Observe(baseFailures: 1_000_000_000);
+
+        Assert.Equal(0, shortage.Of(3L << 30));
+        shortage.Maintain();
+        Assert.Equal(0, shortage.Of(3L << 30));
+
+        File.Delete(inherited);
+        shortage.Maintain();
+        Assert.Equal(2L << 30, shortage.Of(3L << 30));
     }
 }

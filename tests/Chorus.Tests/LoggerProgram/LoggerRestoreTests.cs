@@ -140,7 +140,9 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.False(Directory.Exists(Folder("n0")));
         Assert.Equal(ExitCodes.Usage, _program.Run("restore", "log0", "-data", "n0", "-id", "n0", "-logfolder", "x"));
         Assert.Equal(ExitCodes.Usage, _program.Run("restore", "log0", "-data", "x/log0", "-id", "n0", "-inherit"));
-        Restore("log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "new", "-dry-run");
+        JsonNode tried = Restore("log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "new", "-dry-run");
+        Assert.Null(tried["lost_messages"]);
+        Assert.Contains("does not read the history", _program.Error);
         Assert.False(Directory.Exists(Folder("new")));
         Restore("log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "new");
 
