@@ -415,9 +415,13 @@ def restore(world, cluster):
         world.tool(cluster, "shutdown", "-yes")
         machines = cluster.machines
         for machine in machines:
-            aside = f"/var/lib/{world.new_name('old')}"
-            data = [f"{name}/{name}" if name == cluster.logger else name for name in cluster.servers_on(machine)]
-            world.ssh(machine, f"mkdir {aside} && cd /var/lib/chorus && mv {' '.join(data)} {aside}")
+            for server in cluster.servers_on(machine):
+                aside = f"/var/lib/{world.new_name('old')}"
+                world.ssh(
+                    machine,
+                    f"mkdir {aside} && cd /var/lib/chorus/{server} && for file in $(ls -A); do "
+                    f"[ -d /etc/chorus-guests/${{file%%.*}} ] || mv $file {aside}; done",
+                )
     world.say(f"mv {cluster.name}/plan {cluster.name}/plan.old")
     Path(cluster.name, "plan").replace(Path(cluster.name, "plan.old"))
     for guest in [cluster, *world.guests_of(cluster)]:
