@@ -114,6 +114,9 @@ def findings_of(world, cluster):
         findings = json.loads(report.output)["findings"]
     except (ValueError, KeyError):
         return [report.text]
+    if cluster.has_outlived_recording:
+        # These calls are reported for an hour after the last one.
+        findings = [one for one in findings if one["code"] != "other_cluster_calls"]
     # Notices follow from the small size of these clusters.
     return [f"{one['code']}: {one['message']}" for one in findings if one["severity"] != "notice"]
 

@@ -111,7 +111,9 @@ def hand_out(world, cluster):
 
 
 def accept_loss(cluster, outcome):
-    if cluster.oldest < cluster.trimmed and not cluster.has_bucket and "trimmed" not in outcome.text:
+    # The owner's bucket also receives the recordings of its guests.
+    has_bucket = cluster.has_bucket or (cluster.recording and cluster.recording.owner.has_bucket)
+    if cluster.oldest < cluster.trimmed and not has_bucket and "trimmed" not in outcome.text:
         raise Violation(f"nothing is lost without a word: the history of {cluster.name} is gone after: {outcome.text}")
     cluster.oldest = cluster.trimmed
 
@@ -430,6 +432,7 @@ def restore(world, cluster):
     outcome = boot_on(world, cluster, machines, size, has_logger, "-from", source)
     if cluster.recording:
         cluster.recording.is_member = False
+        cluster.has_outlived_recording = True
         if "attach" not in outcome.text:
             raise Violation(f"success is true: boot does not say that the recording has ended: {outcome.text}")
     hand_out(world, cluster)

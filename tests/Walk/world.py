@@ -48,6 +48,8 @@ class Cluster:
     # The public keys of servers whose machines have left the plan.
     left_keys: dict[str, str] = field(default_factory=dict)
     is_pushed: bool = True
+    # It was restored while it was a guest, so the former recording may have called the new servers.
+    has_outlived_recording: bool = False
     copies: list[str] = field(default_factory=list)
 
     @property
