@@ -74,6 +74,12 @@ internal sealed class LoggerRestore
         FlagChecks.Require(
             !IsWithin(_heir, data) && !IsWithin(data, _heir),
             $"-inherit: the new Logger's folder {_heir} and -data overlap", "Choose another -data or -logfolder");
+        if (IsWithin(_folder.Location, _heir))
+        {
+            throw ChorusException.Failed(
+                "not_empty", $"-inherit: the folder of the new Logger would be {_heir}, which is being restored",
+                "Name another place with -logfolder");
+        }
         if (Path.Exists(_heir) && !(Directory.Exists(_heir) && EmptyFolder.Is(_heir)))
         {
             throw ChorusException.Failed(
@@ -130,8 +136,8 @@ internal sealed class LoggerRestore
                 error is NodeDirectoryException unusable ? unusable.ForTool("Choose another -logfolder") : error);
             string cure = cause.Cure.Length > 0 ? cause.Cure.TrimEnd('.') : "Check that disk, or choose a -logfolder";
             throw new ChorusException(
-                cause.ExitCode, cause.Code, $"the cluster was restored, but -inherit has failed: {cause.Message}",
-                $"{cure}. Then remove the new data directory and the unfinished folder of {Name}, and restore again",
+                cause.ExitCode, cause.Code, $"nothing was restored, because -inherit has failed: {cause.Message}",
+                $"{cure}. Then remove the unfinished folders of the node and of {Name}, and restore again",
                 error);
         }
     }
@@ -160,7 +166,14 @@ internal sealed class LoggerRestore
         if (_unrestored.Older.Count > 0 && _heir is null)
         {
             Warn($"the history of {Describe(_unrestored.Older, "trimmed or deleted message")} stays behind in "
-                + $"{source}, so keep that folder. For the new cluster to serve it, run Client restore with -inherit");
+                + $"{source}, so keep that folder. For the new cluster to serve it, remove the new data directory "
+                + "before its node starts, and run Client restore with -inherit");
+        }
+        if (_hasCreatedHeir)
+        {
+            _terminal.Error.WriteLine(_unrestored.Older.Count > 0
+                ? $"note: the new Logger inherits {Describe(_unrestored.Older, "trimmed or deleted message")}"
+                : $"note: {Name} has no trimmed messages, so the new Logger inherits none");
         }
         if (_heir is not null && !_hasCreatedHeir)
             _terminal.Error.WriteLine("note: a dry run does not read the history, so it cannot tell what that lacks");

@@ -208,12 +208,12 @@ internal sealed class RestoreCommands(CommandContext context)
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
         logger?.Compare(state);
-        Guid? clusterId = parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state);
+        // The Logger's folder is finished first. A node that started without it could never get the history.
+        Guid? clusterId = parsed.GetValue(_dryRun)
+            ? null
+            : RestoredDirectory.Create(data, founder, state, prepare: id => logger?.CreateHeir(state, id));
         if (clusterId is { } made)
-        {
             bucket?.OfferHistory(state, made, parsed.GetValue(_inherit));
-            logger?.CreateHeir(state, made);
-        }
         logger?.Warn(state);
         if (state.Warning is { } warning)
             context.Terminal.Error.WriteLine($"warning: {warning}");

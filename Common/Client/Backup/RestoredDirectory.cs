@@ -27,7 +27,11 @@ public static class RestoredDirectory
     /// ids.</param>
     /// <returns>The new cluster's id.</returns>
     /// <exception cref="ChorusException">There is something, messages are missing, or writing fails.</exception>
-    public static Guid Create(string path, Member founder, ReplayedState state)
+    public static Guid Create(string path, Member founder, ReplayedState state) =>
+        Create(path, founder, state, prepare: _ => { });
+
+    /// <summary>The same with a further step, which gets the new id. No node can start unless that has ended.</summary>
+    internal static Guid Create(string path, Member founder, ReplayedState state, Action<Guid> prepare)
     {
         RefuseUsed(path);
         state.Messages?.Check();
@@ -45,11 +49,12 @@ public static class RestoredDirectory
                 CustomRestore.Write(directory, new Configuration([voter]), state);
             else
                 WriteStore(directory, new Configuration([voter]), state);
+            prepare(clusterId);
         });
         return clusterId;
     }
 
-    /// <summary>Refuses a path that <see cref="Create"/> would refuse, before the long work that precedes it.</summary>
+    /// <summary>Refuses a path that <c>Create</c> would refuse, before the long work that precedes it.</summary>
     /// <exception cref="ChorusException">It has files, or an interrupted restore has left some beside it.</exception>
     internal static void RefuseUsed(string path) => NewFolder.RefuseUsed(path, "-data");
 

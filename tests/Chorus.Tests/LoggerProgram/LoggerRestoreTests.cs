@@ -89,6 +89,7 @@ public sealed class LoggerRestoreTests : IDisposable
             "log0", "-data", "new/n0", "-id", "n0", "-to", cut, "-inherit", "-port", $"{at[0]}", "-raft", $"{at[1]}",
             "-hrecov", $"{at[2]}", "-feed", $"{at[3]}");
         Assert.DoesNotContain("warning", _program.Error);
+        Assert.Contains("the new Logger inherits 1 trimmed or deleted message", _program.Error);
         Assert.Equal(Folder("new/log0"), (string?)result["logger_folder"]);
 
         using var restored = new RunningReplica("n0", Folder("new/n0"), endpoints: at);
@@ -149,6 +150,19 @@ public sealed class LoggerRestoreTests : IDisposable
         using var other = new RunningReplica("b", Folder("b"));
         using var heir = new RunningLogger(RunningLogger.Cluster("log0", Folder("new/log0"), other.Join));
         Assert.Equal(ExitCodes.Failed, heir.WaitForEnd());
+    }
+
+    [Fact]
+    public async Task No_node_can_start_from_a_restore_that_has_not_finished_inheriting()
+    {
+        await RecordFilesAsync(1);
+        File.WriteAllText(Folder("file"), "");
+
+        int code = _program.Run("restore", "log0", "-data", "n0", "-id", "n0", "-inherit", "-logfolder", "file");
+
+        Assert.NotEqual(ExitCodes.Ok, code);
+        Assert.Contains("-inherit has failed", _program.Error);
+        Assert.False(Directory.Exists(Folder("n0")));
     }
 
     [Fact]
