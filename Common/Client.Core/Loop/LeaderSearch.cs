@@ -20,10 +20,6 @@ internal sealed class LeaderSearch(
     // The longest that the library and the ports ask a server to wait for messages.
     private const int LongPollMs = 1_000;
 
-    // While large frames move, the leader is not silent, and the responses of the others would take a slow link from
-    // them. Such a link loses packets, so its bytes may pause for this long.
-    private const int TransferGapMs = 2_000;
-
     // The longest pause before a server is asked again that has not answered.
     private const int UnansweredPauseMsMax = 1_000;
 
@@ -41,6 +37,7 @@ internal sealed class LeaderSearch(
     private int _hints;
     private int _failures;
     private long _askAtMs;
+    private long _askedAtMs;
     private long _sendFromMs;
     private long _relearnAtMs = Environment.TickCount64 + RelearnMs;
     private long _drainUntilMs = long.MaxValue;
@@ -123,9 +120,12 @@ internal sealed class LeaderSearch(
             long doubtFromMs = leader.SilentSinceMs + SilenceMs;
             if (leader.Unanswered == leader.LongPolls)
                 doubtFromMs += LongPollMs;
-            doubtFromMs = Math.Max(doubtFromMs, (leader.Via ?? leader).Progress.MovedAtMs + TransferGapMs);
             if (nowMs < doubtFromMs)
                 return doubtFromMs;
+            long pausedUntilMs = _askedAtMs + (leader.Via ?? leader).Progress.QuestionPauseMs(nowMs);
+            // The pause becomes shorter when the bytes stop.
+            if (nowMs < pausedUntilMs)
+                return Math.Min(pausedUntilMs, nowMs + LinkProgress.SampleMs);
         }
         else if (!isNeeded)
         {
@@ -134,6 +134,7 @@ internal sealed class LeaderSearch(
 
         if (nowMs < _askAtMs)
             return _askAtMs;
+        _askedAtMs = nowMs;
         _askAtMs = nowMs + backOff.PauseMs(++_failures);
         if (_failures > FailuresBeforeAllMembers)
             connections.OpenMembers(Leader);

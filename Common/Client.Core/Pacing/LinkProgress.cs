@@ -14,6 +14,14 @@ internal sealed class LinkProgress
     // A single sample may catch a small frame just before it is read.
     private const int MovingSamplesMin = 2;
 
+    // A link that loses packets may pause for this long in the middle of a frame.
+    private const long TransferGapMs = 2_000;
+
+    // Below this rate, a round of statuses in each short pause would take a noticeable part of the link.
+    private const long FastBytesPerMs = 200;
+    private const long ShortQuestionPauseMs = 300;
+    private const long LongQuestionPauseMs = 2_000;
+
     // A candidate and then its voters save their votes, with two flushes each, and the new leader commits an entry.
     private const ulong FlushesPerElection = 5;
 
@@ -28,6 +36,7 @@ internal sealed class LinkProgress
     private long _abandonedSinceMs;
     private LinkBytes _bytes;
     private int _movingSamples;
+    private bool _movesSlowly;
     private long _peakMs;
     private long _peakAtMs;
     private long? _reachedAtMs;
@@ -56,6 +65,18 @@ internal sealed class LinkProgress
 
     /// <summary>How long a response may take without counting as silence: twice the slowest recent one.</summary>
     public long ResponseMs => _peakMs + Math.Min(_peakMs, MarginMsMax);
+
+    /// <summary>
+    /// The least time between two rounds of the search for a leader, whose responses compete with a transfer. The
+    /// search never stops, because the kernel of a server that hangs still acknowledges bytes.
+    /// </summary>
+    public long QuestionPauseMs(long nowMs)
+    {
+        long stillMs = nowMs - MovedAtMs;
+        if (stillMs >= TransferGapMs)
+            return 0;
+        return _movesSlowly && stillMs < 2 * SampleMs ? LongQuestionPauseMs : ShortQuestionPauseMs;
+    }
 
     /// <summary>TCP has connected.</summary>
     public void NoteReached(long nowMs, long roundTripMs = 0)
@@ -132,6 +153,8 @@ internal sealed class LinkProgress
         bool sends = bytes.Acknowledged - _bytes.Acknowledged >= MovedBytesMin && bytes.Queued >= MovedBytesMin;
         if (receives || sends)
         {
+            long moved = bytes.Received - _bytes.Received + bytes.Acknowledged - _bytes.Acknowledged;
+            _movesSlowly = moved < FastBytesPerMs * SampleMs;
             _movingSamples++;
             if (_movingSamples >= MovingSamplesMin)
                 MovedAtMs = nowMs;

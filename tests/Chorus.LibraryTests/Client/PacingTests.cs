@@ -52,6 +52,20 @@ public sealed class PacingTests
     }
 
     [Theory]
+    [InlineData(4_000, 250, 2_000)]
+    [InlineData(4_000, 500, 300)]
+    [InlineData(100_000, 0, 300)]
+    [InlineData(4_000, 2_000, 0)]
+    public void The_search_for_a_leader_pauses_long_only_while_bytes_move_slowly(int bytes, int stillMs, int pauseMs)
+    {
+        var link = new LinkProgress();
+        for (int i = 1; i <= 4; i++)
+            link.Sample(new(0, i * bytes, bytes), i * 250);
+
+        Assert.Equal(pauseMs, link.QuestionPauseMs(1_000 + stillMs));
+    }
+
+    [Theory]
     [InlineData(0ul, 0)]
     [InlineData(1_000_000ul, 10_000)]
     [InlineData(3_600_000_000ul, 20_000)]

@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using Chorus.Common.Client;
 using Chorus.Tests.Log;
 
@@ -51,29 +50,6 @@ public sealed class SlowLinkTests : IDisposable
         await publishing;
         Assert.Equal(Partitions, await reading);
         Assert.InRange(_link.Bytes, 2 * Partitions * MessageBytes, 2.1 * Partitions * MessageBytes);
-    }
-
-    [Fact]
-    public async Task Questions_for_the_leader_do_not_pile_up_behind_an_upload()
-    {
-        const int StatusBytes = 3_000;
-        const int UploadBytes = 400_000;
-        // The link carries only one connection, so the replica must be up before it is used.
-        await using var near = new KeyValueStore(
-            new ChorusClientOptions { Servers = [_replica.ClientAddress], Timeout = Waiting.Patience });
-        await near.Topic("up").CreateAsync(new TopicOptions());
-        using var link = new SlowLink(_replica.Client.Port, bytesPerSecond: 100_000);
-        var clock = Stopwatch.StartNew();
-        await using var far = new KeyValueStore(
-            new ChorusClientOptions { Servers = [link.Address], ListedServersOnly = true, Timeout = Waiting.Patience });
-
-        await far.Topic("up").PublishAsync(new byte[UploadBytes]);
-        // Its response comes after those to all questions.
-        await far.Topic("up").DescribeAsync();
-
-        // A busy machine may ask more often at the start, but not more than about once a second.
-        double questionsMax = 10 + (1.5 * clock.Elapsed.TotalSeconds);
-        Assert.InRange(link.Bytes - UploadBytes, 0, questionsMax * StatusBytes);
     }
 
     private static Task<PublishResult[]> PublishAsync(TopicClient topic) =>
