@@ -17,6 +17,10 @@ export class Clock {
     return nowMs() - this.#pausedMs;
   }
 
+  get pausedMs() {
+    return this.#pausedMs;
+  }
+
   /**
    * Omits some of the time that has passed. No moment is omitted twice, however many transfers have moved in it.
    * @param {number} from The earliest moment, in monotonic time.
@@ -43,6 +47,10 @@ export class Deadline {
   #queue;
   #queuedAt = 0;
   #start;
+  /** The pauses of the clock that have not applied to this request. */
+  #ignoredMs = 0;
+  /** @type {number | undefined} The sum of the clock's pauses when the request began to ignore them. */
+  #ignoresFrom;
 
   /**
    * @param {Clock} clock
@@ -63,14 +71,28 @@ export class Deadline {
   }
 
   leftMs() {
-    return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - this.#clock.nowMs();
+    return Math.max(this.#start, this.advancedAt) + this.#timeoutMs - this.#clock.nowMs() - this.#totalIgnoredMs;
+  }
+
+  /**
+   * A small request that has its turn does not wait for the transfers of others, so they must not extend its time.
+   * @param {boolean} ignores
+   */
+  ignorePauses(ignores) {
+    this.#ignoredMs = this.#totalIgnoredMs;
+    this.#ignoresFrom = ignores ? this.#clock.pausedMs : undefined;
   }
 
   /** @param {Queue | undefined} queue Where the request waits from now on. */
   waitIn(queue) {
+    this.ignorePauses(false);
     this.#creditMs = this.#totalCreditMs;
     this.#queue = queue;
     this.#queuedAt = this.#clock.nowMs();
+  }
+
+  get #totalIgnoredMs() {
+    return this.#ignoredMs + (this.#ignoresFrom === undefined ? 0 : this.#clock.pausedMs - this.#ignoresFrom);
   }
 
   get #totalCreditMs() {

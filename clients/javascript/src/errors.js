@@ -58,7 +58,7 @@ export function unreachable(url, error) {
   }
   const cure = "Check that the server runs, and that this is the address and certificate of its -http port";
   const problem = { code: "unreachable", detail, cure };
-  return new ChorusError(isConnectFailure(error?.cause) ? { ...problem, unsent: "no_connection" } : problem);
+  return new ChorusError(isConnectFailure(error?.cause) ? { ...problem, unsent: "no_listener" } : problem);
 }
 
 /**

@@ -13,8 +13,8 @@ const PART_OF_LEASE = 1 / 4;
 export class Intake {
   #targetMs;
   #window;
-  /** The mean of the last take that had any jobs. */
-  #jobBytes = Infinity;
+  /** The mean of the last take that had any jobs. Before that, only `bytesMax` limits a take. */
+  #jobBytes = 1;
 
   /** @param {number} leaseMs */
   constructor(leaseMs) {

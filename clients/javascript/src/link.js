@@ -30,14 +30,26 @@ const POLL_MS = 250;
 // An upload is taken to get at least this part of the rate that the others reach.
 const FAIRNESS = 1 / 4;
 
+// After a stuck write, uploads do not pause the clock for this long. It is two default timeouts, so that the calls of
+// a batch expire. It has an end, or an upload that needs longer than a timeout could never succeed again.
+const DOUBT_MS = 60_000;
+
+// A small request that has had no response for this long waits for its server, and takes no share of the link.
+const IDLE_MS = 5_000;
+
 /** What a client knows about the way to its servers. */
 export class Link {
   /** Limits the bytes that the large requests of a queue have under way. */
   window = new Window(FIRST_WINDOW_BYTES, GROWTH_MAX);
-  transfers = 0;
+  /** @type {Set<Transfer>} */
+  transfers = new Set();
+  /** Until then, uploads do not pause the clock. */
+  doubtedUntil = -Infinity;
   /** Of all requests that have succeeded. */
   deliveredBytes = 0;
   #largeTransfers = 0;
+  /** When a slow upload first failed, unless one has succeeded since. */
+  #failedAt = Infinity;
   /** How long a write takes that waits behind no other. The first value is a guess. */
   #baseMs = 250;
   #isReady;
@@ -59,28 +71,53 @@ export class Link {
    */
   begin(url, bytes) {
     const transfer = new Transfer(this, url, bytes, this.#largeTransfers === 0);
-    this.transfers++;
+    this.transfers.add(transfer);
     if (transfer.isLarge) this.#largeTransfers++;
     return transfer;
   }
 
   /** @param {Transfer} transfer */
   end(transfer) {
-    this.transfers--;
+    this.transfers.delete(transfer);
     if (transfer.isLarge) this.#largeTransfers--;
     // A probe must not keep the program from ending.
-    if (this.transfers === 0) for (const probe of this.#probes.values()) probe.cancellation?.abort();
+    if (this.transfers.size === 0) for (const probe of this.#probes.values()) probe.cancellation?.abort();
   }
 
   /** @param {Transfer} transfer A write that has succeeded. */
-  noteDelivery({ bytes, startedAt, deliveredBefore, isAlone, isLarge }) {
+  noteDelivery({ bytes, startedAt, deliveredBefore, isAlone, isLarge, isSlowUpload }) {
     const elapsedMs = nowMs() - startedAt;
     this.deliveredBytes += bytes;
+    // A quick write proves nothing about a slow one, which may be for another shard.
+    if (isSlowUpload) {
+      this.doubtedUntil = -Infinity;
+      this.#failedAt = Infinity;
+    }
     // When a disk or route becomes slower, the window shrinks until a request is alone, and then grows again.
     if (isAlone && bytes <= 2 * BYTES_MIN) this.#baseMs = elapsedMs;
     else if (isAlone && bytes > 2 * this.window.bytes) this.#baseMs = Math.min(elapsedMs, LARGE_BASE_MS_MAX);
     else this.#baseMs = Math.min(this.#baseMs, elapsedMs);
     if (isLarge) this.window.adjust(this.deliveredBytes - deliveredBefore, elapsedMs, 2 * this.#baseMs + QUEUE_MS);
+  }
+
+  /**
+   * A write that waits at a ready server looks like a slow upload until it fails. Its repeats must not pause the clock
+   * again. Only a connection that breaks may be the fault of the link, so that gets a second chance.
+   * @param {Transfer} transfer
+   * @param {number} status 0 if there was no response.
+   */
+  noteOutage(transfer, status) {
+    if (!transfer.hasPausedClock) return;
+    const isStuck = status !== 0 || transfer.isOverdue || transfer.startedAt >= this.#failedAt;
+    if (isStuck) this.doubtedUntil = nowMs() + DOUBT_MS;
+    this.#failedAt = Math.min(this.#failedAt, nowMs());
+  }
+
+  /** How many transfers may be using the link. */
+  countActive() {
+    const idleBefore = nowMs() - IDLE_MS;
+    const isActive = (/** @type {Transfer} */ one) => one.isLarge || one.movedAt > idleBefore;
+    return [...this.transfers].filter(isActive).length;
   }
 
   /**
@@ -113,6 +150,9 @@ export class Transfer {
   /** When its response has begun. */
   respondedAt = Infinity;
   receivedBytes = 0;
+  /** Whether its upload has been taken to move because its server has answered a probe. */
+  isSlowUpload = false;
+  hasPausedClock = false;
   #link;
   #url;
   #unsentBytes;
@@ -135,6 +175,11 @@ export class Transfer {
     this.#deliveredSeen = link.deliveredBytes;
   }
 
+  /** Whether its upload should have ended even at the lowest rate, and yet no response has begun. */
+  get isOverdue() {
+    return this.#unsentBytes <= 0 && this.respondedAt === Infinity;
+  }
+
   /**
    * Updates the progress of the upload, and returns in how many milliseconds to call this again.
    *
@@ -150,9 +195,13 @@ export class Transfer {
     const elapsedMs = link.probe(this.#url) - this.movedAt;
     if (elapsedMs <= 0) return POLL_MS;
     const othersBytes = link.deliveredBytes - this.#deliveredSeen;
-    const shareBytes = (BYTES_PER_MS_MIN * elapsedMs + FAIRNESS * othersBytes) / link.transfers;
+    const shareBytes = (BYTES_PER_MS_MIN * elapsedMs + FAIRNESS * othersBytes) / link.countActive();
     const movingMs = elapsedMs * Math.min(1, this.#unsentBytes / shareBytes);
-    link.clock.pause(this.movedAt, movingMs);
+    this.isSlowUpload = true;
+    if (nowMs() >= link.doubtedUntil) {
+      link.clock.pause(this.movedAt, movingMs);
+      this.hasPausedClock = true;
+    }
     this.movedAt += movingMs;
     this.#unsentBytes -= shareBytes;
     this.#deliveredSeen = link.deliveredBytes;
@@ -170,7 +219,7 @@ export class Transfer {
     const now = nowMs();
     const worthMs = bytes / BYTES_PER_MS_MIN;
     this.receivedBytes += bytes;
-    this.movedAt = Math.min(now, this.movedAt + worthMs * this.#link.transfers);
+    this.movedAt = Math.min(now, this.movedAt + worthMs * this.#link.transfers.size);
     if (now - this.respondedAt >= SLOW_MS) this.#link.clock.pause(this.respondedAt, worthMs);
   }
 }

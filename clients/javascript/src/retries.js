@@ -67,7 +67,7 @@ export class Retries {
     } else if (unsent === "old_server") {
       if (!this.mayHaveArrived) this.#lane = undefined;
     } else if (isOutage(error)) {
-      this.mayHaveArrived ||= unsent !== "no_connection";
+      this.mayHaveArrived ||= unsent !== "no_listener";
     }
     error.maybeApplied = this.#isWrite && this.mayHaveArrived;
     this.lastError = error;

@@ -272,7 +272,7 @@ export class Servers {
    * @param {Deadline} deadline
    */
   #isTooLateToConnect(retries, deadline) {
-    if (retries.mayHaveArrived || this.#lastOutage?.problem.unsent !== "no_connection") return false;
+    if (retries.mayHaveArrived || this.#lastOutage?.problem.unsent !== "no_listener") return false;
     return deadline.leftMs() < Math.min(CONNECT_MS, this.timeoutMs / 10);
   }
 
@@ -303,6 +303,7 @@ export class Servers {
   async #attempt(url, request, { patienceMs, silenceMs = Infinity, sendingMs = Infinity, deadline }) {
     const { signal } = request;
     const transfer = this.#link.begin(url, bytesOf(request.path, request.body));
+    deadline?.ignorePauses(!transfer.isLarge);
     const attempt = new AbortController();
     /** @type {(reason: unknown) => void} */
     let abort = () => {};
@@ -324,6 +325,7 @@ export class Servers {
     const exchange = async () => {
       const response = await this.open(url, request, attempt.signal);
       transfer.noteResponse();
+      deadline?.ignorePauses(false);
       const json = await readJson(response, attempt.signal, (bytes) => transfer.noteReceived(bytes));
       const download = { bytes: transfer.receivedBytes, ms: nowMs() - transfer.respondedAt };
       return { json, headers: response.headers, download };
@@ -345,7 +347,10 @@ export class Servers {
       if (signal?.aborted && nowMs() - transfer.startedAt >= SLOW_MS) this.#leave(url);
       signal?.throwIfAborted();
       const failure = this.noteFailure(url, error);
-      if (isOutage(failure)) this.#lastOutage = failure;
+      if (isOutage(failure)) {
+        this.#lastOutage = failure;
+        this.#link.noteOutage(transfer, failure.status);
+      }
       throw failure;
     } finally {
       stopTimer();

@@ -310,11 +310,9 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
       effects.ifAbsent(name + job.value).set(name + job.value, 1);
       effects.publish(job.value === "bad" ? "not a name" : `${name}.out`, job.value);
     }
-    await workOff(name, ["first", "a", "b", "b", "c", "bad"], handler, { concurrency: 6, tries: 1 }, client);
-    // A worker's first take has only one job.
-    const sizes = bodies.map((body) => body.receipts.length);
-    assert.deepEqual(sizes.filter((size) => size > 1).sort(), [2, 3]);
-    assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["a", "b", "c", "first"]);
+    await workOff(name, ["a", "b", "b", "c", "bad"], handler, { concurrency: 5, tries: 1 }, client);
+    assert.deepEqual([bodies[0].receipts.length, bodies[1].receipts.length], [2, 3]);
+    assert.deepEqual((await valuesOf(`${name}.out`)).sort(), ["a", "b", "c"]);
   });
 
   it("lists from a start up to a limit, and warns once of an unknown option", async (name) => {

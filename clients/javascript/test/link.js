@@ -69,11 +69,14 @@ export class ModelQueue {
   async #take({ server, query, headers }) {
     this.leaseMs = Number.parseInt(query.get("lease"), 10);
     let bytesLeft = Number((server.kind === "new" && headers["X-Chorus-Bytes-Max"]) || 4 << 20);
+    // An old server ignores the limit of bytes, and before its first take a worker does not know the size of the jobs.
+    const mayLapse = server.kind === "old" && this.jobs[0].attempt === 0;
     const messages = [];
     for (const job of this.jobs) {
       if (job.isDone || job.leasedUntil >= this.world.now) continue;
       if (messages.length === Number(query.get("limit")) || (messages.length > 0 && job.bytes > bytesLeft)) break;
-      if (job.attempt++ > 0) this.lapses++;
+      if (job.attempt++ > 0 && !job.mayLapse) this.lapses++;
+      job.mayLapse = mayLapse;
       this.#lease(job);
       bytesLeft -= job.bytes;
       const { offset, attempt } = job;

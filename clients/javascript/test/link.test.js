@@ -156,6 +156,34 @@ test("dead is found quickly, and a reported failure is final", async () => {
   });
 });
 
+test("dead is found although the servers are ready, if a write hangs or is refused", async () => {
+  await forSeeds(9, async (seed) => {
+    const world = worldOf(seed);
+    const fate = ["refused", "hung", "reset"][Math.floor(seed / 3) % 3];
+    const rounds = world.pick([1, 100]);
+    const hasSoundShard = world.chance(0.5);
+    const calls = [];
+    await world.run(async () => {
+      const client = connect(world);
+      await client.get("k");
+      Object.assign(world, { leaderless: /stuck/, leaderlessFate: fate, readyStatus: world.pick([200, 404]) });
+      for (let round = 0; round < 100; round++) {
+        if (round < rounds) calls.push(publish(world, client, `stuck ${round}`.padEnd(100_000), "a"));
+        if (round % 40 === 0) calls.push(observe(world, client.get("stuck")));
+        if (hasSoundShard) calls.push(observe(world, client.set("k", "".padEnd(2_000)), { isSound: true }));
+        await sleep(1_000);
+      }
+      await allEnded(calls);
+    });
+    for (const { ms, value } of calls.filter((call) => !call.isSound)) {
+      // A first attempt cannot be told from a slow upload. Later calls may also wait for a batch ahead of them.
+      const limitMs = value ? (rounds === 1 ? 2.5 : 5) * TIMEOUT_MS : TIMEOUT_MS + 2;
+      assert.ok(ms <= limitMs, `a stuck write stops no timeout, but a ${value ? "write" : "read"} takes ${ms} ms`);
+    }
+    checkWrites(world, calls);
+  });
+});
+
 test("the wall clock ends no call, but keeps an old write from being repeated", async () => {
   await forSeeds(24, async (seed) => {
     const world = worldOf(seed);
@@ -225,6 +253,33 @@ scenario("an upload that is stuck on a fast link is repeated soon", async (world
   const call = observe(world, client.set("k", "".padEnd(1_000_000)));
   while (!("ms" in call)) await Promise.all([client.publish("t", "".padEnd(1_000_000)), sleep(100)]);
   assert.ok(!call.error && call.ms < 20_000, `${call.ms} ms`);
+});
+
+scenario("a slow upload survives a broken connection", async (world, client) => {
+  world.bytesPerSecond = 16_000;
+  let copies = 0;
+  world.routes.txn = () => (++copies === 1 ? Promise.reject(new Error("reset")) : {});
+  await client.set("k", "".padEnd(1_000_000));
+});
+
+scenario("slow uploads get their time again after a stuck write", async (world, client) => {
+  world.bytesPerSecond = 16_000;
+  Object.assign(world, { leaderless: /stuck/, readyStatus: 200 });
+  await assert.rejects(client.set("stuck", "".padEnd(100_000)));
+  const upload = () => client.set("k", "".padEnd(1_000_000));
+  await upload().catch(upload);
+});
+
+scenario("a worker's first take fills its places", async (world, client) => {
+  const queue = new ModelQueue(world, [10, 10, 10, 10, 10]);
+  const stop = new AbortController();
+  await client.work("t", "c", () => sleep(1).then(() => stop.abort()), { concurrency: 5, signal: stop.signal });
+  assert.ok(queue.isDone);
+});
+
+scenario("a call without a connection says that it is unsent", async (world, client) => {
+  setAll(world, "down");
+  await assert.rejects(client.set("k", 1), (error) => error.problem.unsent === "no_listener");
 });
 
 scenario("a call that needs four seconds finds the one server that responds", async (world, client) => {

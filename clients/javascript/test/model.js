@@ -136,6 +136,10 @@ export class World {
   routes = {};
   /** Matches the address or body of the requests for a shard without a leader. */
   leaderless;
+  /** If set, the status of /readyz although there is no leader, as with one dead shard or behind a proxy. */
+  readyStatus;
+  /** What becomes of a request without a leader after ten seconds: "refused", "reset" or "hung". */
+  leaderlessFate = "refused";
   #timers = new Heap();
 
   constructor(seed, kinds = ["new", "new", "new"]) {
@@ -213,7 +217,9 @@ export class World {
       });
       if (json instanceof Response) return json;
       if (request.route !== "slots" && server.state !== "trickling") this.answeredAt = this.now;
-      if (request.route === "readyz") return new Response("", { status: this.leaderless ? 503 : 200 });
+      if (request.route === "readyz") {
+        return new Response("", { status: this.readyStatus ?? (this.leaderless ? 503 : 200) });
+      }
       const fields = { "Content-Type": "application/json", "X-Chorus-Lanes": server.kind === "new" ? "1" : null };
       const link = server.state === "trickling" ? Object.assign(new Link(), { bytesPerSecond: 10 }) : this.downlink;
       if (link.bytesPerSecond < Infinity) {
@@ -245,7 +251,11 @@ export class World {
       setTimeout(apply, this.pick([50, 500, 40_000]) * this.random());
       return server.state === "hung" ? new Promise(() => {}) : Promise.reject(new Error("reset"));
     }
-    if (request.isLeaderless) return sleep(10_000).then(() => ({ status: 503, code: "no_leader" }));
+    if (request.isLeaderless) {
+      await sleep(10_000);
+      if (this.leaderlessFate === "reset") throw new Error("reset");
+      return this.leaderlessFate === "hung" ? new Promise(() => {}) : { status: 503, code: "no_leader" };
+    }
     if (request.lane && this.chance(this.faults.clone)) {
       const key = `clone ${this.now}`;
       const number = request.number + this.pick([0, 0, 3]);

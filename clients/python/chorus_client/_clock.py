@@ -43,6 +43,9 @@ class CallClock:
     def now(self) -> float:
         return time.monotonic() - self._state[0]
 
+    def paused(self) -> float:
+        return self._state[0]
+
     def pause(self, since: float, seconds: float) -> None:
         """Omits some of the time that has passed since a moment. None is omitted twice, for however many transfers."""
         if not self._can_pause:

@@ -19,8 +19,8 @@ class Intake:
         # It is for the server to refuse a lease that is out of range.
         self._target = lease * PART_OF_LEASE if 0 < lease < math.inf else 1
         self._window = Window(self._target * FIRST_BYTES_PER_SECOND, GROWTH_MAX)
-        # The mean of the last take that had any jobs.
-        self._job_bytes = math.inf
+        # The mean of the last take that had any jobs. Before that, only `bytes_max` limits a take.
+        self._job_bytes = 1.0
 
     def bytes_max(self) -> int:
         return math.ceil(self._window.size)

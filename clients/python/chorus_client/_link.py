@@ -5,11 +5,14 @@ from collections.abc import Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from http.client import HTTPException
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ._clock import CallClock, Deadline, now
 from ._runtime import Request, Runner, Runtime
 from ._window import BYTES_MIN, Window
+
+if TYPE_CHECKING:
+    from ._pool import RequestDeadline
 
 # A longer request counts against the window, and gets time for its size.
 SMALL_BYTES = 1 << 10
@@ -36,6 +39,13 @@ POLL_SECONDS = 0.25
 # An upload is taken to get at least this part of the rate that the others reach.
 FAIRNESS = 1 / 4
 
+# After a stuck write, uploads do not pause the clock for this long. It is two default timeouts, so that the calls of a
+# batch expire. It has an end, or an upload that needs longer than a timeout could never succeed again.
+DOUBT_SECONDS = 60
+
+# A small request that has had no response for this long waits for its server, and takes no share of the link.
+IDLE_SECONDS = 5
+
 # By the URL of a server.
 Times = Mapping[str, float]
 
@@ -49,7 +59,7 @@ class Limits(NamedTuple):
     silence: float = math.inf
     # For how long it may wait for its response to begin.
     sending: float = math.inf
-    deadline: Deadline | None = None
+    deadline: "RequestDeadline | None" = None
 
 
 @dataclass(slots=True)
@@ -72,6 +82,10 @@ class Link:
         self.transfers: set[Transfer] = set()
         # Of all requests that have succeeded.
         self.delivered_bytes = 0
+        # Until then, uploads do not pause the clock.
+        self.doubted_until = -math.inf
+        # When a slow upload first failed, unless one has succeeded since.
+        self._failed_at = math.inf
         self._large_transfers: set[Transfer] = set()
         # How long a write takes that waits behind no other. The first value is a guess.
         self._base = 0.25
@@ -100,6 +114,9 @@ class Link:
         """Measures a write that has succeeded."""
         elapsed = now() - transfer.start
         self.delivered_bytes += transfer.size
+        # A quick write proves nothing about a slow one, which may be for another shard.
+        if transfer.is_slow_upload:
+            self.doubted_until, self._failed_at = -math.inf, math.inf
         # When a disk or route becomes slower, the window shrinks until a request is alone, and then grows again.
         if transfer.is_alone and transfer.size <= 2 * BYTES_MIN:
             self._base = elapsed
@@ -110,6 +127,23 @@ class Link:
         if transfer.is_large:
             carried = self.delivered_bytes - transfer.delivered_before
             self.window.adjust(carried, elapsed, 2 * self._base + QUEUE_SECONDS)
+
+    def note_outage(self, transfer: "Transfer", status: int) -> None:
+        """A write that waits at a ready server looks like a slow upload until it fails.
+
+        Its repeats must not pause the clock again. Only a connection that breaks may be the fault of the link, so that
+        gets a second chance. The status is 0 if there was no response.
+        """
+        if not transfer.has_paused_clock:
+            return
+        if status or transfer.is_overdue() or transfer.start >= self._failed_at:
+            self.doubted_until = now() + DOUBT_SECONDS
+        self._failed_at = min(self._failed_at, now())
+
+    def count_active(self) -> int:
+        """How many transfers may be using the link."""
+        idle_before = now() - IDLE_SECONDS
+        return sum(one.is_large or one.moved_at > idle_before for one in self.transfers.copy())
 
     def probe(self, url: str) -> float:
         """Returns when a server has last said that it is ready, and asks it again if that is due."""
@@ -148,20 +182,29 @@ class Transfer(Deadline):
         self.delivered_before = link.delivered_bytes
         # When its response has begun.
         self.responded_at = math.inf
+        # Whether its upload has been taken to move because its server has answered a probe.
+        self.is_slow_upload = False
+        self.has_paused_clock = False
         self._link = link
         self._url = url
         self._limits = limits
         self._answered_at = answered_at
         # Up to this time, its bytes have moved at the lowest rate or faster.
-        self._moved_at = self.start
+        self.moved_at = self.start
         self._unsent_bytes: float = size if self.is_large else 0
         self._delivered_seen = link.delivered_bytes
+        if limits.deadline:
+            limits.deadline.ignore_pauses(not self.is_large)
+
+    def is_overdue(self) -> bool:
+        """Whether its upload should have ended even at the lowest rate, and yet no response has begun."""
+        return self._unsent_bytes <= 0 and self.responded_at == math.inf
 
     def left(self) -> float:
         patience, silence, sending, deadline = self._limits
-        end = self._moved_at + patience
+        end = self.moved_at + patience
         if self.responded_at == math.inf:
-            heard_at = max(self._moved_at, self._answered_at.get(self._url, -math.inf))
+            heard_at = max(self.moved_at, self._answered_at.get(self._url, -math.inf))
             end = min(end, heard_at + silence, self.start + sending)
         left = max(0, end - now())
         return min(left, deadline.left()) if deadline else left
@@ -170,12 +213,14 @@ class Transfer(Deadline):
         return min(self._poll_upload(), self.left()) if self._unsent_bytes > 0 else self.left()
 
     def note_response(self) -> None:
-        self.responded_at = self._moved_at = now()
+        self.responded_at = self.moved_at = now()
         self._unsent_bytes = 0
+        if self._limits.deadline:
+            self._limits.deadline.ignore_pauses(False)
 
     def note_received(self, size: int) -> None:
         moment, worth = now(), size / BYTES_PER_SECOND_MIN
-        self._moved_at = min(moment, self._moved_at + worth * len(self._link.transfers))
+        self.moved_at = min(moment, self.moved_at + worth * len(self._link.transfers))
         if moment - self.responded_at >= SLOW_SECONDS:
             self._link.clock.pause(self.responded_at, worth)
 
@@ -190,14 +235,17 @@ class Transfer(Deadline):
         until_slow = self.start + SLOW_SECONDS - now()
         if until_slow > 0:
             return until_slow
-        elapsed = link.probe(self._url) - self._moved_at
+        elapsed = link.probe(self._url) - self.moved_at
         if elapsed <= 0:
             return POLL_SECONDS
         others_bytes = max(0, link.delivered_bytes - self._delivered_seen)
-        share_bytes = (BYTES_PER_SECOND_MIN * elapsed + FAIRNESS * others_bytes) / len(link.transfers)
+        share_bytes = (BYTES_PER_SECOND_MIN * elapsed + FAIRNESS * others_bytes) / link.count_active()
         moving = elapsed * min(1, self._unsent_bytes / share_bytes)
-        link.clock.pause(self._moved_at, moving)
-        self._moved_at += moving
+        self.is_slow_upload = True
+        if now() >= link.doubted_until:
+            link.clock.pause(self.moved_at, moving)
+            self.has_paused_clock = True
+        self.moved_at += moving
         self._unsent_bytes -= share_bytes
         self._delivered_seen = link.delivered_bytes
         return POLL_SECONDS

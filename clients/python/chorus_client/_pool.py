@@ -41,6 +41,8 @@ class RequestDeadline(Deadline):
         self._clock = clock
         # The credit of earlier waits, the queue of the present one, and its start. Other threads read them together.
         self._wait: tuple[float, Queue | None, float] = (0, None, 0)
+        # The pauses of the clock that have not applied to it, and their sum when it last began to ignore them.
+        self._ignoring: tuple[float, float | None] = (0, None)
 
     def advanced_at(self) -> float:
         """No timeout of the request, or of a call behind it, counts from before this time."""
@@ -48,13 +50,22 @@ class RequestDeadline(Deadline):
         return self._created_at + credit if credit else -math.inf
 
     def left(self) -> float:
-        return max(0, max(self.start, self.advanced_at()) + self.seconds - self._clock.now())
+        return max(0, max(self.start, self.advanced_at()) + self.seconds - self._clock.now() - self._ignored())
+
+    def ignore_pauses(self, ignores: bool) -> None:
+        """A small request that has its turn does not wait for the transfers of others, so they earn it no time."""
+        self._ignoring = (self._ignored(), self._clock.paused() if ignores else None)
 
     def restart(self) -> None:
         self.start = self._clock.now()
 
     def wait_in(self, queue: "Queue | None") -> None:
+        self.ignore_pauses(False)
         self._wait = (self._credit(), queue, self._clock.now())
+
+    def _ignored(self) -> float:
+        ignored, since = self._ignoring
+        return ignored if since is None else ignored + self._clock.paused() - since
 
     def _credit(self) -> float:
         credit, queue, queued_at = self._wait

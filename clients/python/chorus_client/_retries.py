@@ -67,7 +67,7 @@ class Retries:
             if not self._may_have_arrived:
                 self._lane = ""
         elif is_outage(error):
-            self._may_have_arrived |= unsent != "no_connection"
+            self._may_have_arrived |= unsent != "no_listener"
         error.maybe_applied = self._is_write and self._may_have_arrived
         self.last_error = error
         self.failures += 1

@@ -198,6 +198,7 @@ class Servers:
         except ChorusError as error:
             if is_outage(error):
                 self._last_outage = error.problem
+                link.note_outage(transfer, error.status)
             if transfer.is_large and not transfer.left():
                 link.window.collapse()
             raise
@@ -242,7 +243,7 @@ class Servers:
             # These errors quote the bytes of the response, which must not reach a terminal, even in a traceback.
             if isinstance(cause, BadStatusLine | UnknownProtocol) and not isinstance(cause, RemoteDisconnected):
                 raise unreachable(url, HTTPException("its response is not HTTP")) from None
-            raise unreachable(url, cause) from cause
+            raise unreachable(url, cause) from (cause.args[0] if isinstance(cause, NotConnected) else cause)
 
     async def _attempt_in_pool(
         self, request: Request, deadline: RequestDeadline, retries: Retries | None
@@ -341,7 +342,7 @@ def unreachable(url: str, cause: Exception) -> ChorusError:
         return ChorusError({"code": "bad_certificate", "server": url, "detail": detail, "cure": cure})
     cure = "Check that the server runs, and that this is the address and certificate of its -http port"
     problem = {"code": "unreachable", "detail": detail, "cure": cure}
-    return ChorusError({**problem, "unsent": "no_connection"} if isinstance(cause, NotConnected) else problem)
+    return ChorusError({**problem, "unsent": "no_listener"} if isinstance(cause, NotConnected) else problem)
 
 
 def refusal_of(url: str, response: Response, body: bytearray) -> ChorusError:

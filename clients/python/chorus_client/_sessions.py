@@ -1,6 +1,7 @@
 """HTTP for the asyncio client. Only this module needs aiohttp."""
 
 import asyncio
+import errno
 import ssl
 import sys
 from collections.abc import AsyncGenerator
@@ -181,7 +182,10 @@ def raise_standard(error: BaseException, alarm: Alarm | None, was_connected: boo
         raise (lateness if was_connected else NotConnected(lateness)) from None
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
         raise error.certificate_error from None
+    if isinstance(error, aiohttp.ClientConnectorError) and error.errno == errno.ECONNREFUSED:
+        raise NotConnected(ConnectionRefusedError(str(error))) from error
     if isinstance(error, aiohttp.ClientResponseError):
         raise BadStatusLine(error.message) from None
     if isinstance(error, aiohttp.ClientError | aiohttp.http.HttpProcessingError):
-        raise (ConnectionError if was_connected else NotConnected)(str(error)) from error
+        failure = ConnectionError(str(error))
+        raise (failure if was_connected else NotConnected(failure)) from error

@@ -55,13 +55,16 @@ class ModelQueue:
     def _take(self, request):
         self._lease = float(request.query["lease"])
         bytes_left = int((request.server.kind == "new" and request.headers.get("X-Chorus-Bytes-Max")) or 4 << 20)
+        # An old server ignores the limit of bytes, and a new worker does not know the size of the jobs.
+        may_lapse = request.server.kind == "old" and self.jobs[0].attempt == 0
         messages = []
         for offset, job in enumerate(self.jobs):
             if job.is_done or job.leased_until >= self.world.now:
                 continue
             if len(messages) == int(request.query["limit"]) or (messages and job.size > bytes_left):
                 break
-            self.lapses += job.attempt > 0
+            self.lapses += job.attempt > 0 and not job.may_lapse
+            job.may_lapse = may_lapse
             job.attempt += 1
             job.leased_until = self.world.now + self._lease
             bytes_left -= job.size

@@ -161,6 +161,10 @@ class World(TaskRuntime):
         self.routes = {}
         # Occurs in the path or body of the requests for a shard without a leader.
         self.leaderless = None
+        # If set, the status of /readyz although there is no leader, as with one dead shard or behind a proxy.
+        self.ready_status = None
+        # What a request without a leader gets after ten seconds. With None, it hangs.
+        self.leaderless_response = {"status": 503, "code": "no_leader"}
 
     def set_rate(self, bytes_per_second):
         self.uplink.bytes_per_second = self.downlink.bytes_per_second = bytes_per_second
@@ -258,7 +262,8 @@ class World(TaskRuntime):
             if state != "hung":
                 responses.put(ConnectionResetError())
         elif request.is_leaderless:
-            asyncio.get_running_loop().call_later(10, responses.put, {"status": 503, "code": "no_leader"})
+            if self.leaderless_response:
+                asyncio.get_running_loop().call_later(10, responses.put, self.leaderless_response)
         else:
             content = self._apply(request)
             response = ConnectionResetError() if self.strikes("lost_response") else content
@@ -267,7 +272,7 @@ class World(TaskRuntime):
 
     def _apply(self, request):
         if request.route == "readyz":
-            return {"status": 503 if self.leaderless else 200}
+            return {"status": self.ready_status or (503 if self.leaderless else 200)}
         if request.messages is None:
             route = self.routes.get(request.route, [None])
             return route(request) if callable(route) else route

@@ -125,6 +125,15 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
                     with self.assertRaises(ChorusError) as caught:
                         await chorus.publish("t", 1)
                 self.assertEqual(caught.exception.maybe_applied, listens)
+                self.assertEqual(caught.exception.problem.get("unsent"), None if listens else "no_listener")
+
+    async def test_a_refused_connection_is_the_cause_of_its_error(self):
+        with socket.socket() as closed:
+            closed.bind(("127.0.0.1", 0))
+            async with AsyncChorus(f"http://127.0.0.1:{closed.getsockname()[1]}", timeout=2) as chorus:
+                with self.assertRaises(ChorusError) as caught:
+                    await chorus.get("k")
+        self.assertIsInstance(caught.exception.__cause__, ConnectionRefusedError)
 
     def test_an_old_aiohttp_is_named(self):
         code = "import aiohttp, chorus_client; aiohttp.__version__ = '3.8.4'; chorus_client.AsyncChorus('http://a')"
@@ -136,14 +145,12 @@ class AsyncTests(unittest.IsolatedAsyncioTestCase):
 
         async def handler(job, effects):
             effects.set(f"{self.name}/{job.value}", 1)
-            # A worker's first take has only one job.
-            if job.offset > 0:
-                stop.set()
+            stop.set()
 
-        await self.publish_all("xabcdd")
+        await self.publish_all("abcdd")
         requests = self.count_requests("/ack")
-        await self.chorus.work(self.name, "c", handler, concurrency=6, stop=stop)
-        self.assertEqual((requests(), len([one async for one in self.chorus.list(self.name)])), (3, 5))
+        await self.chorus.work(self.name, "c", handler, concurrency=5, stop=stop)
+        self.assertEqual((requests(), len([one async for one in self.chorus.list(self.name)])), (2, 4))
 
     async def test_a_handler_is_cancelled_by_its_timeout_and_with_its_worker(self):
         events = asyncio.Queue()

@@ -665,6 +665,9 @@ class ClientTests(unittest.TestCase):
             closed.bind(("127.0.0.1", 0))
             client = Chorus(f"http://127.0.0.1:{closed.getsockname()[1]}", timeout=0.3)
             self.assertFalse(self.failure_of(client.publish, "t", 1).maybe_applied)
+            error = self.failure_of(client.set, "k", 1)
+        self.assertEqual(error.problem["unsent"], "no_listener")
+        self.assertIsInstance(error.__cause__, ConnectionRefusedError)
 
     def test_the_subscribers_of_all_servers_are_united_and_a_server_that_fails_is_named(self):
         def respond(request):

@@ -1,6 +1,7 @@
 """The invariants of docs/design/http-clients.md, on slow links, over long outages and with a wrong clock."""
 
 import asyncio
+import logging
 import unittest
 from collections import defaultdict
 from types import SimpleNamespace
@@ -140,6 +141,9 @@ class AsyncioTests(unittest.TestCase):
             world.run(schedule)
             assert not queue.lapses, "no job loses an attempt on its way"
 
+        # An old server lets leases lapse, which the worker reports.
+        logging.disable(logging.WARNING)
+        self.addCleanup(logging.disable, logging.NOTSET)
         self.for_seeds(8, run)
 
     def test_dead_is_found_quickly_and_a_reported_failure_is_final(self):
@@ -172,6 +176,32 @@ class AsyncioTests(unittest.TestCase):
             check_writes(world, calls)
 
         self.for_seeds(16, run)
+
+    def test_a_write_that_hangs_or_is_refused_at_ready_servers_stops_no_timeout(self):
+        def run(world, pick):
+            async def schedule(client):
+                await client.get("k")
+                world.leaderless, world.ready_status = "stuck", pick([200, 404])
+                world.leaderless_response = pick([world.leaderless_response, None, ConnectionResetError()])
+                for number in range(100):
+                    if number < rounds:
+                        calls.append(publish(world, client, f"stuck {number}".ljust(100_000), "a"))
+                    if number % 40 == 0:
+                        calls.append(observe(world, client.get("stuck")))
+                    if has_sound_shard:
+                        sound_calls.append(observe(world, client.set("k", " " * 2000)))
+                    await asyncio.sleep(1)
+                await all_ended(calls + sound_calls)
+
+            calls, sound_calls, rounds, has_sound_shard = [], [], pick([1, 100]), pick([True, False])
+            world.run(schedule)
+            for call in calls:
+                # A first attempt cannot be told from a slow upload. Later calls may also wait for a batch ahead.
+                limit = (2.5 if rounds == 1 else 5) * TIMEOUT if call.value else TIMEOUT + 0.01
+                assert call.seconds <= limit, f"a stuck write stops no timeout, but a call takes {call.seconds} s"
+            check_writes(world, calls)
+
+        self.for_seeds(8, run)
 
     def test_the_wall_clock_ends_no_call_but_keeps_an_old_write_from_being_repeated(self):
         def run(world, pick):
@@ -226,6 +256,41 @@ class AsyncioTests(unittest.TestCase):
         with self.assertRaises(ChorusError):
             await client.publish("t", " " * 1_000_000)
         self.assertLess(world.now, TIMEOUT + 0.1)
+
+    @scenario()
+    async def test_a_slow_upload_survives_a_broken_connection(self, world, client):
+        world.set_rate(16_000)
+        responses = [{}, ConnectionResetError()]
+        world.routes["txn"] = lambda _: responses.pop()
+        await client.set("k", " " * 1_000_000)
+        self.assertEqual(responses, [])
+
+    @scenario()
+    async def test_slow_uploads_get_their_time_again_after_a_stuck_write(self, world, client):
+        world.set_rate(16_000)
+        world.leaderless, world.ready_status = "stuck", 200
+        with self.assertRaises(ChorusError):
+            await client.set("stuck", " " * 100_000)
+        await observe(world, client.set("k", " " * 1_000_000)).task
+        await client.set("k", " " * 1_000_000)
+
+    @scenario()
+    async def test_the_first_take_of_a_worker_fills_its_places(self, world, client):
+        queue, stop = ModelQueue(world, [10] * 5), asyncio.Event()
+
+        async def handle(*_):
+            stop.set()
+
+        await client.work("t", "c", handle if self.is_async else lambda *_: stop.set(), concurrency=5, stop=stop)
+        self.assertTrue(queue.is_done())
+
+    @scenario()
+    async def test_a_call_without_a_connection_says_that_it_is_unsent_and_why(self, world, client):
+        set_all(world, "down")
+        with self.assertRaises(ChorusError) as caught:
+            await client.set("k", 1)
+        self.assertEqual(caught.exception.problem["unsent"], "no_listener")
+        self.assertIsInstance(caught.exception.__cause__, ConnectionRefusedError)
 
     @scenario()
     async def test_a_call_that_needs_four_seconds_finds_the_one_server_that_responds(self, world, client):
