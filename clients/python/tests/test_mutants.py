@@ -17,8 +17,9 @@ class MutantTests(unittest.TestCase):
             path = Path(copy, "chorus_client", file)
             self.assertIn(old, path.read_text(), f"{file} has changed; adapt this mutant")
             path.write_text(path.read_text().replace(old, new))
-            # It runs the usual seeds.
             environment = {name: value for name, value in os.environ.items() if not name.startswith("CHORUS_")}
+            # The usual seeds are too few for the rarer bugs. The run ends at its first failure.
+            environment["CHORUS_SEEDS"] = "100"
             for client in clients:
                 command = [sys.executable, "-m", "unittest", "--failfast", "-k", tests, f"tests.test_link.{client}"]
                 run = subprocess.run(command, cwd=copy, env=environment, capture_output=True, text=True, check=False)
