@@ -9,7 +9,7 @@ namespace Chorus.Common.Recovery;
 /// Makes <see cref="TopicCall"/>s on the calling thread. A source gets them only after its description has said that it
 /// has topics, so servers before 0.3.0 get no message that they do not know.
 /// </summary>
-internal sealed class TopicPeers(Pump pump, IClock clock, Guid clusterId)
+internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId)
 {
     private const long TimeoutMicros = 3_000_000;
     private const long PieceTimeoutMicros = 10_000_000;

@@ -275,7 +275,7 @@ internal sealed class RecordedCluster : IDisposable
         Failure = Failures.Explain(error);
         _logger.ClusterFailed(_options.Id, Failures.Sentences(Failure));
         CloseRecorder();
-        _topics?.Use([], "");
+        _topics?.DropSources();
         _following.Show(new FollowingReport
         {
             State = "given up",
@@ -518,15 +518,8 @@ internal sealed class RecordedCluster : IDisposable
         _sourcesOf = report;
         _remote?.Observe(report.Commit, lacksRoom: _recorder!.BaseRoomFailures > 0);
         _shortage?.Observe(_recorder!.BaseRoomFailures);
-        // The cluster may have been set back, and its messages must not continue those of the recorded history.
-        // After a gap there is no record to compare.
-        bool mayCopy = _recorder!.Follower is { IsLogConfirmed: true } or { State: FollowerState.Gap };
-        LogFollower follower = _recorder.Follower;
-        if (_view.Extent is { } log)
-            _topics!.Divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, _clock.MonotonicMicros);
         _topics!.Reads.Shards = KnownShards.Of(ClusterId, Groups?.Invoke() ?? _heardGroups?.Bytes);
-        _topics.Contact.Note(report.State == "searching", AwaitsGroups);
-        _topics.Use(mayCopy ? _recorder.Sources : [], report.Source);
+        _topics.Observe(_recorder!, report, AwaitsGroups);
     }
 
     private void Wait(ZmqSocket socket, bool isAdded)

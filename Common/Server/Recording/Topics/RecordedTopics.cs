@@ -19,11 +19,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private const int TickMs = 200;
     private const int LoadRetryMs = 2_000;
 
-    // While readers wait and no stream is open, a round follows new records after this pause, or after a multiple of
-    // the last round's time. That limits what the Logger asks of its source, however many readers there are.
-    private const int HurriedPauseMs = 10;
-    private const int HurriedPauseFactor = 4;
-
     // See IndexKeeper.MarginBytes.
     private const long IndexMarginBytes = 128 << 20;
 
@@ -39,11 +34,10 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly Thread _thread;
     private readonly DiskThread _indexer;
     private readonly IndexKeeper _indexKeeper;
-    private volatile Sources _sources = new([], []);
-    private volatile ArchiveWorker? _worker;
+    private readonly ArchiveDivergence _divergence;
+    private readonly ArchiveLoop _loop;
     private volatile ChorusException? _failure;
     private volatile string _trouble = "";
-    private bool _wasDiverged;
 
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
@@ -63,8 +57,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             WaitsForUpload = remote is not null,
         };
         _report = new ArchiveReport(_archive);
-        Divergence = new ArchiveDivergence(directory);
-        Contact = new ArchiveContact(_archive, Divergence, clock);
+        _divergence = new ArchiveDivergence(directory);
+        var contact = new ArchiveContact(_archive, _divergence, clock);
         var index = new KeyIndex(KeyIndex.FolderIn(directory));
         _indexer = new DiskThread("key index", wake: () => { });
         _indexKeeper = new IndexKeeper(index, new ArchiveExtents(_archive, remote?.OldMessages), _indexer, clock)
@@ -76,8 +70,13 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         shortage?.ReclaimableBytes = () => _indexKeeper.ReclaimableBytes;
         Reads = new ArchiveReads(_archive, remote?.OldMessages)
         {
-            Freshness = () => Contact.Judge(_worker),
+            Freshness = () => contact.Judge(_loop!.Worker),
             Index = index,
+        };
+        _loop = new ArchiveLoop(name, _archive, Reads, _divergence, contact, view, clock, logger)
+        {
+            ShortageBytes = MakeRoom,
+            BeforeRound = () => _indexKeeper.Work(),
         };
         Actions = new ArchiveActions(_archive, remote, _indexKeeper);
         remote?.Start(_archive);
@@ -98,27 +97,23 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     public ArchiveActions Actions { get; }
 
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>.</summary>
-    public LogIndex ArchivedUntil => new((_worker?.DurableIndex ?? 0) + 1);
+    public LogIndex ArchivedUntil => _loop.ArchivedUntil;
 
     /// <summary>How a sync has failed; null while none has. Nothing is written after that.</summary>
     public ChorusException? Failure => _failure;
 
-    /// <summary>Is told how the log compares with those of the replicas.</summary>
-    public ArchiveDivergence Divergence { get; }
-
-    /// <summary>Is told whether the Logger hears its cluster.</summary>
-    public ArchiveContact Contact { get; }
-
-    /// <summary>Says whom to copy from.</summary>
-    /// <param name="members">The other members; none while the Logger does not belong to the cluster.</param>
-    /// <param name="followed">The name of the one that the record comes from: a follower, if one is up to date.</param>
-    public void Use(IReadOnlyList<FollowSource> members, string followed)
+    /// <summary>Takes a new report of the recorder; see <see cref="ArchiveLoop.Observe"/>.</summary>
+    public void Observe(Recorder recorder, FollowingReport report, bool awaitsGroups)
     {
-        ILookup<bool, string> isNear = members.Where(member => member.TransferAddress.Length > 0)
-            .OrderBy(member => member.Id != followed)
-            .ToLookup(member => !member.IsLogger || member.Id == followed, member => member.TransferAddress);
-        _sources = new Sources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()]);
-        _remote?.Use(members, followed);
+        IReadOnlyList<FollowSource> members = _loop.Observe(recorder, report, awaitsGroups);
+        _remote?.Use(members, report.Source);
+    }
+
+    /// <summary>Nothing is copied any more, because the recorder has ended.</summary>
+    public void DropSources()
+    {
+        _loop.DropSources();
+        _remote?.Use([], "");
     }
 
     /// <inheritdoc/>
@@ -134,10 +129,10 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         description.HasTopics = _archive.LastId != 0;
         if (description.Following is not { } following)
             return;
-        ArchiveWorker? worker = _worker;
+        ArchiveWorker? worker = _loop.Worker;
         string trouble = _trouble.Length > 0 ? _trouble : worker?.Trouble ?? "";
-        if (Divergence.IsDiverged)
-            trouble = Divergence.Trouble;
+        if (_divergence.IsDiverged)
+            trouble = _divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
         following.Counters["chorus_archive_streaming"] = worker is { IsStreaming: true } ? 1ul : 0;
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
@@ -174,18 +169,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             while (_view.Extent is null)
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
-            var peers = new TopicPeers(pump, _clock, _view.Extent.ClusterId);
             using var streamSocket = new ZmqTransferClient(context, pump.Poller);
-            var links = new ArchiveLinks(streamSocket, _view.Extent.ClusterId, peers.Expect)
-            {
-                Signal = () => Reads.Signal,
-            };
-            _worker = new ArchiveWorker(_name, archive, peers.Call, new ArchivePace(), _clock, _logger, links)
-            {
-                ShortageBytes = MakeRoom,
-            };
-            peers.Meanwhile = _worker.Serve;
-            Loop(_worker, peers);
+            _loop.Run(pump, streamSocket, _stop.Token);
         }
         catch (OperationCanceledException)
         {
@@ -237,7 +222,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     {
         try
         {
-            Divergence.Load();
+            _divergence.Load();
             foreach (string path in _archive.Load(_clock.UnixMicros, _stop.Token))
                 _logger.ArchiveFileDamaged(_name, path);
             if (_trouble.Length > 0)
@@ -254,68 +239,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         }
     }
 
-    private void Loop(ArchiveWorker worker, TopicPeers peers)
-    {
-        try
-        {
-            while (true)
-            {
-                Sources sources = CheckDivergence() ? new([], []) : _sources;
-                _stop.Token.ThrowIfCancellationRequested();
-                LogIndex recorded = _view.Extent!.Limit.Index;
-                ulong version = _archive.Version;
-                long startMicros = _clock.MonotonicMicros;
-                // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
-                peers.AsksEmptySources = _archive.LastId == 0 && Reads.Shards.Others.Count > 0;
-                long noTopics = peers.NoTopicsTotal;
-                _indexKeeper.Work();
-                bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
-                if (peers.NoTopicsTotal > noTopics)
-                    worker.Mirror.NoteNoTopics();
-                if (_archive.Version != version)
-                    Reads.Signal?.NoteChange();
-                if (hasMore)
-                    worker.Serve();
-                else
-                    AwaitNextRound(worker, peers, recorded, (_clock.MonotonicMicros - startMicros) / 1_000);
-            }
-        }
-        catch (OperationCanceledException)
-        {
-            worker.Finish();
-        }
-    }
-
-    // Stores and logs a new verdict, and returns whether the archive has diverged.
-    private bool CheckDivergence()
-    {
-        Divergence.Store();
-        bool isDiverged = Divergence.IsDiverged;
-        if (isDiverged && !_wasDiverged)
-            _logger.ArchiveStops(_name, Divergence.Trouble);
-        else if (!isDiverged && _wasDiverged)
-            _logger.ArchiveResumes(_name);
-        return _wasDiverged = isDiverged;
-    }
-
-    private void AwaitNextRound(ArchiveWorker worker, TopicPeers peers, LogIndex recorded, long lastRoundMs)
-    {
-        int pauseMs = Reads.Signal is { IsAwaited: true } && worker is { IsStreaming: false, Trouble: "" }
-            ? (int)Math.Clamp(HurriedPauseFactor * lastRoundMs, HurriedPauseMs, TickMs)
-            : TickMs;
-        for (int waitedMs = 0; waitedMs < TickMs; waitedMs += pauseMs)
-        {
-            peers.Pause(pauseMs * 1_000L);
-            if (_view.Extent!.Limit.Index != recorded || worker.Mirror.Lag > 0)
-                return;
-        }
-    }
-
     private void Pause(int ms = TickMs)
     {
         _stop.Token.WaitHandle.WaitOne(ms);
         _stop.Token.ThrowIfCancellationRequested();
     }
-
-    private sealed record Sources(string[] Near, string[] Loggers);
 }
