@@ -15,6 +15,7 @@ internal sealed class LinkGauge(SocketMonitor monitor)
     private bool _hasConnected;
     private bool _hasMessage;
     private long _received;
+    private uint _segments;
     private long _roundTripMicros;
     private long? _partAtMs;
 
@@ -30,11 +31,18 @@ internal sealed class LinkGauge(SocketMonitor monitor)
     {
         _roundTripMicros = 0;
         if (!OperatingSystem.IsLinux() || !TcpConnection.TryMeasure(monitor.Descriptor, out long received, out _))
+        {
+            // The rest of a message never comes without its connection.
+            _partAtMs = null;
             return;
+        }
         _hasConnected = true;
         _roundTripMicros = TcpConnection.RoundTripMicros(monitor.Descriptor);
-        if (!_hasMessage && received - _received >= PartBytesMin)
+        uint segments = TcpConnection.DataSegments(monitor.Descriptor);
+        bool awaitsLostSegment = received == _received && segments != _segments;
+        if (!_hasMessage && (received - _received >= PartBytesMin || awaitsLostSegment))
             _partAtMs = Environment.TickCount64;
+        _segments = segments;
         _received = received;
         _hasMessage = false;
     }

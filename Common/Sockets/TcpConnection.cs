@@ -24,6 +24,7 @@ internal static unsafe partial class TcpConnection
     private const int ReceivedAt = 128;
     private const int RoundTripAt = 68;
     private const int InfoBytes = 136;
+    private const int DataSegmentsAt = 152;
 
     private const int AddressBytesMax = 128;
 
@@ -68,6 +69,19 @@ internal static unsafe partial class TcpConnection
         byte* info = stackalloc byte[InfoBytes];
         int length = InfoBytes;
         return GetOption(descriptor, TcpLevel, InfoOption, info, &length) == 0 ? *(uint*)(info + RoundTripAt) : 0;
+    }
+
+    /// <summary>
+    /// The segments with data that have come in; 0 if that is not known. Unlike the bytes, they also count while they
+    /// wait for a lost segment, which takes many seconds if that is sent again through a long queue.
+    /// </summary>
+    internal static uint DataSegments(int descriptor)
+    {
+        const int Bytes = DataSegmentsAt + sizeof(uint);
+        byte* info = stackalloc byte[Bytes];
+        int length = Bytes;
+        bool isKnown = GetOption(descriptor, TcpLevel, InfoOption, info, &length) == 0 && length == Bytes;
+        return isKnown ? *(uint*)(info + DataSegmentsAt) : 0;
     }
 
     /// <summary>The other side's <c>host:port</c>; null if the connection has ended.</summary>

@@ -29,6 +29,7 @@ internal sealed class ZmtpConnection : IWatched
     // Positions in the outgoing stream: of the last ping, and up to where the other side had received at the last look.
     private long _pingPosition;
     private long _deliveredPosition;
+    private uint _dataSegments;
     private bool _hasHeard;
     private long _silenceMaxMs = long.MaxValue;
     private bool _isDeaf;
@@ -398,7 +399,7 @@ internal sealed class ZmtpConnection : IWatched
         SocketSettings settings = _socket.Settings;
         int intervalMs = settings.HeartbeatIntervalMs;
         int patienceMs = settings.HeartbeatTimeoutMs > 0 ? settings.HeartbeatTimeoutMs : intervalMs;
-        if (_askedAtMs != 0 && nowMs >= _askedAtMs + patienceMs && HasPingAdvanced())
+        if (_askedAtMs != 0 && nowMs >= _askedAtMs + patienceMs && (HasPingAdvanced() | HasDataArrived()))
             _askedAtMs = nowMs;
         if (nowMs >= SilentUntil(patienceMs))
         {
@@ -423,6 +424,7 @@ internal sealed class ZmtpConnection : IWatched
             _askedAtMs = nowMs;
             _pingPosition = BytesWritten + _outlet.CountBytes();
             _deliveredPosition = DeliveredPosition();
+            _dataSegments = TcpConnection.DataSegments(_descriptor);
             Send([FrameFormat.Command, 7, 4, (byte)'P', (byte)'I', (byte)'N', (byte)'G', 0, 0]);
         }
 
@@ -436,6 +438,14 @@ internal sealed class ZmtpConnection : IWatched
         long before = _deliveredPosition;
         _deliveredPosition = DeliveredPosition();
         return before < _pingPosition && _deliveredPosition > before;
+    }
+
+    // The other side is sending, although nothing can be read until a lost segment has come again.
+    private bool HasDataArrived()
+    {
+        uint before = _dataSegments;
+        _dataSegments = TcpConnection.DataSegments(_descriptor);
+        return _dataSegments != before;
     }
 
     private long DeliveredPosition() => BytesWritten - TcpConnection.Unacknowledged(_descriptor);
