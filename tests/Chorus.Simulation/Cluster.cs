@@ -32,6 +32,7 @@ internal sealed class Cluster
         for (int i = 1; i <= context.Plan.Following.Loggers; i++)
         {
             string upstream = i > 1 && context.Plan.Following.IsTree ? $"o{i - 1}" : "";
+            upstream = context.Plan.Site?.UpstreamOf(i) ?? upstream;
             _loggers.Add(new SimulatedLogger(context, $"o{i}")
             {
                 IsRetired = true,

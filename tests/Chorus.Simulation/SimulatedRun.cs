@@ -5,6 +5,7 @@ using Chorus.Simulation.Faults;
 using Chorus.Simulation.Health;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Scripted;
+using Chorus.Simulation.Site;
 using Chorus.Simulation.Slow;
 using Chorus.Simulation.Timers;
 using Chorus.Simulation.Topics;
@@ -32,6 +33,7 @@ internal sealed class SimulatedRun
     private readonly Nemesis? _nemesis;
     private readonly FaultMix? _mix;
     private readonly SlowScenario? _slow;
+    private readonly SiteScenario? _site;
     private readonly ScriptedScenario? _scripted;
     private readonly HealthScenario? _health;
     private readonly LinkFaults? _links;
@@ -51,6 +53,11 @@ internal sealed class SimulatedRun
         if (id.Kind == RunKind.Slow)
         {
             _slow = new SlowScenario(_cluster, _operator, _loggerOperator);
+            return;
+        }
+        if (id.Kind == RunKind.Site)
+        {
+            _site = new SiteScenario(_cluster, _operator, _loggerOperator);
             return;
         }
         if (id.Kind == RunKind.Scripted)
@@ -93,7 +100,7 @@ internal sealed class SimulatedRun
             return GroupProtocol.GroupProtocolRun.Run(id, options);
         if (id.Kind is not (
             RunKind.Cluster or RunKind.Health or RunKind.Slow or RunKind.Topics or RunKind.Compaction
-            or RunKind.Timers or RunKind.Scripted))
+            or RunKind.Timers or RunKind.Scripted or RunKind.Site))
             return Shards.ShardedRun.Run(id, options);
         SimulatedRun simulation = new(id, options);
         string? failure = null;
@@ -110,11 +117,14 @@ internal sealed class SimulatedRun
         {
             return simulation.Result($"the simulator itself: {error}") with { HasCrashed = true };
         }
+        finally
+        {
+            simulation._site?.End();
+        }
         return simulation.Result(failure);
     }
 
-    private string Setting =>
-        $"{_context.Plan}; {_slow?.ToString() ?? _scripted?.ToString() ?? _health?.ToString() ?? _mix!.ToString()}";
+    private string Setting => $"{_context.Plan}; {_slow ?? _site ?? _scripted ?? _health ?? (object?)_mix}";
 
     private void RunFaults()
     {
@@ -136,6 +146,8 @@ internal sealed class SimulatedRun
     {
         if (_slow is not null)
             _slow.Run(Describe);
+        else if (_site is not null)
+            _site.Run();
         else if (_scripted is not null)
             _scripted.Run();
         else if (_health is not null)

@@ -6,7 +6,7 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>
 /// Asks sources to describe themselves, over the connections on which a follower fetches history. It keeps the
-/// descriptions and passes all other messages on. Owned by one thread.
+/// descriptions, and passes all messages on. Owned by one thread.
 /// </summary>
 internal sealed class SourceProbe(ITransferClientTransport transport, IClock clock) : ITransferClientTransport
 {
@@ -54,14 +54,12 @@ internal sealed class SourceProbe(ITransferClientTransport transport, IClock clo
 
     public bool TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body)
     {
-        while (transport.TryReceive(out address, out header, out body))
-        {
-            if (!TransferRequests.TryReadDescription(header, body, out LogDescription description))
-                return true;
-            if (_sources.TryGetValue(address, out Probed? source))
-                (source.Description, source.AtMicros) = (description, clock.MonotonicMicros);
-        }
-        return false;
+        if (!transport.TryReceive(out address, out header, out body))
+            return false;
+        if (TransferRequests.TryReadDescription(header, body, out LogDescription description)
+            && _sources.TryGetValue(address, out Probed? source))
+            (source.Description, source.AtMicros) = (description, clock.MonotonicMicros);
+        return true;
     }
 
     public void Disconnect(string address) => transport.Disconnect(address);

@@ -9,7 +9,11 @@ namespace Chorus.Common.Recovery;
 /// Makes <see cref="TopicCall"/>s on the calling thread. A source gets them only after its description has said that it
 /// has topics, so servers before 0.3.0 get no message that they do not know.
 /// </summary>
-internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId)
+/// <param name="pump">Carries the requests, and does the waiting.</param>
+/// <param name="clock">Time.</param>
+/// <param name="clusterId">The cluster that the sources must belong to.</param>
+/// <param name="firstId">Numbers the requests; null: a random number.</param>
+internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId, ulong? firstId = null)
 {
     private const long TimeoutMicros = 3_000_000;
     private const long PieceTimeoutMicros = 10_000_000;
@@ -19,8 +23,9 @@ internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId)
     private const long PauseMicrosMax = 8_000_000;
 
     private readonly HashSet<string> _withTopics = [];
-    private readonly Dictionary<string, (long PauseMicros, long UntilMicros)> _failed = [];
-    private readonly TopicTransferClient _client = new(pump.Transport, clusterId, (ulong)Random.Shared.NextInt64());
+    private readonly Dictionary<string, SourceHealth> _failed = [];
+    private readonly TopicTransferClient _client =
+        new(pump.Transport, clusterId, firstId ?? (ulong)Random.Shared.NextInt64());
 
     /// <summary>Other work of the thread, which goes on while it waits. It returns when it is due again.</summary>
     public Func<long> Meanwhile { get; set; } = () => long.MaxValue;
@@ -38,7 +43,7 @@ internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId)
     /// <exception cref="OperationCanceledException">The pump was stopped.</exception>
     public byte[]? Call(string address, TopicTransferRequest request)
     {
-        if (_failed.TryGetValue(address, out var failed) && clock.MonotonicMicros < failed.UntilMicros)
+        if (_failed.TryGetValue(address, out SourceHealth? health) && !health.IsReady(clock.MonotonicMicros))
             return null;
         if (_withTopics.Contains(address) || HasTopics(address))
             _withTopics.Add(address);
@@ -115,8 +120,8 @@ internal sealed class TopicPeers(IPump pump, IClock clock, Guid clusterId)
 
     private void Avoid(string address)
     {
-        long pause = Math.Clamp(2 * _failed.GetValueOrDefault(address).PauseMicros, PauseMicrosMin, PauseMicrosMax);
-        _failed[address] = (pause, clock.MonotonicMicros + pause);
+        _failed.TryAdd(address, new SourceHealth(PauseMicrosMin, PauseMicrosMax));
+        _failed[address].Fail(clock.MonotonicMicros);
         _withTopics.Remove(address);
         _client.Close();
     }

@@ -15,6 +15,7 @@ internal sealed class BatchInterest(LogFollowerOptions options, SourceTable sour
 {
     // How much nearer than the place where batches are given up it must be before they are subscribed to again.
     private const long NearDivisor = 4;
+    private const long SlowNearBytes = 64 << 10;
     private const long PauseMicros = 1_000_000;
     private const long PauseMicrosMax = 16_000_000;
 
@@ -59,9 +60,10 @@ internal sealed class BatchInterest(LogFollowerOptions options, SourceTable sour
     /// <param name="isInOrder">
     /// Whether what comes live continues what is here: then it is used, however much of it is still on its way.
     /// </param>
+    /// <param name="isFetchSlow">Whether a fetch is under way on a thin link, where a short lag lasts long.</param>
     /// <param name="nowMicros">Monotonic time.</param>
     /// <returns>Whether that has changed.</returns>
-    public bool Judge(LogIndex position, bool isInOrder, long nowMicros)
+    public bool Judge(LogIndex position, bool isInOrder, bool isFetchSlow, long nowMicros)
     {
         if (sources.Chosen is not { } chosen)
             return false;
@@ -70,7 +72,8 @@ internal sealed class BatchInterest(LogFollowerOptions options, SourceTable sour
         long bytes = (long)Math.Min(lag, int.MaxValue) * _recordBytes;
         if (IsOn)
             return !isInOrder && bytes > options.HeldBytesMax && GiveUp(nowMicros);
-        if (bytes > options.HeldBytesMax / NearDivisor || nowMicros - _changedMicros < _pauseMicros)
+        long nearBytes = isFetchSlow ? Math.Min(SlowNearBytes, options.HeldBytesMax) : options.HeldBytesMax;
+        if (bytes > nearBytes / NearDivisor || nowMicros - _changedMicros < _pauseMicros)
             return false;
         _changedMicros = nowMicros;
         sources.WantBatches(true);

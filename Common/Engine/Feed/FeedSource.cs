@@ -1,3 +1,4 @@
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
@@ -16,13 +17,8 @@ internal enum SourceTrouble : byte
 }
 
 /// <summary>A source as a subscriber knows it.</summary>
-internal sealed class FeedSource(FollowSource who, ulong tie)
+internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions options)
 {
-    private const int PreferredRank = -1;
-    private const int FollowerRank = 0;
-    private const int LeaderRank = 1;
-    private const int LoggerRank = 2;
-
     private LogIndex _commitOfHeartbeat;
 
     public FollowSource Who { get; set; } = who;
@@ -46,15 +42,20 @@ internal sealed class FeedSource(FollowSource who, ulong tie)
     /// <summary>What the heartbeat before the last one said: everything up to there has been published since.</summary>
     public LogIndex CommitBefore { get; private set; }
 
-    public long AvoidUntilMicros { get; set; }
+    /// <summary>When records last came from it, live or fetched.</summary>
+    public long SentMicros { get; set; } = long.MinValue / 2;
 
-    /// <summary>Times that it was left for cause since it last delivered.</summary>
-    public int Strikes { get; set; }
+    /// <summary>When a <see cref="CommitProbe"/> last asked it.</summary>
+    public long AskedAtMicros { get; set; } = long.MinValue / 2;
 
-    /// <summary>No fetch from it before this time.</summary>
-    public long FetchAfterMicros { get; set; }
+    /// <summary>Its last answer; null if there was none.</summary>
+    public CommitAnswer? Answer { get; set; }
 
-    public int FetchFailures { get; set; }
+    /// <summary>Counts the times that it was left for cause. During a pause it is not used at all.</summary>
+    public SourceHealth Health { get; } = new(options.AvoidMicros, options.AvoidMicrosMax);
+
+    /// <summary>The same for fetches of history alone.</summary>
+    public SourceHealth FetchHealth { get; } = new(options.AvoidMicros, options.AvoidMicrosMax);
 
     /// <summary>Whether its log was found to be another one, the last time that this was seen.</summary>
     public bool HasWrongChain { get; set; }
@@ -73,18 +74,9 @@ internal sealed class FeedSource(FollowSource who, ulong tie)
     /// <summary>The last trouble in words; empty when there was none.</summary>
     public string Trouble { get; set; } = "";
 
-    /// <summary>Lower is better: the leader is spared, and a logger has what the replicas had first.</summary>
-    public int Rank
-    {
-        get
-        {
-            if (Who.IsPreferred)
-                return PreferredRank;
-            if (Who.IsLogger || (HasSpoken && Role == FeedRole.Logger))
-                return LoggerRank;
-            return HasSpoken && Role == FeedRole.Leader ? LeaderRank : FollowerRank;
-        }
-    }
+    /// <inheritdoc cref="SourceOrder.RankOf"/>
+    public int Rank => SourceOrder.RankOf(
+        SourcePurpose.Follow, new(Who.IsLogger || Role == FeedRole.Logger, Role == FeedRole.Leader, Who.IsPreferred));
 
     /// <summary>Takes what a message says about its publisher.</summary>
     public void Heard(in FeedHeader header, long nowMicros)
@@ -104,8 +96,8 @@ internal sealed class FeedSource(FollowSource who, ulong tie)
     /// <summary>It delivered what continues the log: nothing is held against it any more.</summary>
     public void Delivered()
     {
-        Strikes = 0;
-        FetchFailures = 0;
+        Health.Succeed();
+        FetchHealth.Succeed();
         HasWrongChain = false;
         FirstKept = LogIndex.Zero;
         Trouble = "";

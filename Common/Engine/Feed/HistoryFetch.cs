@@ -5,17 +5,39 @@ using Chorus.Raft;
 namespace Chorus.Common.Feed;
 
 /// <summary>One fetch at a time of what the feed did not bring, from whoever has it.</summary>
+/// <remarks>
+/// Records count only when their whole chunk has arrived. On a thin link a chunk of the full size takes half a minute,
+/// in which the Loggers that follow this one take it for stalled, and a window of such chunks is lost when the fetch
+/// ends early. So a fetch begins with small chunks, and begins again with large ones once a window has come quickly.
+/// </remarks>
 internal sealed class HistoryFetch(
-    LogFollowerOptions options, SourceTable sources, ITransferClientTransport transport, FollowerCounters counters)
+    LogFollowerOptions options, SourceTable sources, ITransferClientTransport transport, CommitProbe probe,
+    FollowerCounters counters)
 {
     // A source that has nothing more yet, or is busy, is asked again soon; one that keeps too little, now and then.
     private const long SoonMicros = 50_000;
     private const long LaterMicros = 5_000_000;
 
+    private const int SmallChunkBytes = 16 << 10;
+
+    // A link is fast if it brings half a chunk of the full size within this time.
+    private const long FastMicros = 250_000;
+    private const long LongMicros = 2_000_000;
+
+    // How long a link still counts as fast after it last was.
+    private const long FastValidMicros = 10_000_000;
+
     private readonly LogStream _stream = new(transport, options: options.Fetch);
     private FeedSource? _source;
     private int _toRelease;
     private bool _hasDelivered;
+    private bool _hasSmallChunks;
+    private bool _wantsLargeChunks;
+    private long _fastUntilMicros = long.MinValue;
+    private long _begunAtMicros;
+
+    // The bytes that have come since a time, fewer than that.
+    private (long Bytes, long SinceMicros) _sample;
 
     /// <summary>Whether a fetch is under way.</summary>
     public bool IsOpen => _source is not null;
@@ -26,6 +48,13 @@ internal sealed class HistoryFetch(
     /// <summary>When <see cref="Work"/> has something to do at the latest.</summary>
     public long NextWorkMicros => _stream.NextWorkMicros;
 
+    /// <summary>Whether a fetch is under way, on a link that is not known to be fast.</summary>
+    public bool IsSlow(long nowMicros) =>
+        IsOpen && nowMicros >= _fastUntilMicros && options.Fetch.ChunkBytes > SmallChunkBytes;
+
+    /// <summary>Whether a fetch has filled a thin link for some seconds.</summary>
+    public bool IsLong(long nowMicros) => IsSlow(nowMicros) && _hasDelivered && nowMicros - _begunAtMicros > LongMicros;
+
     /// <summary>Asks for what follows a record.</summary>
     /// <param name="position">The last record that the subscriber has.</param>
     /// <param name="isChainKnown">Whether its chain is known; then the source must have the same.</param>
@@ -35,9 +64,17 @@ internal sealed class HistoryFetch(
     {
         if (sources.ForHistory(position.Index, nowMicros) is not { } source)
             return;
+        // Otherwise the fetch would wait for a source that is behind, and perhaps itself waits for this subscriber.
+        if (source != sources.Chosen && until > source.Commit.Next)
+            until = source.Commit.Next;
         _source = source;
         _hasDelivered = false;
         _toRelease = 0;
+        _begunAtMicros = nowMicros;
+        _sample = (0, nowMicros);
+        _hasSmallChunks = IsSlow(nowMicros);
+        _wantsLargeChunks = false;
+        _stream.ChunkBytesMax = _hasSmallChunks ? SmallChunkBytes : int.MaxValue;
         counters.Fetches++;
         if (isChainKnown)
             _stream.Open(source.Who.TransferAddress, options.ClusterId, position, until, nowMicros);
@@ -52,6 +89,16 @@ internal sealed class HistoryFetch(
         _source = null;
     }
 
+    /// <summary>Ends a fetch from another source, if the named upstream is followed again and is to be asked.</summary>
+    public void EndIfUpstreamIsBack(LogIndex position)
+    {
+        if (_source is not { Who.IsPreferred: false } source || !sources.AsksOnlyUpstream(position))
+            return;
+        End();
+        // Otherwise the rest of the window would still cross the link.
+        transport.Disconnect(source.Who.TransferAddress);
+    }
+
     /// <summary>Takes the next message of the transport that is for the fetch.</summary>
     /// <param name="nowMicros">Monotonic time.</param>
     /// <param name="records">Verified records, often none; when there are any, <see cref="Release"/> is due.</param>
@@ -61,11 +108,14 @@ internal sealed class HistoryFetch(
         records = default;
         if (!transport.TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body))
             return false;
-        _stream.TryAccept(address, header, body, nowMicros, out records);
+        if (!_stream.TryAccept(address, header, body, nowMicros, out records) && probe.Read(header, body) is { } answer)
+            sources.TakeAnswer(address, answer);
         if (records.Length > 0)
         {
             _hasDelivered = true;
             _toRelease++;
+            _source?.SentMicros = nowMicros;
+            Measure(records.Length, nowMicros);
         }
         return true;
     }
@@ -86,15 +136,19 @@ internal sealed class HistoryFetch(
             return null;
         _stream.Poll(nowMicros);
         if (_stream.State == TransferStreamState.Open)
+        {
+            if (_wantsLargeChunks)
+                End();
             return null;
+        }
         TransferStreamState state = _stream.State;
         End();
         switch (state)
         {
             case TransferStreamState.Complete:
-                source.FetchFailures = 0;
+                source.FetchHealth.Succeed();
                 if (!_hasDelivered)
-                    source.FetchAfterMicros = nowMicros + SoonMicros;
+                    source.FetchHealth.RetryAtMicros = nowMicros + SoonMicros;
                 return null;
             case TransferStreamState.Silent:
                 // What is still on its way would come before whatever is asked for next, and count for nothing.
@@ -110,6 +164,21 @@ internal sealed class HistoryFetch(
         }
     }
 
+    private void Measure(int bytes, long nowMicros)
+    {
+        _sample.Bytes += bytes;
+        // Records do not fill their chunks, and one window of small chunks must be enough on a long link.
+        if (_sample.Bytes < options.Fetch.ChunkBytes / 2)
+            return;
+        if (nowMicros - _sample.SinceMicros < FastMicros)
+        {
+            _fastUntilMicros = nowMicros + FastValidMicros;
+            // A chunk has at least one record. Long records gain nothing, and a window of them would be sent twice.
+            _wantsLargeChunks |= _hasSmallChunks && bytes <= SmallChunkBytes;
+        }
+        _sample = (0, nowMicros);
+    }
+
     private string? TakeRefusal(FeedSource source, LogIndex position, long nowMicros)
     {
         switch (_stream.Refusal)
@@ -123,10 +192,10 @@ internal sealed class HistoryFetch(
             case TransferRefusal.NoLongerKept when _stream.FirstKept > position.Next:
                 source.FirstKept = _stream.FirstKept;
                 source.Snapshot = _stream.SnapshotIndex;
-                source.FetchAfterMicros = nowMicros + LaterMicros;
+                source.FetchHealth.RetryAtMicros = nowMicros + LaterMicros;
                 return null;
             case TransferRefusal.NotYetThere or TransferRefusal.Overloaded:
-                source.FetchAfterMicros = nowMicros + SoonMicros;
+                source.FetchHealth.RetryAtMicros = nowMicros + SoonMicros;
                 return null;
             default:
                 sources.AvoidFetching(

@@ -28,6 +28,7 @@ public sealed class LogFollower
     private readonly IFeedInlet _inlet;
     private readonly IClock _clock;
     private readonly ILogSink _sink;
+    private readonly CommitProbe _probe;
     private readonly SourceTable _sources;
     private readonly SubscriberStatus _status;
     private readonly HistoryFetch _history;
@@ -56,8 +57,9 @@ public sealed class LogFollower
         (_options, _position, _inlet, _clock, _sink) = (options, position, inlet, clock, sink);
         _isChainKnown = true;
         Counters = new FollowerCounters();
-        _sources = new SourceTable(options, inlet, transport, Counters, logger);
-        _history = new HistoryFetch(options, _sources, transport, Counters);
+        _probe = new CommitProbe(transport, options.ClusterId);
+        _sources = new SourceTable(options, inlet, transport, _probe, Counters, logger);
+        _history = new HistoryFetch(options, _sources, transport, _probe, Counters);
         _run = new LiveRun(options.HeldBytesMax);
         _batches = new BatchInterest(options, _sources, Counters);
         _workedMicros = clock.MonotonicMicros;
@@ -111,6 +113,12 @@ public sealed class LogFollower
     /// <summary>What is wrong with each source, in words.</summary>
     internal string Troubles => _status.Troubles;
 
+    /// <summary>Whether a part of some records has arrived, and the rest is on its way.</summary>
+    internal bool IsReceiving => _sources.All.Any(_sources.IsReceiving);
+
+    /// <summary>Asks a source how far it is; see <see cref="FeedSource.Answer"/>.</summary>
+    internal void Ask(FeedSource source) => _probe.Ask(source, _clock.MonotonicMicros);
+
     /// <summary>Says whom to follow from now on. Addresses that are named twice count once.</summary>
     public void Use(IReadOnlyList<FollowSource> sources)
     {
@@ -133,7 +141,7 @@ public sealed class LogFollower
         _isChainKnown = next.Value == 1;
         _history.End();
         foreach (FeedSource source in _sources.All)
-            source.FetchAfterMicros = 0;
+            source.FetchHealth.RetryAtMicros = 0;
     }
 
     /// <summary>One round.</summary>
@@ -152,9 +160,12 @@ public sealed class LogFollower
         {
             _judgedMicros = now;
             _sources.Judge(_position.Index, now);
+            _history.EndIfUpstreamIsBack(_position.Index);
             bool isInOrder = _isLive && _run.IsEmpty && !_history.IsOpen;
-            if (_batches.Judge(_position.Index, isInOrder, now))
+            if (_batches.Judge(_position.Index, isInOrder, _history.IsSlow(now), now))
                 ForgetLive();
+            if (_history.IsLong(now))
+                _batches.GiveUp(now);
             if (_progress.Judge(_position.Index, _status.State, now))
                 _isLive = false;
             _status.Judge(_position.Index, _history.IsOpen || !_run.IsEmpty || !_batches.IsOn, now);
@@ -190,7 +201,7 @@ public sealed class LogFollower
 
     private void Take(FeedSource source, in FeedMessage message, long now)
     {
-        bool isAvoided = now < source.AvoidUntilMicros;
+        bool isAvoided = !source.Health.IsReady(now);
         if (!FeedHeader.TryDecode(message.Header, out FeedHeader header))
         {
             Counters.MessagesMalformed++;
@@ -211,9 +222,14 @@ public sealed class LogFollower
         if (isAvoided)
             return;
         if (header.Kind == FeedMessageKind.Batch)
+        {
+            source.SentMicros = now;
             TakeBatch(source, header, message.Records, now);
+        }
         else if (header.Kind == FeedMessageKind.Heartbeat && header.Commit == _position.Index && _isChainKnown)
+        {
             Compare(source, header.PreviousChain, now);
+        }
     }
 
     /// <summary>A source that ends where the subscriber does shows whether it is the same log before anything is taken.
@@ -249,7 +265,8 @@ public sealed class LogFollower
             _isLive = TryJoin(source, header.First, header.PreviousChain, records, last, now);
             return;
         }
-        if (!_batches.IsOn)
+        // What was on its way when batches were given up has crossed the link, and still continues those that are held.
+        if (!_batches.IsOn && _run.IsEmpty)
         {
             Counters.BatchesDropped++;
             return;

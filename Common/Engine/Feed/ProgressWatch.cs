@@ -34,7 +34,10 @@ internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, B
     /// <returns>Whether it was left.</returns>
     public bool Judge(LogIndex position, FollowerState state, long now)
     {
-        if (sources.Chosen is not { } chosen || chosen.Commit <= position || state == FollowerState.Gap)
+        // Without batches, a source sends nothing unless it is asked.
+        bool isAsked = batches.IsOn || history.Source is not { } asked || asked == sources.Chosen
+            || !sources.IsDelivering(asked, now);
+        if (sources.Chosen is not { } chosen || chosen.Commit <= position || state == FollowerState.Gap || !isAsked)
         {
             _chosenMicros = now;
             return false;

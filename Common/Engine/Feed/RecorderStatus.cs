@@ -130,6 +130,7 @@ internal sealed class RecorderStatus(
     private bool IsStalled(bool isFetching, long nowMicros)
     {
         if (_progressMicros is null || isFetching || log.DurableIndex != _durable
+            || (log.LastIndex == log.DurableIndex && follower.IsReceiving)
             || LogIndex.Max(log.LastIndex, follower.HighestCommit) <= log.DurableIndex)
             (_durable, _progressMicros) = (log.DurableIndex, nowMicros);
         return nowMicros - _progressMicros >= StallMicros;

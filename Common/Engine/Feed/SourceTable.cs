@@ -9,8 +9,8 @@ namespace Chorus.Common.Feed;
 /// from all of them, records from one.
 /// </summary>
 internal sealed class SourceTable(
-    LogFollowerOptions options, IFeedInlet inlet, ITransferClientTransport transport, FollowerCounters counters,
-    ILogger logger)
+    LogFollowerOptions options, IFeedInlet inlet, ITransferClientTransport transport, CommitProbe probe,
+    FollowerCounters counters, ILogger logger)
 {
     private const long SayAgainMicros = 60_000_000;
 
@@ -19,6 +19,7 @@ internal sealed class SourceTable(
 
     private readonly List<FeedSource> _sources = [];
     private readonly Dictionary<string, FeedSource> _byAddress = [];
+    private readonly SourceLag _lag = new(probe, counters);
     private FeedSource? _previous;
     private long _previousUntilMicros;
     private long _preferAtMicros;
@@ -71,7 +72,7 @@ internal sealed class SourceTable(
                 known.Who = source;
                 continue;
             }
-            var added = new FeedSource(source, Tie(source.FeedAddress));
+            var added = new FeedSource(source, Tie(source.FeedAddress), options);
             _sources.Add(added);
             _byAddress.Add(source.FeedAddress, added);
             Want(added, FeedInterest.Heartbeats);
@@ -81,12 +82,21 @@ internal sealed class SourceTable(
     /// <summary>Whether a source has said something usable a short while ago.</summary>
     public bool IsHeard(FeedSource source, long nowMicros) =>
         source.HasSpoken
-        && !inlet.HasTimedOut(source.Who.FeedAddress, nowMicros - source.HeardMicros, options.SilenceMicros);
+        && (!inlet.IsSilent(source.Who.FeedAddress, nowMicros - source.HeardMicros, options.SilenceMicros)
+            || IsDelivering(source, nowMicros));
+
+    /// <summary>Whether a part of a message has come from a source, on its feed or its transfer port.</summary>
+    public bool IsReceiving(FeedSource source) =>
+        inlet.IsReceiving(source.Who.FeedAddress) || transport.IsReceiving(source.Who.TransferAddress);
+
+    /// <summary>Whether records have come from a source a short while ago, or a part of one.</summary>
+    public bool IsDelivering(FeedSource source, long nowMicros) =>
+        nowMicros - source.SentMicros < options.SilenceMicros || IsReceiving(source);
 
     /// <summary>Whether a wait for a source's records is to be given up, on its feed and its transfer port.</summary>
     public bool HasTimedOut(FeedSource source, long waitedMicros, long timeoutMicros) =>
-        inlet.HasTimedOut(source.Who.FeedAddress, waitedMicros, timeoutMicros)
-        && transport.HasTimedOut(source.Who.TransferAddress, waitedMicros, timeoutMicros);
+        inlet.IsSilent(source.Who.FeedAddress, waitedMicros, timeoutMicros)
+        && transport.IsSilent(source.Who.TransferAddress, waitedMicros, timeoutMicros);
 
     /// <summary>The subscriber itself was not running for a while: nobody was silent in that time.</summary>
     public void Forgive(long pauseMicros)
@@ -98,9 +108,7 @@ internal sealed class SourceTable(
     /// <summary>Leaves a source for cause, for a time that doubles with each time.</summary>
     public void Avoid(FeedSource source, SourceTrouble trouble, string why, long nowMicros)
     {
-        long pause = BackOff(source.Strikes++);
-        source.AvoidUntilMicros = nowMicros + pause;
-        Say(source, trouble, why, pause, nowMicros);
+        Say(source, trouble, why, source.Health.Fail(nowMicros), nowMicros);
         // What it said about how far the log is no longer counts against the others.
         LogIndex credible = Highest(nowMicros);
         _reference = LogIndex.Min(_reference, credible);
@@ -110,12 +118,8 @@ internal sealed class SourceTable(
     }
 
     /// <summary>Asks a source for no history for a while.</summary>
-    public void AvoidFetching(FeedSource source, string why, long nowMicros)
-    {
-        long pause = BackOff(source.FetchFailures++);
-        source.FetchAfterMicros = nowMicros + pause;
-        Say(source, SourceTrouble.NoTransfer, why, pause, nowMicros);
-    }
+    public void AvoidFetching(FeedSource source, string why, long nowMicros) =>
+        Say(source, SourceTrouble.NoTransfer, why, source.FetchHealth.Fail(nowMicros), nowMicros);
 
     /// <summary>Notices silence and lag, and chooses.</summary>
     /// <param name="position">Last index that the subscriber has.</param>
@@ -133,12 +137,16 @@ internal sealed class SourceTable(
         }
         if (Chosen is null && nowMicros < _listenUntilMicros && !_sources.TrueForAll(s => s.HasSpoken))
             return;
-        bool isLeaving = Chosen is null || IsBehind(Chosen);
-        if (!isLeaving && nowMicros < _preferAtMicros)
+        if (TryReturnToUpstream(position, nowMicros))
+            return;
+        bool isLeaving = Chosen is null
+            || _lag.ShouldLeave(Chosen, IsDelivering(Chosen, nowMicros), position, _reference, nowMicros);
+        // What a source that looks behind has on its way would be sent twice.
+        if (!isLeaving && (nowMicros < _preferAtMicros || IsBehind(Chosen!)))
             return;
         _preferAtMicros = nowMicros + options.PreferMicros;
         // Under load, what the others have said in their last heartbeats is always behind the source that is followed.
-        FeedSource? best = Best(isLeaving ? position : LogIndex.Min(position, _reference), nowMicros);
+        FeedSource? best = Best(isLeaving ? position : LogIndex.Min(position, _reference), isLeaving, nowMicros);
         if (best is null || best == Chosen
             || (!isLeaving && (best.Rank >= Chosen!.Rank || IsSuspect(best, nowMicros))))
             return;
@@ -158,6 +166,8 @@ internal sealed class SourceTable(
     {
         if (Chosen is { } chosen && CanServe(chosen, position, nowMicros))
             return chosen;
+        if (AsksOnlyUpstream(position))
+            return null;
         FeedSource? best = null;
         foreach (FeedSource source in _sources)
         {
@@ -167,18 +177,53 @@ internal sealed class SourceTable(
         return best;
     }
 
+    /// <summary>Whether history must come from the named upstream, even if that does not have it yet.</summary>
+    public bool AsksOnlyUpstream(LogIndex position) =>
+        Chosen is { Who: { IsPreferred: true, TransferAddress.Length: > 0 }, FetchHealth.Failures: 0 } upstream
+        && upstream.FirstKept <= position.Next;
+
+    /// <summary>A transfer port has answered the <see cref="CommitProbe"/>.</summary>
+    public void TakeAnswer(string address, CommitAnswer answer)
+    {
+        foreach (FeedSource source in _sources.Where(source => source.Who.TransferAddress == address))
+            source.Answer = answer;
+    }
+
     private FeedInterest InterestInChosen => WantsBatches ? FeedInterest.Everything : FeedInterest.Heartbeats;
 
     private bool CanServe(FeedSource source, LogIndex position, long nowMicros) =>
-        IsHeard(source, nowMicros) && nowMicros >= source.AvoidUntilMicros && nowMicros >= source.FetchAfterMicros
+        IsHeard(source, nowMicros) && source.Health.IsReady(nowMicros) && source.FetchHealth.IsReady(nowMicros)
         && source.Commit > position && source.Who.TransferAddress.Length > 0;
 
-    private FeedSource? Best(LogIndex position, long nowMicros)
+    private bool TryReturnToUpstream(LogIndex position, long nowMicros)
+    {
+        if (Chosen is not { Who.IsPreferred: false } chosen)
+            return false;
+        foreach (FeedSource upstream in _sources)
+        {
+            if (!upstream.Who.IsPreferred || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
+                || upstream.HasWrongChain)
+                continue;
+            if (!_lag.ShouldReturn(upstream, chosen, position, _reference, nowMicros))
+                return false;
+            Choose(upstream, nowMicros);
+            if (IsBehind(upstream) || chosen.Answer?.LastIndex > position)
+                DropQueuedRecords(chosen);
+            logger.Follows(options.Name, upstream.Who.Id, upstream.Role, position.Next);
+            return true;
+        }
+        return false;
+    }
+
+    private FeedSource? Best(LogIndex position, bool isLeaving, long nowMicros)
     {
         FeedSource? best = null;
         foreach (FeedSource source in _sources)
         {
-            if (!IsHeard(source, nowMicros) || nowMicros < source.AvoidUntilMicros || IsBehind(source))
+            if (!IsHeard(source, nowMicros) || !source.Health.IsReady(nowMicros) || IsBehind(source))
+                continue;
+            // TryReturnToUpstream decides that.
+            if (source.Who.IsPreferred && !isLeaving)
                 continue;
             if (best is null || IsBetter(source, best, position, nowMicros))
                 best = source;
@@ -187,7 +232,7 @@ internal sealed class SourceTable(
     }
 
     private static bool IsSuspect(FeedSource source, long nowMicros) =>
-        source.Strikes > 0 && nowMicros < source.AvoidUntilMicros + SuspicionMicros;
+        source.Health.Failures > 0 && nowMicros < source.Health.RetryAtMicros + SuspicionMicros;
 
     private static bool IsBetter(FeedSource a, FeedSource b, LogIndex position, long nowMicros)
     {
@@ -239,12 +284,21 @@ internal sealed class SourceTable(
             _previousUntilMicros = nowMicros + options.OverlapMicros;
         }
         Chosen = source;
+        _lag.Reset();
         if (source is null)
             return;
         if (_previous == source)
             _previous = null;
         Want(source, InterestInChosen);
         counters.SourceChanges++;
+    }
+
+    // Ending a subscription does not take back what is queued for it, which may fill a thin link for minutes.
+    private void DropQueuedRecords(FeedSource left)
+    {
+        _previous = null;
+        Want(left, FeedInterest.None);
+        Want(left, FeedInterest.Heartbeats);
     }
 
     private void ForgetPrevious()
@@ -274,8 +328,6 @@ internal sealed class SourceTable(
         if (source.Who.TransferAddress.Length > 0)
             transport.Disconnect(source.Who.TransferAddress);
     }
-
-    private long BackOff(int times) => Math.Min(options.AvoidMicros << Math.Min(times, 16), options.AvoidMicrosMax);
 
     private void Say(FeedSource source, SourceTrouble trouble, string why, long pauseMicros, long nowMicros)
     {

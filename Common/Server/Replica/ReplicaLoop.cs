@@ -636,6 +636,7 @@ internal sealed class ReplicaLoop
         if (_ports.View is not { } view)
             return;
         view.IsLeaderless = _node.Leader.IsNone;
+        view.Leads = _node.Role == Role.Leader;
         LogExtent extent = _log.ExtentUpTo(_node.Commit);
         if (!ReferenceEquals(extent, view.Extent))
             view.Show(extent);

@@ -10,6 +10,8 @@ internal sealed class Pipe(EventQueue world, SimulatedNetwork network, SeededRan
 {
     private const long RetransmissionMicros = 20_000;
     private readonly Queue<(long At, byte[][] Frames)> _onTheWay = new();
+    private readonly IBottleneck? _bottleneck = network.Bottlenecks.GetValueOrDefault((from, to));
+    private int _inBottleneck;
     private long _lastArrival;
     private long _stuckSince = -1;
     private bool _isClosed;
@@ -24,24 +26,57 @@ internal sealed class Pipe(EventQueue world, SimulatedNetwork network, SeededRan
     public required Connection Connection { get; init; }
 
     /// <summary>Messages on their way.</summary>
-    public int Count => _onTheWay.Count;
+    public int Count => _onTheWay.Count + _inBottleneck;
 
-    /// <summary>When part of a long message last arrived; 0: never.</summary>
+    /// <summary>Whether its connection has ended.</summary>
+    public bool IsClosed => _isClosed;
+
+    /// <summary>When part of a long message last arrived; 0: none has since the last whole one.</summary>
     public long PartArrivedAt { get; private set; }
 
     /// <summary>Sends a message.</summary>
     public void Send(byte[][] frames)
     {
+        if (_bottleneck is not null)
+        {
+            _inBottleneck++;
+            _bottleneck.Carry(this, frames);
+            return;
+        }
         _lastArrival = network.SlowLinks.TryGetValue((from, to), out SlowLink? link)
             ? link.Carry(world, _lastArrival, frames[^1].Length, () => PartArrivedAt = world.Now)
             : Math.Max(world.Now + network.Delay(random), _lastArrival + 1);
-        _onTheWay.Enqueue((_lastArrival, frames));
-        if (_onTheWay.Count == 1)
-            world.At(_lastArrival, Deliver);
+        Enqueue(_lastArrival, frames);
+    }
+
+    /// <summary>A packet has passed the bottleneck.</summary>
+    /// <param name="messages">Those that it completes.</param>
+    /// <param name="endsInPart">Whether it ends within a message.</param>
+    public void Arrive(List<byte[][]> messages, bool endsInPart)
+    {
+        if (_isClosed)
+            return;
+        if (!network.Passes(from, to))
+        {
+            Connection.Break();
+            return;
+        }
+        if (endsInPart)
+            PartArrivedAt = world.Now;
+        _inBottleneck -= messages.Count;
+        foreach (byte[][] frames in messages)
+            Enqueue(world.Now, frames);
     }
 
     /// <summary>What is on its way is lost.</summary>
     public void Close() => _isClosed = true;
+
+    private void Enqueue(long at, byte[][] frames)
+    {
+        _onTheWay.Enqueue((at, frames));
+        if (_onTheWay.Count == 1)
+            world.At(at, Deliver);
+    }
 
     private void Deliver()
     {
@@ -68,8 +103,16 @@ internal sealed class Pipe(EventQueue world, SimulatedNetwork network, SeededRan
             return;
         }
         byte[][] frames = _onTheWay.Dequeue().Frames;
+        PartArrivedAt = 0;
         if (_onTheWay.TryPeek(out (long At, byte[][] Frames) next))
             world.At(next.At, Deliver);
         Receiver.Arrive(Connection, frames);
     }
+}
+
+/// <summary>A link that decides when the bytes of its connections arrive.</summary>
+internal interface IBottleneck
+{
+    /// <summary>Takes a message, and calls <see cref="Pipe.Arrive"/> for each packet, in order.</summary>
+    void Carry(Pipe pipe, byte[][] frames);
 }

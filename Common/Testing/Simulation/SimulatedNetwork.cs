@@ -22,6 +22,9 @@ internal sealed class SimulatedNetwork(EventQueue world, SeededRandom random)
     /// <summary>The links that are slow for good. They keep the order of messages.</summary>
     public Dictionary<(string From, string To), SlowLink> SlowLinks { get; } = [];
 
+    /// <summary>The links whose rate several connections share. Each carries those that are made from now on.</summary>
+    public Dictionary<(string From, string To), IBottleneck> Bottlenecks { get; } = [];
+
     /// <summary>How feeds are treated.</summary>
     public FeedRules Feed { get; set; } = new();
 

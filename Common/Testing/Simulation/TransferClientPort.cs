@@ -24,6 +24,8 @@ internal sealed class TransferClientPort(
 
     public bool HasRoom => _waiting.Count < WaitingMax;
 
+    public bool HasMessages => _waiting.Count > 0;
+
     public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
     {
         byte[][] frames = [header.ToArray(), body.ToArray()];

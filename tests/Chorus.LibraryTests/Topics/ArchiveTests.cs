@@ -24,6 +24,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     private readonly Dictionary<string, Archive> _loggers = [];
     private Topic _orders;
     private bool _isReplicaOld;
+    private ExtentList? _replicaList;
     private Predicate<TopicTransferRequest>? _isSilent;
     private Func<string, bool, Exception?>? _openError;
 
@@ -234,6 +235,63 @@ public sealed class ArchiveTests : IMessageSink, IClock
         second.Mirror.Work(["replica"], ["a"]);
 
         Assert.Equal(["gap to 3", .. Numbers(3, 12)], Read(second));
+    }
+
+    [Fact]
+    public void A_file_is_not_given_up_while_the_source_that_lists_it_is_too_slow_to_send_it()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        _isSilent = request => request.Read is not null;
+
+        second.CatchUp("a");
+        _isSilent = null;
+        second.CatchUp("a");
+
+        Assert.Equal(0, second.Mirror.LostTotal);
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void A_replica_that_has_not_applied_the_messages_again_proves_no_gap()
+    {
+        Archive logger = Open("a");
+        Publish(3);
+        logger.CatchUp();
+        Publish(9);
+        _state.Trim(_orders.Partitions[0], 9, default);
+        _replicaList = new ExtentList { KnownUntil = 3 };
+
+        logger.CatchUp();
+        _replicaList = null;
+        logger.CatchUp();
+
+        Assert.Equal(0, logger.Mirror.LostTotal);
+        Assert.Equal(Numbers(0, 12), Read(logger));
+    }
+
+    [Theory]
+    [InlineData(ArchiveState.CutOff, 0)]
+    [InlineData(ArchiveState.Current, 6)]
+    internal void Silent_replicas_are_waited_for_as_long_as_the_upstream_is_cut_off_too(ArchiveState state, int lost)
+    {
+        Archive logger = Open("b");
+        Publish(3);
+        logger.CatchUp();
+        Publish(9);
+        Trim(9);
+        Archive upstream = Open("a");
+        upstream.CatchUp();
+        var reads = new ArchiveReads(upstream.State) { Freshness = () => new() { State = state } };
+        _loggers["a"] = upstream with { Reads = reads };
+
+        for (int round = 0; round < 20; round++, MonotonicMicros += 5_000_000)
+            logger.Mirror.Work(["a", "unreachable"], []);
+
+        Assert.Equal(lost, logger.Mirror.LostTotal);
     }
 
     [Fact]
@@ -1040,6 +1098,10 @@ public sealed class ArchiveTests : IMessageSink, IClock
     {
         if (_loggers.ContainsKey(address) && _isSilent?.Invoke(request) == true)
             return null;
+        if (address == "unreachable")
+            return null;
+        if (address == "replica" && request.Extents is not null && _replicaList is not null)
+            return _replicaList.ToByteArray();
         IMessage? response = _loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
             : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
             : TopicCatalogs.Answer(request, _state, _trimmed);

@@ -57,6 +57,51 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void A_new_or_deleted_topic_does_not_send_the_other_topics_again()
+    {
+        Topic[] idle = [.. Enumerable.Range(0, 1_500).Select(number => _world.Create($"idle{number}"))];
+        StreamWorld.Logger first = Start();
+        StreamWorld.Logger second = Start("b", "a");
+        _world.Publish(idle[0].Partitions[0]);
+        _world.Run(1_000);
+        long before = first.Stream.ReceivedBytes + second.Stream.ReceivedBytes;
+
+        _world.Publish(_world.Create("new").Partitions[0]);
+        _world.Delete(idle[1]);
+        _world.Run(2_000);
+
+        Assert.InRange(first.Stream.ReceivedBytes + second.Stream.ReceivedBytes - before, 0, 3_000);
+        Assert.True(second.HasAll());
+        Assert.Null(second.Reads.Describe("idle1"));
+        Assert.DoesNotContain(second.Archive.Partitions, partition => partition.IsDeleted);
+    }
+
+    [Theory]
+    [InlineData("replica")]
+    [InlineData("a")]
+    [InlineData("replica", "b")]
+    public void A_chain_may_mix_streams_with_whole_catalogs_and_with_differences(params string[] older)
+    {
+        _world.OlderStreams.UnionWith(older);
+        Topic gone = _world.Create("gone");
+        Topic grown = _world.Create("grown");
+        StreamWorld.Logger[] chain = [Start(), Start("b", "a"), Start("c", "b")];
+
+        _world.Delete(gone);
+        _world.Run(1_000);
+        _world.State.Grow(grown, 3, default, _world.UnixMicros);
+        _world.Publish(grown.Partitions[2]);
+        _world.Publish(_world.Create("new").Partitions[0]);
+        _world.Run(2_000);
+
+        foreach (StreamWorld.Logger logger in chain)
+        {
+            Assert.Equal(["grown", "new", "orders"], logger.Reads.List().Select(topic => topic.Name).Order());
+            _world.AssertSameFiles(logger.Disk);
+        }
+    }
+
+    [Fact]
     public void A_batch_that_is_appended_while_its_partition_is_read_is_not_stranded()
     {
         StreamWorld.Logger logger = Start();

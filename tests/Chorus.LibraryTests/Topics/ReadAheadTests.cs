@@ -91,6 +91,28 @@ public sealed class ReadAheadTests
         _world.AssertSameFiles(logger.Disk);
     }
 
+    [Fact]
+    public void A_Logger_shares_the_round_trips_of_the_files_of_a_gap()
+    {
+        Partition partition = _world.Create("events", bytes: 8_000).Partitions[0];
+        StreamWorld.Logger other = _world.Start("other", "replica");
+        StreamWorld.Logger logger = _world.Start("a");
+        _world.Publish(partition, count: 100, bytes: 2_000);
+        _world.RunUntil(other.HasAll);
+        Assert.InRange(other.Find(partition)!.Extents.Count, 90, 100);
+        _world.Trim(partition, 99);
+        _world.DeleteTrimmedFiles();
+        logger.Near = ["replica"];
+        _world.RunUntil(() => logger.HasAll() && logger.Worker.Mirror.LostTotal > 0);
+        _world.Run(1_500);
+
+        logger.Others = ["other"];
+        _world.RunUntil(() => logger.Find(partition)!.First == 0);
+        long tookMs = _world.RunUntil(() => logger.Find(partition)!.Bytes == other.Find(partition)!.Bytes);
+
+        Assert.InRange(tookMs, 0, 14 * RoundTripMs);
+    }
+
     private Topic Fill(uint partitions, int batches, int bytes)
     {
         Topic topic = _world.Create("events", partitions);

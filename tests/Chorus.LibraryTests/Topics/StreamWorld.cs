@@ -36,6 +36,9 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
     /// <summary>False makes the replica one of 0.9.0.</summary>
     public bool Streams { get; set; } = true;
 
+    /// <summary>The addresses whose streams have one end of 0.10.0, so that they carry whole catalogs.</summary>
+    public HashSet<string> OlderStreams { get; } = [];
+
     /// <summary>Runs once, while the stream next reads a file without the lock.</summary>
     public Action? DuringRead { get; set; }
 
@@ -269,10 +272,28 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
         }
     }
 
+    // A Logger of 0.10.0 does not send the field, and a source of 0.10.0 ignores it.
+    private sealed class OlderServing(MessageServing serving) : PacedServing
+    {
+        public override long DueMicros => serving.DueMicros;
+
+        public override Refusal? Follow(ReadOnlySpan<byte> body) => serving.Follow(
+            new MessageFollow(MessageFollow.Parser.ParseFrom(body)) { TakesDifferences = false }.ToByteArray());
+
+        public override void NoteCredit(uint chunks) => serving.NoteCredit(chunks);
+
+        public override ServingStep Step(
+            LogExtent extent, long heldBytesMax, scoped ref TransferHeader header, out ReadOnlySpan<byte> body) =>
+            serving.Step(extent, heldBytesMax, ref header, out body);
+
+        public override void End() => serving.End();
+    }
+
     // It works only when it is woken or due, so that a missing wake-up shows as a delay.
     private sealed class Source : ITopicSource
     {
         private readonly IClock _clock;
+        private readonly Func<bool> _isOlder;
         private readonly IMessageSource _messages;
         private readonly Func<TopicTransferRequest, IMessage?> _answer;
         private readonly TransferServer _server;
@@ -283,6 +304,7 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
             TransferServerOptions? options)
         {
             _clock = world;
+            _isOlder = () => world.OlderStreams.Contains(address);
             _messages = messages;
             _answer = answer;
             var source = new TransferSource { Id = address, View = new(), Storage = world.Files, Topics = this };
@@ -293,8 +315,11 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
 
         public IMessage? Answer(TopicTransferRequest request) => _answer(request);
 
-        public PacedServing Stream(int chunkBytes, IClock clock, Action wake) =>
-            new MessageServing(_messages, chunkBytes, clock, wake);
+        public PacedServing Stream(int chunkBytes, IClock clock, Action wake)
+        {
+            var serving = new MessageServing(_messages, chunkBytes, clock, wake);
+            return _isOlder() ? new OlderServing(serving) : serving;
+        }
 
         public void Describe(LogDescription description) => description.HasTopics = true;
 

@@ -37,6 +37,7 @@ internal sealed record Arguments
           bucket          1,000,000,000  Loggers that upload to a bucket which fails and loses objects
           history         2,000,000,000  a reader of what those Loggers and their bucket have
           subscriptions               -  subscribers with keys, patterns and tickets, who move between servers
+          site                        -  Loggers behind one thin link, with their own waits
 
           --seeds A..B | N   seeds to run, both ends included; default 1..100. Any seed can draw any fault of its
                              scenario. Without --scenario, the first one chooses the scenario by the table above

@@ -25,6 +25,7 @@ internal sealed record Scenario(string Name, RunKind Kind)
         new("bucket", RunKind.Bucket),
         new("history", RunKind.History),
         new("subscriptions", RunKind.Subscriptions),
+        new("site", RunKind.Site),
     ];
 
     public static Scenario Of(RunKind kind) => All.Single(scenario => scenario.Kind == kind);

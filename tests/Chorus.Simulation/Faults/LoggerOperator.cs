@@ -46,10 +46,13 @@ internal sealed class LoggerOperator
         if (logger.IsRetired)
             Begin(() => Add(logger, Finish));
         else if (_random.Chance(0.5))
-            Begin(() => Replace(logger));
+            ReplaceData(logger);
         else
             Begin(() => Remove(logger, Finish));
     }
+
+    /// <summary>A logger loses its data, and joins again. Nothing else is under way.</summary>
+    public void ReplaceData(SimulatedLogger logger) => Begin(() => Replace(logger));
 
     /// <summary>
     /// In the end every logger is a member; and one that knows none of today's members any more, for they all changed

@@ -8,6 +8,7 @@ using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
 using Chorus.Simulation.Network;
+using Chorus.Simulation.Site;
 using Chorus.Simulation.World;
 using LogDescription = Chorus.Common.Protocol.LogDescription;
 
@@ -41,7 +42,7 @@ internal sealed class LoggerProcess : IMachineProcess
         _context = context;
         _machine = machine;
         _random = random;
-        _following = context.Run.Kind == RunKind.Health ? new FollowingView() : null;
+        _following = context.Run.Kind is RunKind.Health or RunKind.Site ? new FollowingView() : null;
         _published = new FeedWatch(machine.Name, context.ClusterId);
         _loop = new SimulatedThread(context, machine, random, lagMicros: 100) { Work = () => Guard(Work) };
         Disk = new SimulatedDisk(context.Events, random.Fork(), machine.Pace, _loop.Wake)
@@ -58,7 +59,15 @@ internal sealed class LoggerProcess : IMachineProcess
             Tap = Sent,
         };
         _transfer = new TransferThread(context, machine, random.Fork(), Guard);
+        if (context.Run.Kind == RunKind.Site)
+            Archive = new SiteArchive(context, machine, _view, random.Fork(), Guard);
     }
+
+    /// <summary>Its messages; null except at a site.</summary>
+    public SiteArchive? Archive { get; }
+
+    /// <summary>Name of the source that it follows; empty when there is none.</summary>
+    public string FollowedName => _recorder?.Follower.Source ?? "";
 
     public SimulatedDisk Disk { get; }
 
@@ -83,7 +92,7 @@ internal sealed class LoggerProcess : IMachineProcess
         LogOptions log = _context.Plan.Log;
         if (_machine.KeepBytes is not null)
             log = log with { SegmentSizeBytes = FollowingPlan.SegmentBytes };
-        SnapshotStore snapshots = RecordBase.Open(_machine.Storage, _context.ClusterId, Archive);
+        SnapshotStore snapshots = RecordBase.Open(_machine.Storage, _context.ClusterId, SetAside);
         _log = RecordLog.TryOpen(
             _machine.Storage, Disk, log,
             new LogOpening
@@ -127,6 +136,7 @@ internal sealed class LoggerProcess : IMachineProcess
                 View = _view,
                 Following = _following,
                 LowestPinned = () => _server!.LowestPinned,
+                ArchivedUntil = Archive is null ? null : () => Archive.Loop.ArchivedUntil,
                 Reports = _reports,
                 Base = new RecordBasePorts(snapshots, Disk, _snapshots),
                 Clock = _machine.Clock,
@@ -143,7 +153,9 @@ internal sealed class LoggerProcess : IMachineProcess
             Snapshots = _snapshots,
             Following = _following,
             Examine = Examine,
+            Topics = Archive,
         });
+        Archive?.Start();
         _machine.Watch.Started(_log);
         if (_machine.KeepBytes is { } keepBytes)
         {
@@ -176,6 +188,7 @@ internal sealed class LoggerProcess : IMachineProcess
         _inlet.End();
         _fetch.End();
         _transfer.End();
+        Archive?.End();
     }
 
     private void Examine(LogDescription description)
@@ -189,6 +202,7 @@ internal sealed class LoggerProcess : IMachineProcess
         _retention?.BeforeStep(_server!.LowestPinned, _recorder!.Members);
         _recorder!.DoWork();
         _retention?.AfterStep(_view.Extent!);
+        Archive?.Observe(_recorder, _following!.Newest);
         _machine.KnownMembers = _recorder.Members.Members;
         _machine.Watch.AfterStep(_log!);
         _published.AfterStep(_context.Invariants.Committed, Durable);
@@ -201,7 +215,7 @@ internal sealed class LoggerProcess : IMachineProcess
     }
 
     // The simulated disk has no subfolders.
-    private void Archive(LogIndex next, IReadOnlyList<string> files)
+    private void SetAside(LogIndex next, IReadOnlyList<string> files)
     {
         if (next.Value <= _machine.Watch.Durable + 1)
             throw new Violation("a new record begins after a gap", $"{_machine.Name} begins anew at {next}");

@@ -5,6 +5,7 @@ using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Clients;
+using Chorus.Simulation.Site;
 using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
@@ -151,6 +152,39 @@ internal sealed class Plan
         Snapshots = new SnapshotPlan(random, isFollowed: Following.Loggers > 0, everyBytesMin: 40_000);
     }
 
+    // The default timeouts, and real sizes, because the rate of the link matters.
+    private Plan(SitePlan site, SeededRandom random)
+    {
+        Site = site;
+        Voters = site.Voters;
+        StartsFixed = Voters > 1;
+        TickMicros = 10_000;
+        IdleAfterMicros = 200_000;
+        FileHangMicros = 5_000_000;
+        DriftMax = 0.001;
+        SkewMicrosMax = 100_000;
+        Raft = new RaftOptions();
+        Log = new LogOptions
+        {
+            SegmentSizeBytes = (site.LargestBytes + (256 << 10)) >> 16 << 16,
+            CacheBytes = 2 << 20,
+            ChunkBytes = 64 << 10,
+            PayloadBytesMax = site.LargestBytes + (32 << 10),
+        };
+        FramesPerRound = 256;
+        OutstandingRequestsMax = 1_000;
+        ApplyBytesPerRound = 4 << 20;
+        CatchUpLagEntries = 256;
+        CatchUpBytesPerRound = 512 << 10;
+        State = new StatePlan(random, mayBeOnDisk: false);
+        Workload = new Workload { IsRunning = false, Clients = 1 };
+        Following = new FollowingPlan(site.Loggers);
+        Reads = ReadMode.Index;
+        Sessions = new SessionLimits();
+        Snapshots = new SnapshotPlan(random, isFollowed: true, everyBytesMin: 1 << 20);
+        Topics = new TopicPlan(random) { HasUsualLimits = true };
+    }
+
     /// <summary>The plan of a seed; all groups of a sharded store share it.</summary>
     public static Plan Of(RunId run)
     {
@@ -161,6 +195,8 @@ internal sealed class Plan
             return run.Has("observers", 0.15) ? OfScriptWithObservers(random) : OfScripts(random);
         if (run.Kind == RunKind.Timers)
             return OfTimers(random);
+        if (run.Kind == RunKind.Site)
+            return new Plan(new SitePlan(run), random);
         Plan plan = run.Kind is not (RunKind.Cluster or RunKind.Topics or RunKind.Compaction)
             ? new Plan(random, hasTopics: run.Kind != RunKind.Sharded)
             : new Plan(run, random);
@@ -238,6 +274,9 @@ internal sealed class Plan
 
     /// <summary>Whether the clusters are groups of a sharded store.</summary>
     public bool IsSharded { get; private init; }
+
+    /// <summary>The site of the Loggers; null in all other scenarios.</summary>
+    public SitePlan? Site { get; }
 
     /// <summary>How replicas store messages; null: they have no topics.</summary>
     public TopicPlan? Topics { get; }

@@ -142,6 +142,8 @@ internal sealed class Process : IMachineProcess
             LargeBatchBytes = context.Features.LargeBatchBytes,
             Compaction = CompactionWorkload.OptionsOf(context.Run),
         };
+        if (context.Plan.Site is not null)
+            _topics = _topics with { LargeBatchBytes = 64 << 10, Compaction = new() { GrowthBytesMin = 20_000 } };
         if (context.Run.Kind == RunKind.Timers)
             _topics = Timers.TimerWorkload.Adapt(_topics, context.Run, node);
         context.Files?.Watch(node);

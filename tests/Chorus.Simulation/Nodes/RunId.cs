@@ -143,4 +143,12 @@ internal enum RunKind
     /// message is there, and all memory must be released.
     /// </summary>
     Subscriptions,
+
+    /// <summary>
+    /// Up to three Loggers, some of them chained, record and copy over one thin link that they share, with the
+    /// product's own waits. The link has a queue, losses and outages, the load has bursts and large records, all voters
+    /// restart, and an upstream fails. Every lag must end, and no Logger may call itself diverged, give a message up,
+    /// or leave an upstream that delivers.
+    /// </summary>
+    Site,
 }

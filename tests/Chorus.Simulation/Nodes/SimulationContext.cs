@@ -30,7 +30,7 @@ internal sealed class SimulationContext
         if (run.Kind is RunKind.Topics or RunKind.Compaction)
             Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
         Files = Topics?.Files;
-        if (run.Kind == RunKind.Timers)
+        if (run.Kind is RunKind.Timers or RunKind.Site)
         {
             ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
             Files = new FileLedger(this);

@@ -16,6 +16,9 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
     private readonly SortedDictionary<string, Content> _files = new(StringComparer.Ordinal);
     private readonly List<Content> _grown = [];
 
+    /// <summary>All files that have ever been written.</summary>
+    public IEnumerable<string> Names => _files.Keys;
+
     public void Append(
         ExtentKey key, int position, ReadOnlySpan<byte> header, ReadOnlySpan<byte> messages, BatchCopies copies)
     {
@@ -55,6 +58,11 @@ internal sealed class FileLedger(SimulationContext context) : IMessageSink
     public bool IsWritten(SimulatedStorage storage, string name, int bytes) => _files[name] is var file
         && (file.TrimmedAt > 0 || (StoredExtents.Read(storage, name, isDurable: false) is { } stored
             && stored.AsSpan().StartsWith(file.Bytes.WrittenSpan[..bytes])));
+
+    /// <summary>Whether a folder has all that was written to a file, even if that is trimmed.</summary>
+    public bool IsWhole(SimulatedStorage storage, string name, bool isDurable) =>
+        StoredExtents.Read(storage, name, isDurable) is { } stored
+        && _files[name].Bytes.WrittenSpan.SequenceEqual(stored);
 
     /// <summary>The index of the command that has removed a file; 0 if it is kept.</summary>
     public ulong TrimmedAt(string name) => _files[name].TrimmedAt;

@@ -1,6 +1,8 @@
 using Chorus.Common.Hosting;
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
+using Chorus.Common.Recovery;
+using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Disk;
@@ -23,15 +25,11 @@ namespace Chorus.Simulation.Topics;
 internal sealed class SimulatedArchive(
     Cluster cluster, string name, long? keepBytes, IReadOnlyList<SimulatedArchive> all, SeededRandom random)
 {
-    private const long TimeoutMicros = 100_000;
-    private const long AvoidMicros = 500_000;
-
     private static readonly ArchivePace Pace =
         new() { CheckMicros = 300_000, ScrubPauseMicros = 1_500_000, StreamRetryMicros = 500_000 };
 
     private readonly SimulationContext _context = cluster.Context;
     private readonly SimulatedClock _clock = new(cluster.Context.Events, 1, 0);
-    private readonly Dictionary<string, long> _avoidedUntil = [];
     private Life? _life;
     private bool _hasMetLiar;
     private (long Messages, long Topics) _missedEarlier;
@@ -78,11 +76,13 @@ internal sealed class SimulatedArchive(
         var streaming = new ArchiveThread(_context.Events, _clock, random.Fork(), Guard);
         TransferClientPort streamPort = Connect(streaming.Wake);
         TransferClientPort port = Connect(NoteLiar);
-        var client = new TopicTransferClient(port, _context.ClusterId, random.NextBits());
+        var clock = new HurriedClock(_context.Events);
+        var pump = new NestedPump(port, clock, until => RunWorld(archive, until));
+        var peers = new TopicPeers(pump, clock, _context.ClusterId, firstId: random.NextBits());
         // Some processes copy only in rounds, as they do beside a replica of 0.9.0.
-        ArchiveLinks? links = random.Chance(0.85) ? new(streamPort, _context.ClusterId, client.Expect) : null;
+        ArchiveLinks? links = random.Chance(0.85) ? new(streamPort, _context.ClusterId, peers.Expect) : null;
         var worker = new ArchiveWorker(
-            name, archive, (address, request) => Call(archive, client, address, request), Pace, _clock,
+            name, archive, (address, request) => Call(peers, address, request), Pace, _clock,
             new TraceLogger(_context.Trace, name), links);
         streaming.Work = () => Stream(archive, worker);
         archive.BetweenSyncs = () =>
@@ -180,24 +180,9 @@ internal sealed class SimulatedArchive(
         }
     }
 
-    private byte[]? Call(TopicArchive caller, TopicTransferClient client, string address, TopicTransferRequest request)
-    {
-        EventQueue events = _context.Events;
-        if (events.Now < _avoidedUntil.GetValueOrDefault(address))
-            return null;
-        client.Send(address, request);
-        for (long deadline = events.Now + TimeoutMicros; events.Now < deadline;)
-        {
-            // Only batches have checksums by which a liar's changes can be told from the truth.
-            bool mayBeLie = request.Read is null && _hasMetLiar;
-            if (client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
-                return isRefused || mayBeLie ? null : body.ToArray();
-            RunWorld(caller, deadline);
-        }
-        client.Close();
-        _avoidedUntil[address] = events.Now + AvoidMicros;
-        return null;
-    }
+    // Only batches have checksums by which a liar's changes can be told from the truth.
+    private byte[]? Call(TopicPeers peers, string address, TopicTransferRequest request) =>
+        peers.Call(address, request) is { } response && (request.Read is not null || !_hasMetLiar) ? response : null;
 
     private void RunWorld(TopicArchive caller, long deadline)
     {
@@ -208,4 +193,25 @@ internal sealed class SimulatedArchive(
     }
 
     private sealed record Life(TopicArchive Archive, ArchiveWorker Worker, ArchiveReads Reads, Action End);
+
+    // A run lasts only seconds, so the waits for a source and its pauses must pass more quickly.
+    private sealed class HurriedClock(EventQueue events) : IClock
+    {
+        public const int Speed = 30;
+
+        public long MonotonicMicros => Speed * events.Now;
+
+        public long UnixMicros => MonotonicMicros;
+    }
+
+    private sealed class NestedPump(TransferClientPort port, HurriedClock clock, Action<long> runWorld) : IPump
+    {
+        public ITransferClientTransport Transport => port;
+
+        public void WorkUntil(Func<bool> isOver, Action work, Func<long> nextMicros)
+        {
+            for (work(); !isOver(); work())
+                runWorld(1 + (Math.Max(nextMicros(), clock.MonotonicMicros) / HurriedClock.Speed));
+        }
+    }
 }

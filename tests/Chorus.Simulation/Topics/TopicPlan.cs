@@ -26,8 +26,19 @@ internal sealed class TopicPlan(SeededRandom random)
     /// <summary>Whether only a lack of space cuts the log. Until then, each node can rebuild its files.</summary>
     public bool KeepsWholeLog => !CutsLogEarly && _openFilesMax == 2;
 
+    /// <summary>Whether sizes and intervals are the product's after all, as far as a simulated disk allows.</summary>
+    public bool HasUsualLimits { get; init; }
+
     /// <summary>The port of one process.</summary>
-    public TopicPort PortOf(IStorage storage, IDiskExecutor executor, ITransferClientTransport fetch) => new()
+    public TopicPort PortOf(IStorage storage, IDiskExecutor executor, ITransferClientTransport fetch) => HasUsualLimits
+        ? new() { Storage = storage, Executor = executor, Fetch = fetch, ReserveBytes = 0, GraceMicros = _graceMicros }
+        : SmallPortOf(storage, executor, fetch);
+
+    public override string ToString() =>
+        $"messages in blocks of {_blockBytes} and a cache of {_cacheBytes}, grace {_graceMicros} us"
+        + (ReplacesAllMembers ? ", all members replaced" : "");
+
+    private TopicPort SmallPortOf(IStorage storage, IDiskExecutor executor, ITransferClientTransport fetch) => new()
     {
         Storage = storage,
         Executor = executor,
@@ -47,8 +58,4 @@ internal sealed class TopicPlan(SeededRandom random)
         ScrubPauseMicros = 1_000_000,
         FetchTimeoutMicros = _fetchTimeoutMicros,
     };
-
-    public override string ToString() =>
-        $"messages in blocks of {_blockBytes} and a cache of {_cacheBytes}, grace {_graceMicros} us"
-        + (ReplacesAllMembers ? ", all members replaced" : "");
 }

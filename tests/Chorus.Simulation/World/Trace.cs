@@ -45,6 +45,9 @@ internal sealed class Trace(EventQueue world, TextWriter? live)
     /// <summary>A line of a node's own log.</summary>
     public void Say(string node, string text) => Add(node, text);
 
+    /// <summary>Prints a line if somebody reads along. It does not count for the hash.</summary>
+    public void Show(string text) => live?.WriteLine(Format(new Line(world.Now, "", text, 0, 0, "")));
+
     /// <summary>The newest lines, oldest first.</summary>
     public IEnumerable<string> Tail() => _tail.Select(Format);
 

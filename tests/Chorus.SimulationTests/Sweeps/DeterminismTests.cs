@@ -35,6 +35,7 @@ public sealed class DeterminismTests
     [InlineData(RunKind.KafkaClients)]
     [InlineData(RunKind.Transactions)]
     [InlineData(RunKind.GroupProtocol)]
+    [InlineData(RunKind.Site)]
     internal void A_seed_means_the_same_run(RunKind kind)
     {
         SimulationResult first = Seeds.ResultOf(kind, 1);

@@ -23,6 +23,7 @@ public sealed class LongSweepTests
     [InlineData(RunKind.Transactions, 300)]
     [InlineData(RunKind.GroupProtocol, 300)]
     [InlineData(RunKind.Subscriptions, 1_000)]
+    [InlineData(RunKind.Site, 200)]
     internal void A_long_sweep_meets_every_situation(RunKind kind, int seeds) =>
         Sweep(kind, seeds, Situations.Of(kind));
 

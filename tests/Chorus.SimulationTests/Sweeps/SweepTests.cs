@@ -20,6 +20,7 @@ public sealed class SweepTests
     [InlineData(RunKind.Transactions, 15, Situation.StagedBatchRepeated, Situation.RestartSnapshotRestored)]
     [InlineData(RunKind.GroupProtocol, 15, Situation.ClaimKept)]
     [InlineData(RunKind.Subscriptions, 60, Situation.DispatcherMetGap, Situation.SubscriberToldOfStall)]
+    [InlineData(RunKind.Site, 10)]
     internal void A_scenario_keeps_every_promise(RunKind kind, int seeds, params Situation[] expected) =>
         Seeds.AssertClean(kind, seeds, expected);
 

@@ -13,6 +13,7 @@ public sealed class LogView
     private volatile Configuration _configuration = Configuration.Empty;
     private volatile int _replacements;
     private volatile bool _isLeaderless;
+    private volatile bool _leads;
 
     /// <summary>The newest extent; null before the first.</summary>
     public LogExtent? Extent => _extent;
@@ -25,6 +26,13 @@ public sealed class LogView
     /// <see cref="Extent"/>: it changes before the extent of new files is shown.
     /// </summary>
     public int Replacements => _replacements;
+
+    /// <summary>Whether the owner is the leader.</summary>
+    internal bool Leads
+    {
+        get => _leads;
+        set => _leads = value;
+    }
 
     /// <summary>Whether the owner is a replica that knows no leader.</summary>
     internal bool IsLeaderless

@@ -33,7 +33,7 @@ internal sealed class RepairSources
         _addresses =
         [
             .. members.Where(member => member.Id != self)
-                .OrderBy(member => member.Kind == MemberKind.Observer)
+                .OrderBy(member => SourceOrder.RankOf(SourcePurpose.Repair, new(member.Kind == MemberKind.Observer)))
                 .Select(MemberAddresses.TransferOf).Concat(more)
                 .Where(address => address.Length > 0 && address != ownAddress).Distinct(),
         ];

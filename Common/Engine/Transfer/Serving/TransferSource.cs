@@ -68,6 +68,7 @@ public sealed record TransferSource
             LastTimeMicros = extent.Limit.TimeMicros,
             StateBase = StateBase,
             Leaderless = View.IsLeaderless,
+            Leads = View.Leads,
             Members = { View.Configuration.All.Select(MemberMessage.Of) },
             Following = Describe(Following?.Newest),
             SnapshotIndex = Snapshots?.Newest?.Index.Value ?? 0,

@@ -53,6 +53,9 @@ public sealed class LogStream : TransferStream
     /// <summary>Last index that the source could have sent when it last spoke; 0 before.</summary>
     public LogIndex Limit => Link.Limit;
 
+    /// <inheritdoc cref="StreamLink.ChunkBytesMax"/>
+    internal int ChunkBytesMax { set => Link.ChunkBytesMax = value; }
+
     /// <summary>
     /// Whether the stream ended because the source's record at <see cref="Last"/> is another one than the caller's: one
     /// of the two holds a wrong log.

@@ -73,6 +73,9 @@ internal sealed class StreamLink
         }
     }
 
+    /// <summary>Limits the chunks of the streams that are opened from now on, below what the options say.</summary>
+    public int ChunkBytesMax { get; set; } = int.MaxValue;
+
     private int ChunkBytes => Math.Max(
         Math.Min(SmallChunkBytes, _options.ChunkBytes), _options.ChunkBytes >> (2 * _quarterings));
 
@@ -96,7 +99,7 @@ internal sealed class StreamLink
         {
             Type = TransferMessageType.Open,
             Stream = Id,
-            Count = (uint)ChunkBytes,
+            Count = (uint)Math.Min(ChunkBytes, ChunkBytesMax),
             Credit = (uint)_options.WindowChunks,
         };
         _isAsked = false;
@@ -191,7 +194,7 @@ internal sealed class StreamLink
         if (State != TransferStreamState.Open)
             return;
         _polledMicros = nowMicros;
-        if (IsAwaited && _transport.HasTimedOut(Address, nowMicros - _heardMicros, _options.SilenceMicros))
+        if (IsAwaited && _transport.IsSilent(Address, nowMicros - _heardMicros, _options.SilenceMicros))
         {
             Close();
             State = TransferStreamState.Silent;

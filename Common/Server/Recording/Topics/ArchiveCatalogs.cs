@@ -1,4 +1,3 @@
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Google.Protobuf;
@@ -6,19 +5,16 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Chooses the source of an archive, and keeps what its catalogs say. Used by one thread.</summary>
-internal sealed class ArchiveCatalogs(
-    string name, TopicArchive archive, ExtentCopier copier, IClock clock, ILogger logger)
+/// <summary>Keeps what the catalogs of an archive's sources say. Used by one thread.</summary>
+internal sealed class ArchiveCatalogs(string name, TopicArchive archive, IClock clock, ILogger logger)
 {
-    // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
-    private const long ElectionMicrosMax = 3_000_000;
-
     private const long Never = long.MinValue;
 
     private long _heardAtMicros = Never;
-    private long? _cutOffSinceMicros;
-    private string _lastSource = "";
     private (string Source, ulong Version) _known = ("", 0);
+
+    /// <summary>Hears of each catalog, with its source.</summary>
+    public Action<string, TopicCatalog>? Taken { get; set; }
 
     /// <summary>When a catalog last came, except from a cut-off source, on the monotonic clock. Any thread.</summary>
     public long? HeardAtMicros => _heardAtMicros == Never ? null : _heardAtMicros;
@@ -35,28 +31,12 @@ internal sealed class ArchiveCatalogs(
     /// <summary>How often since the start a topic may have been deleted with messages that nobody can count.</summary>
     public long MissedTopicsTotal { get; private set; }
 
-    /// <summary>Asks the sources in turn for a catalog, and blocks meanwhile.</summary>
-    /// <remarks>If all sources that respond are cut off, the first one still has what it has.</remarks>
-    public (string Source, TopicCatalog Catalog)? Find(IReadOnlyList<string> sources)
+    /// <summary>The request for the catalog of a source.</summary>
+    public TopicCatalogRequest RequestFor(string source) => new()
     {
-        (string, TopicCatalog)? outdated = null;
-        foreach (string source in sources)
-        {
-            var asked = new TopicCatalogRequest
-            {
-                KnownVersion = _known.Source == source ? _known.Version : 0,
-                DeletedAfter = archive.DeletedAfter,
-            };
-            if (copier.AskForCatalog(source, asked) is not { } catalog)
-                continue;
-            if (outdated is null)
-                _cutOffSinceMicros = catalog.IsCutOff ? _cutOffSinceMicros ?? clock.MonotonicMicros : null;
-            if (!catalog.IsCutOff || clock.MonotonicMicros - _cutOffSinceMicros < ElectionMicrosMax)
-                return (source, catalog);
-            outdated ??= (source, catalog);
-        }
-        return outdated;
-    }
+        KnownVersion = _known.Source == source ? _known.Version : 0,
+        DeletedAfter = archive.DeletedAfter,
+    };
 
     /// <summary>Takes a catalog, from a response or from the stream.</summary>
     /// <param name="source">Its sender.</param>
@@ -77,10 +57,7 @@ internal sealed class ArchiveCatalogs(
         }
         ServedSlots = catalog.ServedSlots;
         Index = Math.Max(Index, catalog.Index);
-        // The stream reports the end of an election, so Find may never see it.
-        if (IsCutOff && !catalog.IsCutOff && source == _lastSource)
-            _cutOffSinceMicros = null;
-        _lastSource = source;
+        Taken?.Invoke(source, catalog);
         IsCutOff = catalog.IsCutOff;
         if (!catalog.IsCutOff && isRecent)
             NoteHeard();

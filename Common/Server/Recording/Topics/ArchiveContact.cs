@@ -61,6 +61,8 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
                 },
                 IsInFirstCopy = heardAt is not null && caughtUpAt is null,
                 IsFarBehind = caughtUpAt is null || now - caughtUpAt > SilenceMicrosMax,
+                Copied = worker?.Mirror.Copied ?? 0,
+                Uncopied = (ulong)(worker?.Mirror.Lag ?? 0),
                 NowMicros = now,
                 ServedSlots = worker?.Catalogs.ServedSlots,
                 SilenceMicros = now - heardAt,

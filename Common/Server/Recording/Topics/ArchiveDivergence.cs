@@ -16,6 +16,11 @@ namespace Chorus.Common.Hosting;
 /// the Logger restarts, and a waiting reader would get the abandoned messages in that moment. And two Loggers with the
 /// same abandoned records confirm each other. So only replicas count here, and the verdict is kept in a file until one
 /// of them agrees with the log again.
+/// <para>
+/// A different chain at the same index is a contradiction whenever it was sent. That the replicas lack a record is
+/// not: a heartbeat may be minutes old, and the record may have come by a faster way. So heartbeats only raise the
+/// suspicion. The verdict needs two answers of the leader, to questions that were asked after the record was stored.
+/// </para>
 /// </remarks>
 /// <param name="directory">The Logger's folder.</param>
 internal sealed class ArchiveDivergence(IStorage directory)
@@ -26,6 +31,9 @@ internal sealed class ArchiveDivergence(IStorage directory)
     // A leader that has just lost its majority may lack committed records, but steps down within this time.
     private const long BehindMicrosMax = 5_000_000;
 
+    // So long the heartbeats may lack a record before the leader is asked.
+    private const long SuspicionMicros = 500_000;
+
     private readonly Lock _lock = new();
     private LogIndex? _contradicted;
     private LogIndex? _stored;
@@ -33,6 +41,9 @@ internal sealed class ArchiveDivergence(IStorage directory)
     // An index that no replica has been seen to reach since a time. Under load, their heartbeats are always behind the
     // newest record, so they are compared with an earlier one.
     private (LogIndex Index, long SinceMicros)? _unreached;
+
+    // When the leader's first answer came that it lacks that index.
+    private long? _deniedAtMicros;
 
     public bool IsDiverged => Contradicted is not null;
 
@@ -53,28 +64,32 @@ internal sealed class ArchiveDivergence(IStorage directory)
     /// <param name="log">The durable log.</param>
     /// <param name="isConfirmed">See <see cref="LogFollower.IsLogConfirmed"/>.</param>
     /// <param name="nowMicros">Monotonic time.</param>
-    public void Observe(IEnumerable<FeedSource> heard, LogExtent log, bool isConfirmed, long nowMicros)
+    /// <returns>The leader, if it must be asked how far it is.</returns>
+    public FeedSource? Observe(IEnumerable<FeedSource> heard, LogExtent log, bool isConfirmed, long nowMicros)
     {
         FeedSource[] replicas = [.. heard.Where(source => source.Role != FeedRole.Logger)];
         FeedSource[] agreeing = Array.FindAll(replicas, replica => !replica.HasWrongChain);
         LogIndex last = log.Limit.Index;
-        bool hasLeader = replicas.Any(replica => replica.Role == FeedRole.Leader);
-        if (_unreached is not { } goal || !hasLeader || agreeing.Any(replica => replica.Commit >= goal.Index))
+        FeedSource? leader = Array.Find(replicas, replica => replica.Role == FeedRole.Leader);
+        if (_unreached is not { } goal || leader is null || agreeing.Any(replica => replica.Commit >= goal.Index)
+            || IsCleared(leader, goal.Index, goal.SinceMicros))
+        {
             _unreached = (last, nowMicros);
-        bool isAhead = nowMicros - _unreached.Value.SinceMicros >= BehindMicrosMax;
+            _deniedAtMicros = null;
+        }
+        else if (leader.Answer?.AskedAtMicros > goal.SinceMicros)
+        {
+            _deniedAtMicros ??= nowMicros;
+        }
+        bool isAhead = leader?.Answer?.AskedAtMicros - _deniedAtMicros >= BehindMicrosMax;
         lock (_lock)
         {
             if (isAhead || (replicas.Length > 0 && agreeing.Length == 0))
-            {
                 _contradicted = last;
-                return;
-            }
-            // A log that has begun anew after a gap proves nothing about the one to which the archive belongs.
-            if (_contradicted is not { } index || !isConfirmed || log.First > index.Next)
-                return;
-            if (agreeing.Any(replica => replica.Commit == last || (last > index && replica.Commit > index)))
+            else if (isConfirmed && _contradicted is { } index && IsContinued(index, log, agreeing))
                 _contradicted = null;
         }
+        return nowMicros - _unreached.Value.SinceMicros >= SuspicionMicros ? leader : null;
     }
 
     /// <summary>For operators, after the name of the Logger that records into a folder.</summary>
@@ -111,5 +126,19 @@ internal sealed class ArchiveDivergence(IStorage directory)
         {
             // This process still knows it, and the next round tries again.
         }
+    }
+
+    // Whether a fresh answer says that the source has the index, or that its heartbeats about leading are out of date.
+    private static bool IsCleared(FeedSource leader, LogIndex index, long sinceMicros) =>
+        leader.Answer is { } answer && answer.AskedAtMicros > sinceMicros
+        && (!answer.Leads || (answer.LastIndex >= index && !leader.HasWrongChain));
+
+    private static bool IsContinued(LogIndex contradicted, LogExtent log, FeedSource[] agreeing)
+    {
+        // A log that has begun anew after a gap proves nothing about the one to which the archive belongs.
+        if (log.First > contradicted.Next)
+            return false;
+        LogIndex last = log.Limit.Index;
+        return agreeing.Any(one => one.Commit == last || (last > contradicted && one.Commit > contradicted));
     }
 }

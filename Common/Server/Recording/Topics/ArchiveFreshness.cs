@@ -34,6 +34,12 @@ internal readonly record struct ArchiveFreshness
     /// <summary>Whether it has not caught up with its source for several seconds.</summary>
     public bool IsFarBehind { get; init; }
 
+    /// <summary>See <see cref="ArchiveMirror.Copied"/>.</summary>
+    public ulong Copied { get; init; }
+
+    /// <summary>See <see cref="ArchiveMirror.Lag"/>.</summary>
+    public ulong Uncopied { get; init; }
+
     /// <summary>The moment, on the monotonic clock.</summary>
     public long NowMicros { get; init; }
 

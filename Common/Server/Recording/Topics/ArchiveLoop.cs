@@ -12,8 +12,8 @@ namespace Chorus.Common.Hosting;
 /// <remarks>
 /// A Logger has two threads for each cluster: one records the log, and this one copies the messages. The recorder
 /// chooses the member to follow and compares the logs, and <see cref="Observe"/> hands both results over. The class has
-/// neither a thread nor a socket of its own, so that the simulator runs the same waits as a Logger. See "How a Logger
-/// copies" in docs/design/copying.md.
+/// neither a thread nor a socket of its own, so that the simulator runs the same waits as a Logger. See
+/// docs/design/copying.md.
 /// </remarks>
 internal sealed class ArchiveLoop(
     string name, TopicArchive archive, ArchiveReads reads, ArchiveDivergence divergence, ArchiveContact contact,
@@ -26,9 +26,14 @@ internal sealed class ArchiveLoop(
     private const int HurriedPauseMs = 10;
     private const int HurriedPauseFactor = 4;
 
+    // The messages follow the log to another source within a few seconds, which is not worth a notice.
+    private const long ApartMicros = 5_000_000;
+
     private volatile Sources _sources = new([], []);
     private volatile ArchiveWorker? _worker;
+    private volatile string _notice = "";
     private bool _wasDiverged;
+    private long _togetherAtMicros;
 
     /// <summary>Null until <see cref="Run"/> has begun. Any thread.</summary>
     public ArchiveWorker? Worker => _worker;
@@ -38,6 +43,9 @@ internal sealed class ArchiveLoop(
 
     /// <summary>Other work of the thread.</summary>
     public Action? BeforeRound { get; init; }
+
+    /// <summary>Names the source of the messages if the log has another one; otherwise empty. Any thread.</summary>
+    public string Notice => _notice;
 
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>. Any thread.</summary>
     public LogIndex ArchivedUntil => new((_worker?.DurableIndex ?? 0) + 1);
@@ -50,22 +58,34 @@ internal sealed class ArchiveLoop(
     public IReadOnlyList<FollowSource> Observe(Recorder recorder, FollowingReport report, bool awaitsGroups)
     {
         LogFollower follower = recorder.Follower;
-        if (view.Extent is { } log)
-            divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros);
+        if (view.Extent is { } log
+            && divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros) is { } leader)
+            follower.Ask(leader);
         contact.Note(report.State == "searching", awaitsGroups);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = follower.IsLogConfirmed || follower.State == FollowerState.Gap;
         IReadOnlyList<FollowSource> members = mayCopy ? recorder.Sources : [];
         ILookup<bool, string> isNear = members.Where(member => member.TransferAddress.Length > 0)
-            .OrderBy(member => member.Id != report.Source)
+            .OrderBy(member => SourceOrder.RankOf(
+                SourcePurpose.Archive, new(member.IsLogger, IsPreferred: member.Id == report.Source)))
             .ToLookup(member => !member.IsLogger || member.Id == report.Source, member => member.TransferAddress);
-        _sources = new Sources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()]);
+        _sources = new Sources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()])
+        {
+            Upstream = members.FirstOrDefault(one => one.IsPreferred && one.Id == report.Source)?.TransferAddress,
+            HearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred),
+            IsOnlySilent = follower.State == FollowerState.Searching && recorder.Sources.Count > 0,
+        };
+        CompareSources(members, report.Source);
         return members;
     }
 
     /// <summary>Nothing is copied until the next report. Any thread.</summary>
-    public void DropSources() => _sources = new([], []);
+    public void DropSources()
+    {
+        _sources = new([], []);
+        _notice = "";
+    }
 
     /// <summary>Copies until it is stopped, and then flushes. The archive and the log are open.</summary>
     /// <param name="pump">Carries the requests, and does all waiting.</param>
@@ -94,6 +114,18 @@ internal sealed class ArchiveLoop(
         }
     }
 
+    private void CompareSources(IReadOnlyList<FollowSource> members, string followed)
+    {
+        string? address = _worker?.Choice.Source;
+        string copied = members.FirstOrDefault(member => member.TransferAddress == address)?.Id ?? followed;
+        long now = clock.MonotonicMicros;
+        if (copied == followed || followed.Length == 0)
+            _togetherAtMicros = now;
+        _notice = now - _togetherAtMicros < ApartMicros
+            ? ""
+            : $"it copies messages from {copied}, because {followed} does not deliver them";
+    }
+
     private void RunRound(ArchiveWorker worker, TopicPeers peers, CancellationToken stop)
     {
         Sources sources = CheckDivergence() ? new([], []) : _sources;
@@ -105,6 +137,8 @@ internal sealed class ArchiveLoop(
         peers.AsksEmptySources = archive.LastId == 0 && reads.Shards.Others.Count > 0;
         long noTopics = peers.NoTopicsTotal;
         BeforeRound?.Invoke();
+        worker.Choice.Prefer(sources.Upstream, sources.HearsReplica, recorded);
+        worker.KeepsStream = sources.IsOnlySilent;
         bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
         if (peers.NoTopicsTotal > noTopics)
             worker.Mirror.NoteNoTopics();
@@ -142,5 +176,15 @@ internal sealed class ArchiveLoop(
         }
     }
 
-    private sealed record Sources(string[] Near, string[] Loggers);
+    private sealed record Sources(string[] Near, string[] Loggers)
+    {
+        /// <summary>The transfer address of the named upstream, if the log comes from that.</summary>
+        public string? Upstream { get; init; }
+
+        /// <summary>Whether a replica other than the upstream is heard.</summary>
+        public bool HearsReplica { get; init; }
+
+        /// <summary>Whether the recorder has no source at the moment, but no reason to doubt its log.</summary>
+        public bool IsOnlySilent { get; init; }
+    }
 }

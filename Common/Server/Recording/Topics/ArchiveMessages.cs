@@ -22,7 +22,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
     public TopicCatalog Catalog(TopicCatalogRequest request)
     {
         TopicCatalog catalog = StatusOf(judge());
-        catalog.Unchanged = request.KnownVersion == archive.Version;
+        catalog.Unchanged = request.StatusOnly || request.KnownVersion == archive.Version;
         if (catalog.Unchanged)
             return catalog;
         catalog.LastId = archive.SourceLastId;
@@ -63,5 +63,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
         IsCutOff = freshness.State != ArchiveState.Current || freshness.IsFarBehind,
         ServedSlots = freshness.ServedSlots ?? ByteString.Empty,
         Streams = true,
+        Copied = freshness.Copied,
+        Uncopied = freshness.Uncopied,
     };
 }

@@ -6,23 +6,33 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// Keeps a Logger's archive up to date: opens the stream, and copies in rounds of requests whatever that does not
-/// carry. Used by one thread; blocks.
+/// Keeps a Logger's archive up to date: copies in rounds of requests whatever the stream does not carry. Used by one
+/// thread; blocks.
 /// </summary>
+/// <remarks>
+/// A partition is either carried by the stream, or has left it. A round lists the files of those that have left, copies
+/// what continues them, and hands them back. If nothing continues one, it waits, or gives the messages up. Only this
+/// class does that, and only it advances the index up to which the replicas may delete trimmed files. See "Gaps and
+/// damage" in docs/design/copying.md.
+/// </remarks>
 /// <param name="name">The name of the Logger.</param>
 /// <param name="archive">Loaded.</param>
 /// <param name="copier">Reaches the sources.</param>
-/// <param name="catalogs">Chooses among them.</param>
+/// <param name="catalogs">Knows what they have said.</param>
+/// <param name="choice">Chooses among them.</param>
 /// <param name="stream">Null if all is copied in rounds.</param>
 /// <param name="clock">Time.</param>
 /// <param name="logger">Where lines go.</param>
 internal sealed class ArchiveMirror(
-    string name, TopicArchive archive, ExtentCopier copier, ArchiveCatalogs catalogs, ArchiveStream? stream,
-    IClock clock, ILogger logger)
+    string name, TopicArchive archive, ExtentCopier copier, ArchiveCatalogs catalogs, ArchiveChoice choice,
+    ArchiveStream? stream, IClock clock, ILogger logger)
 {
     // Of one partition in one round, so that its backlog does not outlast the retention of the others.
     private const long RoundBytesMax = 16 << 20;
     private const long StalledMicrosMax = 30_000_000;
+
+    // The same for a source that lists a file, and whose responses with that file do not arrive.
+    private const long SlowListerMicrosMax = 600_000_000;
 
     // With many partitions, a replica before 0.8.0 serves a batch up to a second after it lists it.
     private const long UnwrittenMicrosMax = 2_000_000;
@@ -30,23 +40,19 @@ internal sealed class ArchiveMirror(
     // So many partitions share the round trips for their lists, and then those for their files.
     private const int GroupPartitionsMax = 128;
 
-    // A stream from another source than the preferred one, or from one that is cut off, is reconsidered this often.
-    private const long ChoiceMicros = 1_000_000;
-
-    // A long round asks for the catalog again after this time, or its readers would count the archive as cut off.
-    private const long RefreshMicros = 4_000_000;
-
     private const long Never = long.MinValue;
 
     private readonly Dictionary<string, long> _silentSinceMicros = [];
     private long _caughtUpAtMicros = Never;
-    private long _askedAtMicros = long.MinValue / 2;
 
     // What was trimmed and not copied yet at an index. Under load there may never be a moment without any such.
     private (ulong Index, Dictionary<ArchivedPartition, ulong> Ends) _goal = (0, []);
 
     /// <summary>Messages that the sources had and the archive lacked, after the last round.</summary>
     public long Lag { get; private set; }
+
+    /// <summary>The sum of the ends of its partitions, after the last round.</summary>
+    public ulong Copied { get; private set; }
 
     /// <summary>When the last catalog came of which it has copied all that it can get. Any thread.</summary>
     public long? CaughtUpAtMicros => _caughtUpAtMicros == Never ? null : _caughtUpAtMicros;
@@ -63,7 +69,7 @@ internal sealed class ArchiveMirror(
     {
         try
         {
-            if (ChooseSource(replicas, mayStream) is not { } source)
+            if (choice.Choose(replicas, mayStream, Copied, (ulong)Lag) is not { } source)
                 return false;
             archive.SaveTopics();
             stream?.LeaveStuckPartitions();
@@ -89,6 +95,7 @@ internal sealed class ArchiveMirror(
         {
             copier.Expect([]);
             Lag = archive.Partitions.Sum(partition => (long)partition.Lag);
+            Copied = archive.Partitions.Aggregate(0ul, (sum, partition) => sum + partition.Next);
         }
     }
 
@@ -127,33 +134,6 @@ internal sealed class ArchiveMirror(
             _silentSinceMicros.Clear();
     }
 
-    // Returns the source whose catalog the archive has now.
-    private string? ChooseSource(IReadOnlyList<string> sources, bool mayStream)
-    {
-        if (stream?.Source is { } current && sources.Contains(current) && !catalogs.IsCutOff)
-            sources = [.. sources.TakeWhile(source => source != current)];
-        if (stream?.Source is not null && (sources.Count == 0 || clock.MonotonicMicros - _askedAtMicros < ChoiceMicros))
-            return stream.Source;
-        (string Source, TopicCatalog Catalog)? found = catalogs.Find(sources);
-        _askedAtMicros = clock.MonotonicMicros;
-        if (found is not var (source, catalog) || source == stream?.Source)
-            return stream?.Source;
-        if (stream?.Source is not null && catalog.IsCutOff && !catalogs.IsCutOff)
-            return stream.Source;
-        stream?.Close();
-        catalogs.Take(source, catalog);
-        archive.SaveTopics();
-        if (catalog.Streams && mayStream)
-            stream?.Open(source);
-        return source;
-    }
-
-    private void Refresh(string source)
-    {
-        if (stream?.Source is null && clock.MonotonicMicros - _askedAtMicros >= RefreshMicros)
-            ChooseSource([source], mayStream: false);
-    }
-
     // True if a partition has stopped only to give the others their turn.
     private bool Advance(Backlog[] group, string[] near, string[] all)
     {
@@ -161,11 +141,11 @@ internal sealed class ArchiveMirror(
         copier.Expect(group.Select(backlog => ExtentCopier.ListRequest(backlog.Place)));
         foreach (Backlog backlog in group)
         {
-            Refresh(near[0]);
+            choice.Refresh(near[0]);
             ArchivedPartition partition = backlog.Partition;
             // With a limit, a new archive would copy the history of another one only to delete it.
             string[] sources = partition is { Next: 0, OwedFrom: > 0 } && archive.HasLimit ? near : all;
-            if (List(backlog, sources) is not var (source, extents))
+            if (List(backlog, sources, near.Length) is not var (source, extents))
                 continue;
             GiveUp(backlog, extents.FirstOrDefault());
             partition.BacklogSource = partition.Next < backlog.TrimmedUntil ? source : null;
@@ -179,7 +159,7 @@ internal sealed class ArchiveMirror(
         bool hasMore = false;
         foreach ((Backlog backlog, Listing listing) in listed)
         {
-            Refresh(near[0]);
+            choice.Refresh(near[0]);
             bool goesOn = Copy(backlog, listing.Extents, listing.Sources);
             // The stream's source is unlikely to have more of a history that it could not continue.
             if (backlog.Partition.Next >= backlog.TrimmedUntil)
@@ -226,7 +206,11 @@ internal sealed class ArchiveMirror(
         }
         // Another Logger may list a damaged file for ever, while the replicas go on trimming.
         partition.StalledSinceMicros ??= clock.MonotonicMicros;
-        if (HasWaitedEnough(partition))
+        // A source that has not responded may have the file, and be only slow or out of reach.
+        bool awaitsSource = copier.IsSilent(sources[0]) && stalledMicros < SlowListerMicrosMax;
+        foreach (string source in from.Skip(1))
+            awaitsSource |= IsAwaited(source, copier.IsSilent(source));
+        if (HasWaitedEnough(partition) && !awaitsSource && !catalogs.IsCutOff)
             GiveUp(backlog, extents.ElementAtOrDefault(done + 1));
         return false;
     }
@@ -236,31 +220,61 @@ internal sealed class ArchiveMirror(
 
     // The list that continues the archive, or else the one that leaves the smallest gap. Null if the first source,
     // whose catalog says what is trimmed, does not respond, or while a source that may fill the gap is waited for.
-    private (string Source, List<ExtentInfo> Extents)? List(Backlog backlog, string[] sources)
+    private (string Source, List<ExtentInfo> Extents)? List(Backlog backlog, string[] sources, int nearCount)
     {
         ArchivedPartition partition = backlog.Partition;
         (string Source, List<ExtentInfo> Extents) best = (sources[0], []);
-        bool isBacklogSilent = false;
-        bool awaitsSource = false;
+        List<ExtentList?> lists = [];
         foreach (string source in sources)
         {
             ExtentList? list = copier.AskForExtents(source, backlog.Place);
             if (list is null && source == sources[0])
                 return null;
-            awaitsSource |= IsAwaited(source, isSilent: list is null);
-            isBacklogSilent |= list is null && source == partition.BacklogSource;
+            lists.Add(list);
+            if (partition.Next < backlog.TrimmedUntil && backlog.IsCoveredBy(list))
+                _silentSinceMicros.Remove(source);
             List<ExtentInfo> news = [.. list?.Extents.Where(extent => IsNew(partition, extent)) ?? []];
+            // The upstream is about to copy the same messages over the link.
+            if (news.Count == 0 && source == sources[0] && choice.IsCatchingUp(source))
+                return null;
             if (news.Count > 0 && (best.Extents.Count == 0 || news[0].First < best.Extents[0].First))
                 best = (source, news);
             if (best.Extents is [{ } first, ..] && first.First <= partition.Next)
                 return best;
         }
-        if (partition.Next >= backlog.TrimmedUntil)
-            return best;
+        return partition.Next >= backlog.TrimmedUntil || IsGapProven(backlog, sources, lists, nearCount) ? best : null;
+    }
+
+    // Whether lists that do not continue a partition show that nobody has its next messages.
+    //
+    // Once the Logger has given messages up, it tells the replicas that they may delete them. But a replica that has
+    // just restarted lists only what it has applied again, and omits the files that are on its disk for later records.
+    // So its list counts only if it has applied all messages up to the trim, and until then it is as good as silent.
+    // Silent sources are waited for only for a time, because a member may be gone for good. That time must not pass
+    // while the link to all replicas is down, and the only list is that of a Logger on this side of it.
+    private bool IsGapProven(Backlog backlog, string[] sources, List<ExtentList?> lists, int nearCount)
+    {
+        ArchivedPartition partition = backlog.Partition;
+        bool owesNothing = partition is { Next: 0, OwedFrom: > 0 };
+        bool hasReplica = lists.Take(nearCount).Any(list => backlog.IsCoveredBy(list) && !list!.IsArchive);
+        bool trustsLogger = lists[0]!.IsArchive && (!catalogs.IsCutOff || owesNothing);
+        if (!hasReplica && !trustsLogger)
+        {
+            _silentSinceMicros.Clear();
+            partition.SilentSinceMicros = null;
+            return false;
+        }
+        bool awaitsSource = false;
+        bool isBacklogSilent = false;
+        foreach ((string source, ExtentList? list) in sources.Zip(lists))
+        {
+            awaitsSource |= IsAwaited(source, isSilent: !backlog.IsCoveredBy(list));
+            isBacklogSilent |= !backlog.IsCoveredBy(list) && source == partition.BacklogSource;
+        }
         if (!isBacklogSilent)
-            return awaitsSource && partition is not { Next: 0, OwedFrom: > 0 } ? null : best;
+            return !awaitsSource || owesNothing;
         partition.SilentSinceMicros ??= clock.MonotonicMicros;
-        return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax ? best : null;
+        return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax;
     }
 
     // It may be restarting together with this Logger. If it takes longer, ArchiveRefill closes the gap.
@@ -318,6 +332,10 @@ internal sealed class ArchiveMirror(
 
         /// <summary>Whether the round has handed it back to the stream.</summary>
         public bool IsResumed { get; set; }
+
+        /// <summary>Whether a list shows all that its source has of the trimmed messages.</summary>
+        public bool IsCoveredBy(ExtentList? list) =>
+            list is not null && (!list.HasKnownUntil || list.KnownUntil >= TrimmedUntil);
     }
 
     // The extents that the first of some sources has listed.

@@ -282,7 +282,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
 
     private ExtentList Extents(ExtentListRequest asked)
     {
-        var list = new ExtentList();
+        var list = new ExtentList { IsArchive = true };
         if (archive.Find(asked.Files, (int)asked.Partition) is { } partition)
         {
             list.Extents.Add(partition.Extents.Skip(partition.IndexOf(asked.Offset)).Take(TopicLimits.ListedExtentsMax)

@@ -1,16 +1,13 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>
 /// Looks for damage in an archive: often by the lengths of the files, and slowly by reading them from the disk. On its
-/// way it asks the sources for the messages of each gap. Used by one thread; blocks.
+/// way it hands each gap to the <see cref="ArchiveRefill"/>. Used by one thread.
 /// </summary>
-internal sealed class ArchiveScrub(
-    string name, TopicArchive archive, ExtentCopier copier, ArchivePace pace, IClock clock, ILogger logger)
+internal sealed class ArchiveScrub(TopicArchive archive, ArchiveRefill refill, ArchivePace pace, IClock clock)
 {
     private const int LengthsPerRound = 64;
     private const int StepsPerRound = 16;
@@ -25,8 +22,7 @@ internal sealed class ArchiveScrub(
     private long _stepAtMicros = clock.MonotonicMicros + pace.CheckMicros;
 
     /// <summary>Does what is due.</summary>
-    /// <param name="sources">Transfer addresses of replicas and Loggers.</param>
-    public void Work(IReadOnlyList<string> sources)
+    public void Work()
     {
         long now = clock.MonotonicMicros;
         CheckLengths(now);
@@ -39,13 +35,8 @@ internal sealed class ArchiveScrub(
                 : Math.Max(_stepAtMicros, now - CreditMicros) + ((step.Extent?.Bytes ?? 0) / BytesPerMicro);
             // What was removed for the limit, or after its upload, must not come back.
             bool removesFiles = archive.HasLimit || archive.WaitsForUpload || archive.HasRemoved;
-            if (step.Extent is null ? removesFiles : !archive.Has(step.Extent) || !IsWhole(step.Extent))
-                continue;
-            if (IsStoredAfter(step.Partition, step.Extent)
-                || FillGap(step.Partition, step.Extent, sources) is not { } filled)
-                continue;
-            _steps.Push((step.Partition, filled));
-            _stepAtMicros = Math.Min(_stepAtMicros, now + CreditMicros);
+            if (step.Extent is null ? !removesFiles : archive.Has(step.Extent) && IsWhole(step.Extent))
+                FindGap(step.Partition, step.Extent);
         }
     }
 
@@ -85,31 +76,12 @@ internal sealed class ArchiveScrub(
         return found == extent.Content;
     }
 
-    private bool IsStoredAfter(ArchivedPartition partition, ArchivedExtent? extent) => extent is not null
-        && archive.Stored?.GapsIn(
-            new(extent.Key with { First = extent.Content.End }, partition.FirstAfter(extent.Key.First))) is [];
-
-    // Returns the extent that it has begun or continued.
-    private ArchivedExtent? FillGap(ArchivedPartition partition, ArchivedExtent? before, IReadOnlyList<string> sources)
+    // The gap after a file, or before the first one. What a bucket has is none.
+    private void FindGap(ArchivedPartition partition, ArchivedExtent? before)
     {
-        (ulong from, ulong until) =
-            before is null ? (0, partition.First) : (before.Content.End, partition.FirstAfter(before.Key.First));
-        if (from >= until || archive.Find(partition.Files, partition.Number) != partition)
-            return null;
-        var place = new ExtentKey(partition.Files, partition.Number, from);
-        foreach (ExtentInfo offered in sources
-            .SelectMany(source => copier.AskForExtents(source, place)?.Extents ?? [])
-            .Where(one => one.First == before?.Key.First ? one.Bytes > before.Bytes : one.First >= from)
-            .Where(one => one.First < until).DistinctBy(one => (one.First, one.Bytes)).OrderBy(one => one.First))
-        {
-            // A start takes a file that the index does not place in a gap for a durable one.
-            archive.SaveFiles();
-            ulong first = Math.Max(from, offered.First);
-            if (archive.Copy(partition, offered, copier, sources) is not { } filled || filled.Content.End <= first)
-                continue;
-            logger.ArchiveFillsGap(name, first, filled.Content.End - 1, archive.PathOf(filled.Key));
-            return filled;
-        }
-        return null;
+        var place = new ExtentKey(partition.Files, partition.Number, before?.Content.End ?? 0);
+        var gap = new OffsetGap(place, before is null ? partition.First : partition.FirstAfter(before.Key.First));
+        if (place.First < gap.Until && (before is null || archive.Stored?.GapsIn(gap) is not []))
+            refill.Want(gap);
     }
 }

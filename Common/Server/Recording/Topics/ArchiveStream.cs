@@ -18,14 +18,18 @@ internal sealed class ArchiveStream(
     // Keeps a message below the 64 KiB that a transfer port takes.
     private const int PositionsPerFollow = 1_000;
 
+    private const long LongChunkMicros = 1_000_000;
+
     // A source sends a status every second.
     private static readonly TransferStreamOptions Options = new() { WindowChunks = 64, SilenceMicros = 3_000_000 };
 
     private readonly StreamLink _link = new(links.Stream, lane: 1, Options);
     private readonly List<FollowedPartition> _unsent = [];
-    private (string Source, long AtMicros) _retry = ("", 0);
+    private readonly Dictionary<string, SourceHealth> _health = [];
+    private StreamCatalog _catalog = new();
     private long _openedAtMicros;
     private long _servedAtMicros;
+    private long _chunkAtMicros;
     private ulong _follows;
     private ulong _chunks;
     private int _uncredited;
@@ -55,6 +59,10 @@ internal sealed class ArchiveStream(
     public long NextWorkMicros =>
         Source is not null && OwesFollow ? clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros;
 
+    /// <summary>Whether a chunk has been arriving for a while, which closing the stream would throw away.</summary>
+    public bool IsInLongChunk => Source is not null && clock.MonotonicMicros - _chunkAtMicros > LongChunkMicros
+        && links.Stream.IsReceiving(Source);
+
     private bool OwesFollow => _follows == 0 || _unsent.Count > 0;
 
     /// <summary>Whether it writes a partition. Otherwise the rounds do.</summary>
@@ -64,10 +72,11 @@ internal sealed class ArchiveStream(
     public void Open(string source)
     {
         long now = clock.MonotonicMicros;
-        if (source == _retry.Source && now < _retry.AtMicros)
+        if (_health.GetValueOrDefault(source)?.IsReady(now) == false)
             return;
         Source = source;
-        _openedAtMicros = _servedAtMicros = now;
+        _openedAtMicros = _servedAtMicros = _chunkAtMicros = now;
+        _catalog = new StreamCatalog();
         _follows = _chunks = 0;
         _uncredited = _staleChunks = 0;
         foreach (ArchivedPartition partition in archive.Partitions.OrderBy(one => one is { IsDeleted: true, Lag: 0 }))
@@ -141,12 +150,12 @@ internal sealed class ArchiveStream(
         catch (Exception error) when (archive.MayRetry(error))
         {
             // The next round meets the same error, and reports it.
-            Fail(clock.MonotonicMicros);
+            Fail(isOwnFault: true);
             return;
         }
         if (_link.State != TransferStreamState.Open)
         {
-            Fail(_openedAtMicros);
+            Fail(isOwnFault: false);
             return;
         }
         SendFollows();
@@ -166,9 +175,14 @@ internal sealed class ArchiveStream(
     };
 
     // A stream that fails again and again must leave the rounds time to copy.
-    private void Fail(long pauseFromMicros)
+    private void Fail(bool isOwnFault)
     {
-        _retry = (Source!, pauseFromMicros + pace.StreamRetryMicros);
+        long now = clock.MonotonicMicros;
+        _health.TryAdd(Source!, new SourceHealth(pace.StreamRetryMicros / 2, pace.StreamRetryMicros));
+        if (!isOwnFault && now - _openedAtMicros >= pace.StreamRetryMicros)
+            _health[Source!].Succeed();
+        else
+            _health[Source!].Fail(now);
         Close();
     }
 
@@ -193,6 +207,8 @@ internal sealed class ArchiveStream(
                 return;
             }
             _link.Accept(header);
+            _catalog.Expand(chunk);
+            _chunkAtMicros = now;
             _chunks++;
             _uncredited++;
             Take(chunk, body);
@@ -215,6 +231,7 @@ internal sealed class ArchiveStream(
 
     private void Take(MessageChunk chunk, ReadOnlySpan<byte> batches)
     {
+        HasNews |= chunk.Catalog.Index > catalogs.Index;
         HasNews |= !chunk.Catalog.Unchanged || chunk.Catalog.IsCutOff || chunk.Ranges.Count + chunk.Pieces.Count > 0;
         archive.TakeRanges(chunk.Ranges);
         catalogs.Take(Source!, chunk.Catalog, isRecent: _staleChunks == 0 && !chunk.CatalogPending);
@@ -282,6 +299,7 @@ internal sealed class ArchiveStream(
                 More = _unsent.Count > PositionsPerFollow,
                 DeletedAfter = archive.DeletedAfter,
                 Urgent = isUrgent,
+                TakesDifferences = true,
             };
             if (!_link.TryFollow(follow.ToByteArray()))
                 return;

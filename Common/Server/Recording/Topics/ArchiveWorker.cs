@@ -16,7 +16,7 @@ internal sealed record ArchivePace
     /// <summary>The pause after the scrub has read all files.</summary>
     public long ScrubPauseMicros { get; init; } = 3_600_000_000;
 
-    /// <summary>Between attempts to open the stream at one source.</summary>
+    /// <summary>The longest pause between attempts to open the stream at one source.</summary>
     public long StreamRetryMicros { get; init; } = 10_000_000;
 }
 
@@ -75,21 +75,36 @@ internal sealed class ArchiveWorker
     {
         (_name, _archive, _pace, _clock, _logger) = (name, archive, pace, clock, logger);
         var copier = new ExtentCopier(archive.Writer, call, links?.Expect);
-        Catalogs = new ArchiveCatalogs(name, archive, copier, clock, logger);
+        Catalogs = new ArchiveCatalogs(name, archive, clock, logger);
         _stream = links is null ? null : new ArchiveStream(archive, Catalogs, links, pace, clock);
         archive.BetweenSyncs = () => Serve();
-        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, _stream, clock, logger);
+        Choice = new ArchiveChoice(archive, copier, Catalogs, _stream, clock);
+        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, Choice, _stream, clock, logger);
         Repair = new ArchiveRepair(name, archive, copier, clock, logger);
-        _scrub = new ArchiveScrub(name, archive, copier, pace, clock, logger);
         _refill = new ArchiveRefill(name, archive, copier, clock, logger);
+        _scrub = new ArchiveScrub(archive, _refill, pace, clock);
         Losses = new ArchiveLosses(archive);
     }
 
     /// <summary>Knows what the sources have said.</summary>
     public ArchiveCatalogs Catalogs { get; }
 
+    /// <summary>Chooses the source of the messages.</summary>
+    public ArchiveChoice Choice { get; }
+
+    /// <summary>Whether an open stream goes on while no source is named.</summary>
+    /// <remarks>
+    /// The recorder names none while its feeds are silent, since the cluster may be set back meanwhile. But that would
+    /// end the process at the other end of the stream. And on a link that loses packets, feeds are silent so often that
+    /// a large batch would never arrive.
+    /// </remarks>
+    public bool KeepsStream { get; set; }
+
     /// <summary>Whether a source streams its messages to the archive. Any thread.</summary>
     public bool IsStreaming => _stream?.Source is not null;
+
+    /// <summary>The transfer address of that source; null if there is none. Any thread.</summary>
+    public string? StreamSource => _stream?.Source;
 
     /// <summary>Copies new messages.</summary>
     public ArchiveMirror Mirror { get; }
@@ -146,10 +161,9 @@ internal sealed class ArchiveWorker
         bool mayStream = _trouble.Length == 0;
         // Its readers count it as cut off until it has asked again.
         if (near.Count == 0)
-        {
             _askedAtMicros = long.MinValue / 2;
+        if (near.Count == 0 && !KeepsStream)
             _stream?.Close();
-        }
         // The limit comes first, since it may cover files that are missing.
         _archive.Trim();
         Exception?[] errors =
@@ -157,7 +171,7 @@ internal sealed class ArchiveWorker
             // Only with an index may a start cut off all that a power failure has torn.
             _archive.IndexBytes == 0 ? Try(_archive.Save) : null,
             Try(_archive.Erase),
-            Try(() => _scrub.Work(all)),
+            Try(_scrub.Work),
             Try(() => hasMore = Repair.Work(all)),
             Try(() => _stream?.IsPaused = IsCongested()),
             Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers, mayStream)),

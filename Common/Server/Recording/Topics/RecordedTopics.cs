@@ -141,7 +141,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
-        notices = [.. notices, _report.AddTo(following, Reads.Freshness())];
+        notices = [.. notices, _report.AddTo(following, Reads.Freshness()), _loop.Notice];
         if (_shortage is { HasDeleted: true })
             notices = [.. notices, LoggerStatus.DeletionNotice];
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));

@@ -1,6 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
 
@@ -312,6 +313,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Gives up the messages before an offset.</summary>
     public void SkipTo(ArchivedPartition partition, ulong offset)
     {
+        Check.That(offset > partition.Next, "a partition never goes back");
         lock (Lock)
         {
             partition.Next = offset;

@@ -1,3 +1,4 @@
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
@@ -38,9 +39,9 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     /// <summary>Finds the present members when the leader is not where this node expects it; null: never.</summary>
     public SourceInquiry? Inquiry { get; init; }
 
-    private int LeaderRank => options.PrefersReplay ? 2 : 1;
+    private SourcePurpose Purpose => options.PrefersReplay ? SourcePurpose.Replay : SourcePurpose.CatchUp;
 
-    private int ObserverRank => options.PrefersReplay ? 1 : 2;
+    private int LeaderRank => SourceOrder.RankOf(Purpose, new(IsLogger: false, IsLeader: true));
 
     private IEnumerable<CatchUpSource> Members => Inquiry?.Members ?? node.Configuration.All.Select(
         member => new CatchUpSource(member.Id, member.Kind == MemberKind.Observer, MemberAddresses.TransferOf(member)));
@@ -154,7 +155,7 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
         List<string> addresses = [];
         foreach (CatchUpSource member in Members)
         {
-            int own = member.Id == node.Leader ? LeaderRank : member.IsObserver ? ObserverRank : 0;
+            int own = member.Id == node.Leader ? LeaderRank : SourceOrder.RankOf(Purpose, new(member.IsObserver));
             string address = own == rank && member.Id != options.Id ? member.TransferAddress : "";
             if (address.Length > 0)
                 addresses.Add(address);
@@ -169,5 +170,5 @@ internal sealed class CatchUpSources(ReplicaOptions options, RaftNode node, Peer
     }
 
     private int RankOf(string knownSource) =>
-        options.KnownObservers.Contains(knownSource) && !options.PrefersReplay ? ObserverRank : 0;
+        SourceOrder.RankOf(Purpose, new(options.KnownObservers.Contains(knownSource) && !options.PrefersReplay));
 }

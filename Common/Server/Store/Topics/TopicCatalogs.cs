@@ -34,7 +34,7 @@ internal static class TopicCatalogs
     public static TopicCatalog Catalog(TopicCatalogRequest asked, TopicState state, IEnumerable<Extent> trimmed)
     {
         ulong version = state.Digest.Value;
-        if (version == asked.KnownVersion && version != 0)
+        if (asked.StatusOnly || (version == asked.KnownVersion && version != 0))
             return new TopicCatalog { Version = version, Unchanged = true };
         var catalog = new TopicCatalog
         {
@@ -58,7 +58,8 @@ internal static class TopicCatalogs
     {
         var key = new ExtentKey(asked.Files, (int)asked.Partition, asked.Offset);
         Partition? partition = state.PartitionOf(key);
-        var list = new ExtentList();
+        bool isDeleted = key.Files <= state.LastId && state.PartitionOf(key with { Partition = 0 }) is null;
+        var list = new ExtentList { KnownUntil = isDeleted ? ulong.MaxValue : partition?.End ?? 0 };
         if (partition is null || asked.Offset < partition.FirstOriginal)
         {
             list.Extents.Add(trimmed

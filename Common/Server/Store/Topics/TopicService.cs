@@ -458,10 +458,10 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     private bool IsLagging() => _node.Leader.IsNone || _node.LeaderCommit.Value > _applied.Value + LagEntriesMax;
 
-    // The leader last among the replicas, since it has enough to do.
     private IEnumerable<string> SourcesIn(Configuration members) => members.All
         .Where(member => member.Id != _options.Id)
-        .OrderBy(member => member.Kind == MemberKind.Observer ? 2 : member.Id == _node.Leader ? 1 : 0)
+        .OrderBy(member => SourceOrder.RankOf(
+            SourcePurpose.CatchUp, new(member.Kind == MemberKind.Observer, member.Id == _node.Leader)))
         .Select(member => MemberAddresses.TransferOf(_link.Locate(member)))
         .Where(address => address.Length > 0);
 }

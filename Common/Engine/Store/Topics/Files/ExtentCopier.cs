@@ -11,12 +11,17 @@ internal delegate byte[]? TopicCall(string address, TopicTransferRequest request
 internal sealed class ExtentCopier(
     ExtentWriter writer, TopicCall call, Action<IEnumerable<TopicTransferRequest>>? expect = null)
 {
+    private readonly HashSet<string> _silent = [];
+
     /// <summary>Bytes written.</summary>
     public long Bytes { get; private set; }
 
     /// <summary>The request of <see cref="AskForExtents"/>.</summary>
     public static TopicTransferRequest ListRequest(ExtentKey from) =>
         new() { Extents = new() { Files = from.Files, Partition = (uint)from.Partition, Offset = from.First } };
+
+    /// <summary>Whether a source has failed to respond to the last request for it.</summary>
+    public bool IsSilent(string source) => _silent.Contains(source);
 
     /// <inheritdoc cref="TopicTransferClient.Expect"/>
     public void Expect(IEnumerable<TopicTransferRequest> requests) => expect?.Invoke(requests);
@@ -61,6 +66,14 @@ internal sealed class ExtentCopier(
     }
 
     private T? Ask<T>(string source, TopicTransferRequest request, MessageParser<T> parser)
-        where T : class, IMessage<T> =>
-        call(source, request) is { } response ? parser.ParseOrNull(response) : null;
+        where T : class, IMessage<T>
+    {
+        if (call(source, request) is not { } response)
+        {
+            _silent.Add(source);
+            return null;
+        }
+        _silent.Remove(source);
+        return parser.ParseOrNull(response);
+    }
 }

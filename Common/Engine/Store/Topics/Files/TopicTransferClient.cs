@@ -94,7 +94,7 @@ internal sealed class TopicTransferClient(ITransferClientTransport transport, Gu
         if (_hasHeard)
             _heardAfterMicros = waitedMicros;
         _hasHeard = false;
-        return transport.HasTimedOut(_address, waitedMicros - _heardAfterMicros, timeoutMicros);
+        return transport.IsSilent(_address, waitedMicros - _heardAfterMicros, timeoutMicros);
     }
 
     /// <summary>Closes the connection of the last request.</summary>

@@ -9,7 +9,7 @@ namespace Chorus.Common.KeyValue;
 
 /// <summary>
 /// Sends a Logger the messages of all partitions, old and new: decides when a chunk is due, and what it says about the
-/// topics. See "The message stream" in docs/design/topics.md. Used by the transfer thread.
+/// topics. See "The message stream" in docs/design/copying.md. Used by the transfer thread.
 /// </summary>
 internal sealed class MessageServing : PacedServing
 {
@@ -38,6 +38,7 @@ internal sealed class MessageServing : PacedServing
     private readonly StreamPositions _positions;
     private readonly StreamWindow _window = new();
     private ArrayBufferWriter<byte> _body = new();
+    private StreamCatalog? _catalog;
     private long _bodyNeededAtMicros;
     private int _positionsMax = PositionsMax;
     private bool _hasBegun;
@@ -89,7 +90,10 @@ internal sealed class MessageServing : PacedServing
             return Refusal.BadRequest($"A stream takes the positions of at most {PositionsMax} partitions");
         // A later value may come from another source's catalog, whose deleted topics this stream has yet to send.
         if (!_hasBegun)
+        {
             _deletedAfter = follow.DeletedAfter;
+            _catalog = follow.TakesDifferences ? new StreamCatalog() : null;
+        }
         _hasBegun |= !follow.More;
         _isUrgent = follow.Urgent;
         return null;
@@ -115,6 +119,7 @@ internal sealed class MessageServing : PacedServing
         else if (hasRoom)
             _positions.Fill(chunk, _body, Math.Min(_chunkBytes, _window.Bytes / 4));
         chunk.Drained = !_positions.HasMore;
+        _catalog?.Shorten(chunk);
         int batchBytes = _body.WrittenCount;
         chunk.WriteTo(_body);
         body = _body.WrittenSpan;

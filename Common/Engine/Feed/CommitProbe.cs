@@ -1,0 +1,55 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Transfer;
+using Chorus.Raft;
+
+namespace Chorus.Common.Feed;
+
+/// <summary>How far a source was at some time after it had been asked.</summary>
+/// <param name="AskedAtMicros">When the question was sent, on the monotonic clock.</param>
+/// <param name="LastIndex">Committed and durable at the source.</param>
+/// <param name="Leads">Whether it has answered as the leader.</param>
+internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIndex, bool Leads);
+
+/// <summary>Asks sources at their transfer ports how far they are.</summary>
+/// <remarks>
+/// A heartbeat says that too, but it waits behind all records that were published before it, which may take minutes on
+/// a thin link. Its arrival says nothing about its age. An answer is younger than its question, and sources of all
+/// versions return the number of a request, so that number is the time of the question.
+/// </remarks>
+internal sealed class CommitProbe(ITransferClientTransport transport, Guid clusterId)
+{
+    private const long IntervalMicros = 1_000_000;
+
+    // A question may be lost with its connection, or its answer may wait behind history.
+    private const long RepeatMicros = 3_000_000;
+
+    // Keeps the numbers apart from those of streams.
+    private const ulong Mark = 1ul << 63;
+
+    private readonly byte[] _frame = new byte[TransferHeader.SizeBytes];
+
+    /// <summary>Sends a question, unless one was sent a moment ago.</summary>
+    public void Ask(FeedSource source, long nowMicros)
+    {
+        long pauseMicros = source.Answer?.AskedAtMicros == source.AskedAtMicros ? IntervalMicros : RepeatMicros;
+        if (source.Who.TransferAddress.Length == 0 || nowMicros - source.AskedAtMicros < pauseMicros)
+            return;
+        ulong number = Mark | (ulong)nowMicros;
+        new TransferHeader { Type = TransferMessageType.Describe, ClusterId = clusterId, Stream = number }
+            .Encode(_frame);
+        if (transport.TrySend(source.Who.TransferAddress, _frame, default))
+            source.AskedAtMicros = nowMicros;
+    }
+
+    /// <summary>Reads an answer; null for any other message.</summary>
+    public CommitAnswer? Read(ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
+    {
+        if (!TransferHeader.TryDecode(header, out TransferHeader message)
+            || message.Type != TransferMessageType.Description || message.Stream < Mark
+            || message.ClusterId != clusterId || LogDescription.Parser.ParseOrNull(body) is not { } description)
+            return null;
+        // Replicas before 0.11.0 only say whether they know a leader.
+        bool leads = description.HasLeads ? description.Leads : !description.Leaderless;
+        return new CommitAnswer((long)(message.Stream - Mark), new LogIndex(description.LastIndex), leads);
+    }
+}

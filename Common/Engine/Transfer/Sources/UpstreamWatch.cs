@@ -1,0 +1,172 @@
+namespace Chorus.Common.Transfer;
+
+/// <summary>How far an upstream and its follower are, in records or in messages.</summary>
+internal readonly record struct UpstreamProgress
+{
+    /// <summary>Changes whenever the upstream gets something.</summary>
+    public ulong Position { get; init; }
+
+    /// <summary>What the upstream lacks; 0 if it is about as far as the cluster.</summary>
+    public ulong Lag { get; init; }
+
+    /// <summary>Changes whenever the follower gets something, from any source.</summary>
+    public ulong OwnPosition { get; init; }
+
+    /// <summary>What the follower lacks.</summary>
+    public ulong OwnLag { get; init; }
+
+    /// <summary>Whether the upstream is known to have something that the follower lacks.</summary>
+    public bool HasNews { get; init; }
+
+    /// <summary>Whether the lag is a good part of what replicas keep.</summary>
+    public bool IsUrgent { get; init; }
+}
+
+/// <summary>Decides when a Logger leaves its named upstream because that is behind, and when it returns.</summary>
+/// <remarks>
+/// <para>
+/// An upstream is usually behind because the link to the replicas was down or is full. A Logger that turns to the
+/// replicas then doubles the load on that link, and neither of the two ever catches up. But the upstream may as well
+/// have a fault of its own, and from here both cases look the same. So the Logger stays while it gets something and the
+/// lag does not keep growing, and otherwise it tries the replicas.
+/// </para>
+/// <para>
+/// There are two states. <em>Following</em> ends when the upstream is behind, and stands still, or has had nothing new
+/// for the time of the patience, or keeps losing ground. <em>Away</em> ends when the upstream has caught up. It also
+/// ends when the upstream advances and the Logger does not catch up at the replicas, which shows that the link cannot
+/// carry both. That doubles the patience, so in the long run the link carries one copy. The recorder has one instance
+/// for the log, and the archive one for the messages. See "An upstream that is behind" in docs/design/copying.md.
+/// </para>
+/// </remarks>
+internal sealed class UpstreamWatch
+{
+    private const long PatienceMicrosMin = 5_000_000;
+    private const long PatienceMicrosMax = 160_000_000;
+
+    // How long the replicas are tried before the result is judged.
+    private const long TrialMicros = 5_000_000;
+
+    // The periods of the trend are so many times the patience, or as many times shorter if the lag is urgent.
+    private const int TrendFactor = 4;
+
+    // An upstream that has kept up for so long is trusted again.
+    private const long SettledMicros = 60_000_000;
+
+    // A slow record may also have been an outage, so its lesson is not kept for good.
+    private const long LearnedMicros = 600_000_000;
+
+    private readonly LagTrend _trend = new();
+
+    // Two Loggers that name each other are level only while one of them is away, so each return stalls both.
+    private readonly SourceHealth _health = new(pauseMicrosMin: 1_000_000, pauseMicrosMax: 32_000_000);
+    private UpstreamProgress _last;
+    private bool? _isAway;
+    private long _enteredAtMicros;
+    private long _patienceMicros = PatienceMicrosMin;
+
+    // How long the upstream may stand still. It does so for as long as one record takes on the link, which the Logger
+    // learns from the time that it then needs for the same record.
+    private long _stallMicros = PatienceMicrosMin;
+    private long? _stalledAtMicros;
+    private long _learnedAtMicros;
+
+    // While following: when either of the two, and when the Logger last got something or had no need to.
+    private long _advancedAtMicros;
+    private long _receivedAtMicros;
+
+    // While away: the present trial.
+    private long _trialAtMicros;
+    private UpstreamProgress _atTrial;
+    private bool _wasLevel;
+
+    /// <summary>Called regularly while the upstream is followed and heard.</summary>
+    public bool ShouldLeave(in UpstreamProgress progress, long nowMicros)
+    {
+        bool hasReceived = progress.OwnPosition != _last.OwnPosition;
+        if (progress.Position != _last.Position)
+            _advancedAtMicros = nowMicros;
+        bool hasReturned = Enter(isAway: false, progress, nowMicros);
+        if (hasReturned || hasReceived || progress.HasNews || progress.Lag == 0)
+            _advancedAtMicros = _receivedAtMicros = nowMicros;
+        if (progress.Lag == 0)
+        {
+            Relax(hasReceived, nowMicros);
+            return false;
+        }
+        if (nowMicros - _advancedAtMicros >= _stallMicros)
+        {
+            _stalledAtMicros ??= nowMicros;
+            return true;
+        }
+        long periodMicros = progress.IsUrgent ? _patienceMicros / TrendFactor : _patienceMicros * TrendFactor;
+        return _trend.KeepsGrowing(progress.Lag, periodMicros, nowMicros)
+            || nowMicros - _receivedAtMicros >= Math.Max(_patienceMicros, _stallMicros);
+    }
+
+    /// <summary>Called regularly while another source is followed, and the upstream is heard.</summary>
+    public bool ShouldReturn(in UpstreamProgress progress, long nowMicros)
+    {
+        bool hasFollowed = _isAway == false;
+        if (Enter(isAway: true, progress, nowMicros))
+            BeginTrial(nowMicros);
+        if (hasFollowed)
+            _health.Fail(nowMicros);
+        if (progress.Lag == 0)
+            return _health.IsReady(nowMicros);
+        _wasLevel |= progress.OwnLag == 0;
+        if (nowMicros - _trialAtMicros < TrialMicros)
+            return false;
+        bool hasAdvanced = progress.Position != _atTrial.Position;
+        bool catchesUp = _wasLevel || progress.OwnLag < _atTrial.OwnLag;
+        BeginTrial(nowMicros);
+        if (!hasAdvanced || (catchesUp && !progress.HasNews))
+            return false;
+        _patienceMicros = Math.Min(2 * _patienceMicros, PatienceMicrosMax);
+        return true;
+    }
+
+    /// <summary>It was not called for a while, so that time says nothing about the upstream.</summary>
+    public void Forget()
+    {
+        _isAway = null;
+        _stalledAtMicros = null;
+    }
+
+    // Returns whether the state has changed.
+    private bool Enter(bool isAway, in UpstreamProgress progress, long nowMicros)
+    {
+        if (_stalledAtMicros is { } stalledAt && (progress.OwnPosition != _last.OwnPosition || progress.Lag == 0))
+        {
+            long tookMicros = progress.OwnLag == 0 && progress.OwnPosition == _last.OwnPosition
+                ? 0
+                : nowMicros - stalledAt;
+            _stallMicros = Math.Clamp(2 * tookMicros, PatienceMicrosMin, PatienceMicrosMax);
+            _stalledAtMicros = null;
+            _learnedAtMicros = nowMicros;
+        }
+        if (nowMicros - _learnedAtMicros >= LearnedMicros)
+            _stallMicros = PatienceMicrosMin;
+        _last = progress;
+        if (_isAway == isAway)
+            return false;
+        _isAway = isAway;
+        _enteredAtMicros = nowMicros;
+        _trend.Reset();
+        return true;
+    }
+
+    private void Relax(bool hasReceived, long nowMicros)
+    {
+        _trend.Reset();
+        _patienceMicros = PatienceMicrosMin;
+        if (hasReceived && nowMicros - _enteredAtMicros >= SettledMicros)
+            _health.Succeed();
+    }
+
+    private void BeginTrial(long nowMicros)
+    {
+        _trialAtMicros = nowMicros;
+        _atTrial = _last;
+        _wasLevel = false;
+    }
+}

@@ -1,0 +1,78 @@
+using Chorus.Common.Transfer;
+
+namespace Chorus.Tests.Transfer;
+
+/// <summary>The rules for an upstream that is behind, second by second.</summary>
+public sealed class UpstreamWatchTests
+{
+    private const long Second = 1_000_000;
+    private const int Never = 1_000;
+
+    private readonly UpstreamWatch _watch = new();
+    private long _nowMicros;
+
+    [Fact]
+    public void An_upstream_that_gains_is_kept_however_long_it_takes() => Assert.Equal(
+        Never, SecondsUntilLeft(second => new() { Position = second, OwnPosition = second, Lag = 5_000 - second }));
+
+    [Fact]
+    public void An_upstream_that_stands_still_is_left_after_five_seconds() =>
+        Assert.Equal(5, SecondsUntilLeft(_ => new() { Lag = 1 }));
+
+    [Fact]
+    public void An_upstream_that_advances_far_behind_this_logger_is_left_too() =>
+        Assert.Equal(5, SecondsUntilLeft(second => new() { Position = second, Lag = 5_000 - second }));
+
+    [Fact]
+    public void An_upstream_is_not_blamed_for_what_this_logger_does_not_take() =>
+        Assert.Equal(Never, SecondsUntilLeft(_ => new() { Lag = 1, HasNews = true }));
+
+    [Theory]
+    [InlineData(false, 40)]
+    [InlineData(true, 4)]
+    public void A_lag_that_keeps_growing_is_borne_for_a_shorter_time_if_it_is_large(bool isUrgent, int seconds) =>
+        Assert.Equal(seconds, SecondsUntilLeft(
+            second => new() { Position = second, OwnPosition = second, Lag = 1 + second, IsUrgent = isUrgent }));
+
+    [Fact]
+    public void A_logger_that_catches_up_at_the_replicas_stays_there() => Assert.Equal(
+        Never, SecondsUntilBack(second => new() { Position = second, Lag = 1 + second, OwnPosition = second }));
+
+    [Fact]
+    public void A_logger_that_falls_behind_at_the_replicas_returns_and_waits_longer_each_time()
+    {
+        UpstreamProgress Jammed(ulong second) => new() { Position = second, Lag = 9, OwnLag = 1 + second };
+
+        foreach (int patience in (int[])[10, 20, 40, 80, 160, 160])
+        {
+            Assert.Equal(5, SecondsUntilBack(Jammed));
+            Assert.Equal(patience, SecondsUntilLeft(Jammed));
+        }
+    }
+
+    [Theory]
+    [InlineData(0, 60)]
+    [InlineData(700, 5)]
+    public void After_a_record_that_took_long_a_stall_may_last_twice_as_long_for_a_while(int later, int seconds)
+    {
+        SecondsUntilLeft(_ => new() { Lag = 1, OwnLag = 1 });
+        SecondsUntilBack(second => second < 30 ? new() { Lag = 1, OwnLag = 1 } : new() { OwnPosition = 1 });
+        _nowMicros += later * Second;
+
+        Assert.Equal(seconds, SecondsUntilLeft(_ => new() { Lag = 1, OwnLag = 1, OwnPosition = 1 }));
+    }
+
+    private int SecondsUntilLeft(Func<ulong, UpstreamProgress> at) =>
+        SecondsUntil(second => _watch.ShouldLeave(at(second), _nowMicros));
+
+    private int SecondsUntilBack(Func<ulong, UpstreamProgress> at) =>
+        SecondsUntil(second => _watch.ShouldReturn(at(second), _nowMicros));
+
+    private int SecondsUntil(Func<ulong, bool> holds)
+    {
+        int second = 0;
+        for (; second < Never && !holds((ulong)second); second++)
+            _nowMicros += Second;
+        return second;
+    }
+}

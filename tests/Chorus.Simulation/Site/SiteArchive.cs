@@ -1,0 +1,66 @@
+using Chorus.Common.Feed;
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.World;
+using Google.Protobuf;
+
+namespace Chorus.Simulation.Site;
+
+/// <summary>The archive of one process of a Logger, with the production loop and its default intervals.</summary>
+internal sealed class SiteArchive : ITopicSource
+{
+    private readonly ArchiveReads _reads;
+    private readonly SimulatedPump _pump;
+    private FollowingReport? _observed;
+
+    public SiteArchive(
+        SimulationContext context, Machine machine, LogView view, SeededRandom random, Action<Action> guard)
+    {
+        Files = new TopicArchive(machine.Storage, machine.Messages!, keepBytes: null);
+        Divergence = new ArchiveDivergence(machine.Storage);
+        var contact = new ArchiveContact(Files, Divergence, machine.Clock);
+        _reads = new ArchiveReads(Files) { Freshness = () => contact.Judge(Loop!.Worker) };
+        Loop = new ArchiveLoop(
+            machine.Name, Files, _reads, Divergence, contact, view, machine.Clock,
+            new TraceLogger(context.Trace, machine.Name));
+        _pump = new SimulatedPump(context, machine, random, guard);
+    }
+
+    public TopicArchive Files { get; }
+
+    public ArchiveDivergence Divergence { get; }
+
+    public ArchiveLoop Loop { get; }
+
+    /// <summary>Begins to copy. The log is open.</summary>
+    public void Start()
+    {
+        Divergence.Load();
+        // All topics are younger than this, so the archive owes all their messages.
+        Files.Load(unixMicros: 0, default);
+        _pump.Start(() => Loop.Run(_pump, _pump.Stream, default));
+    }
+
+    /// <summary>The recorder has done a round.</summary>
+    public void Observe(Recorder recorder, FollowingReport? report)
+    {
+        if (report is null || ReferenceEquals(report, _observed))
+            return;
+        _observed = report;
+        Loop.Observe(recorder, report, awaitsGroups: false);
+    }
+
+    public void End() => _pump.End();
+
+    public IMessage? Answer(TopicTransferRequest request) => _reads.Answer(request);
+
+    public PacedServing Stream(int chunkBytes, IClock clock, Action wake) =>
+        new MessageServing(_reads.Messages, chunkBytes, clock, wake);
+
+    public void Describe(LogDescription description) => description.HasTopics = Files.LastId != 0;
+}

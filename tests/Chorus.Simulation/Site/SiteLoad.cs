@@ -1,0 +1,141 @@
+using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Topics;
+using Google.Protobuf;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Simulation.Site;
+
+/// <summary>Writes at the main site: a steady stream into three topics, and more on request.</summary>
+internal sealed class SiteLoad
+{
+    private const long PeriodMicros = 500_000;
+    private const int MessageBytes = 1_000;
+
+    // Its size limit makes small files, and trims them within seconds.
+    private const string Events = "events";
+
+    // The load trims it to its end all the time.
+    private const string Jobs = "jobs";
+    private const string Table = "table";
+
+    // For large batches.
+    private const string Bulk = "bulk";
+
+    private readonly SitePlan _plan;
+    private readonly TopicCaller _caller;
+    private readonly TopicState _state;
+    private int _periods;
+    private int _topics;
+    private int _unanswered;
+
+    public SiteLoad(Cluster cluster, SitePlan plan)
+    {
+        SimulationContext context = cluster.Context;
+        _plan = plan;
+        _caller = new TopicCaller(cluster, "load");
+        _state = context.Applied.Store.Topics;
+        _state.Sink = context.Files;
+        context.Applied.Observer = (index, _, _) => context.Files!.EndCommand(index);
+    }
+
+    public bool IsRunning { get; set; } = true;
+
+    /// <summary>Whether all its commands have been answered.</summary>
+    public bool IsIdle => _unanswered == 0;
+
+    public void CreateTopics()
+    {
+        Create(Kind.Create, Events, new TopicSettings { Partitions = 2, Bytes = 64_000 });
+        Create(Kind.Create, Jobs, new TopicSettings { Partitions = 1 });
+        Create(Kind.Create, Bulk, new TopicSettings { Partitions = 1 });
+        Create(Kind.CreateCompacted, Table, new TopicSettings { Partitions = 1, Compact = true, Bytes = 64_000 });
+        while (_topics < _plan.IdleTopics)
+            CreateIdleTopic();
+    }
+
+    /// <summary>Publishes at a fixed rate. What the cluster does not take at once is dropped.</summary>
+    public void Run()
+    {
+        if (!IsRunning)
+            return;
+        _caller.Later(PeriodMicros, Run);
+        string topic = (++_periods % 4) switch { 0 => Table, 1 => Jobs, _ => Events };
+        int bytes = (int)(_plan.LoadBytesPerSecond * PeriodMicros / 1_000_000);
+        _caller.Write(Publish(topic, bytes), _ => { });
+        if (topic != Jobs)
+            return;
+        _caller.Later(PeriodMicros / 2, TrimJobs);
+        if (_plan.IdleTopics > 0)
+            CreateIdleTopic();
+    }
+
+    /// <summary>Publishes many batches at once.</summary>
+    /// <param name="bytes">How much.</param>
+    /// <param name="isTrimmed">Whether they go to a topic that soon trims them.</param>
+    public void Burst(int bytes, bool isTrimmed)
+    {
+        int batchBytes = _caller.Random.Pick([2_000, 20_000, 100_000]);
+        string topic = isTrimmed ? _caller.Random.Pick([Events, Jobs]) : Bulk;
+        for (int sent = 0; sent < bytes; sent += batchBytes)
+            _caller.Write(Publish(topic, batchBytes), _ => { });
+    }
+
+    public void PublishLargeBatch() => _caller.Write(Publish(Bulk, _plan.LargestBytes), _ => { });
+
+    public void SetLargeValue()
+    {
+        var set = new KvCommand
+        {
+            Operation = KvCommand.Types.Operation.Set,
+            Key = ByteString.CopyFromUtf8("large"),
+            Value = ByteString.CopyFrom(new byte[_plan.LargestBytes]),
+        };
+        _caller.Request(set.ToByteArray(), isWrite: true, _ => { });
+    }
+
+    private void TrimJobs()
+    {
+        Topic jobs = _state.Find(Jobs)!;
+        var trim = new TopicStep { Kind = Kind.Trim, Topic = Jobs, TopicId = jobs.Id, Offset = jobs.Partitions[0].End };
+        _caller.Write(TopicCommand.Write(trim), _ => { });
+    }
+
+    private void CreateIdleTopic() =>
+        Create(Kind.Create, $"a-topic-that-nobody-writes-to-{++_topics}", new TopicSettings { Partitions = 1 });
+
+    private void Create(Kind kind, string name, TopicSettings settings)
+    {
+        _unanswered++;
+        _caller.Write(TopicCommand.Write(new TopicStep { Kind = kind, Topic = name, Settings = settings }), reply =>
+        {
+            _unanswered--;
+            if (reply is null && IsRunning)
+                Create(kind, name, settings);
+        });
+    }
+
+    private byte[] Publish(string name, int bytes)
+    {
+        Topic topic = _state.Find(name)!;
+        var messages = new TopicMessages();
+        for (int number = 0; number < bytes / MessageBytes; number++)
+        {
+            // Compression must not shorten it.
+            byte[] value = new byte[MessageBytes];
+            for (int at = 0; at < value.Length; at += sizeof(ulong))
+                BitConverter.TryWriteBytes(value.AsSpan(at), _caller.Random.NextBits());
+            ByteString key = ByteString.CopyFromUtf8($"k{number % 4}");
+            messages.Messages.Add(new TopicMessage { Key = key, Value = UnsafeByteOperations.UnsafeWrap(value) });
+        }
+        return TopicCommand.Write(new TopicStep
+        {
+            Kind = Kind.Publish,
+            Topic = name,
+            TopicId = topic.Id,
+            Partition = (uint)_caller.Random.Next(topic.Partitions.Length),
+            Messages = messages.ToByteString(),
+        });
+    }
+}

@@ -1,0 +1,91 @@
+using Chorus.Simulation.Nodes;
+
+namespace Chorus.Simulation.Site;
+
+/// <summary>How the Loggers of a site name each other as their upstream.</summary>
+internal enum SiteLayout
+{
+    /// <summary>None does.</summary>
+    Separate,
+
+    /// <summary>Each names the one before it.</summary>
+    Chain,
+
+    /// <summary>All others name the first.</summary>
+    Star,
+
+    /// <summary>The first two name each other, by mistake.</summary>
+    Mutual,
+
+    /// <summary>None does, and the first has a fast link of its own.</summary>
+    SecondRoute,
+}
+
+/// <summary>What a seed decides about a site, its link and its load.</summary>
+internal sealed class SitePlan
+{
+    public SitePlan(RunId run)
+    {
+        Layout = run.Pick("layout", [
+            SiteLayout.Separate, SiteLayout.Chain, SiteLayout.Chain, SiteLayout.Chain, SiteLayout.Star,
+            SiteLayout.Mutual, SiteLayout.SecondRoute, SiteLayout.SecondRoute]);
+        Loggers = Layout switch
+        {
+            SiteLayout.Separate => run.Pick("loggers", [1, 1, 2]),
+            SiteLayout.Star => 3,
+            _ => run.Pick("loggers", [2, 2, 3]),
+        };
+        Voters = run.Pick("voters", [1, 3]);
+        DelayMicros = run.Pick("delay", [1_000L, 20_000, 100_000]);
+        QueueMicros = run.Pick("queue", [0L, 100_000, 500_000]);
+        Loss = run.Pick("loss", [0, 0, 0.02]);
+        Headroom = run.Pick("headroom", [1.3, 1.3, 1.6, 3]);
+        LoadBytesPerSecond = run.Pick("load", [6_000, 12_000]);
+        IdleTopics = run.Has("many topics", 0.15) ? 200 : 0;
+        LargestBytes = run.Pick("largest batch", [100_000, 100_000, 300_000, 1_000_000]);
+    }
+
+    public SiteLayout Layout { get; }
+
+    public int Loggers { get; }
+
+    public int Voters { get; }
+
+    public long DelayMicros { get; }
+
+    public long QueueMicros { get; }
+
+    public double Loss { get; }
+
+    /// <summary>The rate of the link, as a multiple of what the Loggers need in a steady state.</summary>
+    public double Headroom { get; }
+
+    public int LoadBytesPerSecond { get; }
+
+    /// <summary>Topics without messages. If there are any, the load creates another one every two seconds.</summary>
+    public int IdleTopics { get; }
+
+    /// <summary>The length of a large batch, and of a large value.</summary>
+    public int LargestBytes { get; }
+
+    /// <summary>How many Loggers must copy over the link.</summary>
+    public int DirectLoggers => Layout switch
+    {
+        SiteLayout.Separate => Loggers,
+        SiteLayout.SecondRoute => Loggers - 1,
+        _ => 1,
+    };
+
+    /// <summary>The upstream of a Logger, by its number from 1; empty if it has none.</summary>
+    public string UpstreamOf(int logger) => Layout switch
+    {
+        SiteLayout.Mutual when logger == 1 => "o2",
+        SiteLayout.Chain or SiteLayout.Mutual when logger > 1 => $"o{logger - 1}",
+        SiteLayout.Star when logger > 1 => "o1",
+        _ => "",
+    };
+
+    public override string ToString() =>
+        $"site {Layout}, {LoadBytesPerSecond} bytes a second, largest {LargestBytes}, {IdleTopics} idle topics; link "
+        + $"{Headroom} times the need, delay {DelayMicros} us, queue {QueueMicros} us, loss {Loss}";
+}

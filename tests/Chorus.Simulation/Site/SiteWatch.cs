@@ -1,0 +1,127 @@
+using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
+using Chorus.Simulation.Checks;
+using Chorus.Simulation.Nodes;
+using Chorus.Simulation.Topics;
+
+namespace Chorus.Simulation.Site;
+
+/// <summary>What must hold for a Logger of a site at every moment, and how far it is.</summary>
+internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
+{
+    // An upstream that has delivered within this time is working.
+    private const long DeliveringMicros = 900_000;
+
+    // A lag that has lasted for less is no danger to what the replicas keep.
+    private const long HarmlessMicros = 20_000_000;
+
+    private readonly SimulationContext _context = cluster.Context;
+    private readonly HashSet<string> _reportedFiles = [];
+    private SiteArchive? _archive;
+    private ulong _reported;
+    private ulong _reached;
+    private long _reachedAtMicros;
+    private long _levelAtMicros;
+    private bool _followedUpstream;
+
+    public SimulatedLogger Logger => logger;
+
+    /// <summary>Whether it has lost its disk, so that it cannot have the messages that were deleted before.</summary>
+    public bool WasWiped { get; set; }
+
+    /// <summary>The present end of the log and of each partition.</summary>
+    public static Position EndOf(SimulationContext context) => new(
+        context.Invariants.Committed.Last,
+        [.. context.Applied.Store.Topics.StoredTopics.SelectMany(topic => topic.Partitions)
+            .Select(partition => new ExtentKey(partition.Topic.Files, partition.Number, partition.End))]);
+
+    /// <summary>Whether its log and its archive have come so far.</summary>
+    public bool HasReached(Position position) => logger.Reached >= position.Index && Lacks(position) == 0;
+
+    /// <summary>Called many times a second.</summary>
+    public void Check()
+    {
+        if (_archive != logger.Process?.Archive)
+        {
+            _archive = logger.Process?.Archive;
+            _reported = 0;
+            _followedUpstream = false;
+        }
+        if (_archive?.Loop.Worker is not { } worker)
+            return;
+        // No run sets the cluster back.
+        if (_archive.Divergence.IsDiverged)
+            throw new Violation("a verdict needs a fresh answer", $"{logger.Name} calls itself diverged");
+        // The replicas have room for all trimmed files that a Logger has not copied.
+        if (worker.Mirror.LostTotal > 0 && !WasWiped)
+            throw new Violation("a gap needs proof", $"{logger.Name} gives up {worker.Mirror.LostTotal} messages");
+        if (worker.DurableIndex > _reported)
+            CheckReport(worker.DurableIndex);
+        CheckUpstream();
+    }
+
+    /// <summary>At the end, it must have every file that was ever written, byte for byte.</summary>
+    public void CheckFiles()
+    {
+        foreach (string name in _context.Files!.Names.Where(IsOwed))
+        {
+            if (!_context.Files.IsWhole(logger.Messages!, name, isDurable: false))
+                throw new Violation("a Logger has all messages", $"{logger.Name} lacks {name}, or a part of it");
+        }
+    }
+
+    public override string ToString()
+    {
+        Position end = EndOf(_context);
+        return $"{logger.Name} lacks {end.Index - logger.Reached} records and {Lacks(end)} messages, is "
+            + $"{logger.Standing}, streams from {_archive?.Loop.Worker?.StreamSource ?? "nobody"}";
+    }
+
+    private long Lacks(Position position) => position.Ends.Sum(end =>
+    {
+        ArchivedPartition? partition = logger.Process?.Archive!.Files.Find(end.Files, end.Partition);
+        return partition is null ? 1 + (long)end.First : Math.Max(0, (long)end.First - (long)partition.Next);
+    });
+
+    private bool IsOwed(string name) => !WasWiped || _context.Files!.TrimmedAt(name) == 0;
+
+    private void CheckReport(ulong index)
+    {
+        _reported = index;
+        FileLedger files = _context.Files!;
+        foreach (string name in files.Names.Where(name => IsOwed(name) && !_reportedFiles.Contains(name)))
+        {
+            ulong trimmedAt = files.TrimmedAt(name);
+            if (trimmedAt == 0 || trimmedAt > index)
+                continue;
+            if (!files.IsWhole(logger.Messages!, name, isDurable: true))
+                throw new Violation("a report covers what is durable", $"{logger.Name} reports {index}: {name}");
+            _reportedFiles.Add(name);
+        }
+    }
+
+    private void CheckUpstream()
+    {
+        if (cluster.Find(logger.Upstream) is not SimulatedLogger upstream)
+            return;
+        long now = _context.Events.Now;
+        bool follows = logger.Process!.FollowedName == upstream.Name;
+        bool isDelivering = upstream.IsRunning && now - _reachedAtMicros < DeliveringMicros;
+        if (_followedUpstream && !follows && isDelivering && now - _levelAtMicros < HarmlessMicros)
+        {
+            throw new Violation(
+                "catching up adds no load to the link", $"{logger.Name} leaves {upstream.Name}, which delivers");
+        }
+        if (follows && _followedUpstream && logger.Reached > _reached)
+            _reachedAtMicros = now;
+        if (logger.Reached + 2 >= _context.Invariants.Committed.Last)
+            _levelAtMicros = now;
+        _reached = logger.Reached;
+        _followedUpstream = follows;
+    }
+
+    /// <summary>A place in the history of the cluster.</summary>
+    /// <param name="Index">Of the log.</param>
+    /// <param name="Ends">The next offset of each partition.</param>
+    internal sealed record Position(ulong Index, ExtentKey[] Ends);
+}
