@@ -23,6 +23,9 @@ internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions
 
     public FollowSource Who { get; set; } = who;
 
+    /// <summary>Whether it is a Logger's named upstream. Other subscribers prefer a source only by its rank.</summary>
+    public bool IsUpstream => options.WaitsForUpstream && Who.IsPreferred;
+
     /// <summary>Decides between sources that are equally good.</summary>
     public ulong Tie { get; } = tie;
 

@@ -92,7 +92,7 @@ internal sealed class HistoryFetch(
     /// <summary>Ends a fetch from another source, if the named upstream is followed again and is to be asked.</summary>
     public void EndIfUpstreamIsBack(LogIndex position)
     {
-        if (_source is not { Who.IsPreferred: false } source || !sources.AsksOnlyUpstream(position))
+        if (_source is not { IsUpstream: false } source || !sources.AsksOnlyUpstream(position))
             return;
         End();
         // Otherwise the rest of the window would still cross the link.

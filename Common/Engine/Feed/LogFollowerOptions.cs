@@ -65,6 +65,9 @@ public sealed record LogFollowerOptions
     internal Func<string?> GapCure { get; init; } =
         () => "Name a source that keeps more, or keep this log and start with an empty one";
 
+    /// <summary>Whether the preferred source is a Logger's named upstream, which is kept while it is behind.</summary>
+    internal bool WaitsForUpstream { get; init; }
+
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()
     {

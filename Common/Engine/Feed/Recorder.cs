@@ -101,7 +101,8 @@ public sealed class Recorder : ILogSink
             };
         }
         _follower = new LogFollower(
-            options.Follow with { GapCure = GapCure }, log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock,
+            options.Follow with { GapCure = GapCure, WaitsForUpstream = true },
+            log.HeaderAt(log.LastIndex), ports.Inlet, ports.Transfer, _clock,
             this, logger);
         _status = new RecorderStatus(options, log, _follower, _clock, logger);
         log.MeasureBy(() => _clock.MonotonicMicros);

@@ -9,7 +9,7 @@ namespace Chorus.Common.Feed;
 /// source also looks so when its records queue on a thin link, because its heartbeats wait behind them while those of
 /// the others do not. Another source would send the same records over the same link again. So a source that delivers
 /// is left only if it answers that it is behind, or if the lag keeps growing. A named upstream is judged by an
-/// <see cref="UpstreamWatch"/>.
+/// <see cref="UpstreamWatch"/>. Any other preferred source is left as soon as it looks behind.
 /// </remarks>
 internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
 {
@@ -38,14 +38,14 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
     /// <param name="nowMicros">Monotonic time.</param>
     public bool ShouldLeave(FeedSource chosen, bool isDelivering, LogIndex position, LogIndex reference, long nowMicros)
     {
-        if (chosen.Who.IsPreferred)
+        if (chosen.IsUpstream)
             return _upstream.ShouldLeave(ProgressOf(chosen, position, reference), nowMicros);
         if (chosen.Commit >= reference)
         {
             Reset();
             return false;
         }
-        if (!isDelivering)
+        if (!isDelivering || chosen.Who.IsPreferred)
             return true;
         _doubt ??= (reference, nowMicros);
         if (chosen.Answer is { } answer && answer.AskedAtMicros >= _doubt.Value.SinceMicros)

@@ -179,7 +179,7 @@ internal sealed class SourceTable(
 
     /// <summary>Whether history must come from the named upstream, even if that does not have it yet.</summary>
     public bool AsksOnlyUpstream(LogIndex position) =>
-        Chosen is { Who: { IsPreferred: true, TransferAddress.Length: > 0 }, FetchHealth.Failures: 0 } upstream
+        Chosen is { IsUpstream: true, Who.TransferAddress.Length: > 0, FetchHealth.Failures: 0 } upstream
         && upstream.FirstKept <= position.Next;
 
     /// <summary>A transfer port has answered the <see cref="CommitProbe"/>.</summary>
@@ -197,11 +197,11 @@ internal sealed class SourceTable(
 
     private bool TryReturnToUpstream(LogIndex position, long nowMicros)
     {
-        if (Chosen is not { Who.IsPreferred: false } chosen)
+        if (Chosen is not { IsUpstream: false } chosen)
             return false;
         foreach (FeedSource upstream in _sources)
         {
-            if (!upstream.Who.IsPreferred || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
+            if (!upstream.IsUpstream || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
                 || upstream.HasWrongChain)
                 continue;
             if (!_lag.ShouldReturn(upstream, chosen, position, _reference, nowMicros))
@@ -223,7 +223,7 @@ internal sealed class SourceTable(
             if (!IsHeard(source, nowMicros) || !source.Health.IsReady(nowMicros) || IsBehind(source))
                 continue;
             // TryReturnToUpstream decides that.
-            if (source.Who.IsPreferred && !isLeaving)
+            if (source.IsUpstream && !isLeaving)
                 continue;
             if (best is null || IsBetter(source, best, position, nowMicros))
                 best = source;
