@@ -20,7 +20,7 @@ internal sealed class HistoryFetch(
 
     private const int SmallChunkBytes = 16 << 10;
 
-    // A link is fast if it brings half a chunk of the full size within this time.
+    // A link is fast if it brings half a large chunk, or half a window of small ones, within this time.
     private const long FastMicros = 250_000;
     private const long LongMicros = 2_000_000;
 
@@ -168,13 +168,14 @@ internal sealed class HistoryFetch(
     {
         _sample.Bytes += bytes;
         // Records do not fill their chunks, and one window of small chunks must be enough on a long link.
-        if (_sample.Bytes < options.Fetch.ChunkBytes / 2)
+        long windowBytes = (long)options.Fetch.WindowChunks * SmallChunkBytes;
+        if (_sample.Bytes < Math.Min(options.Fetch.ChunkBytes, windowBytes) / 2)
             return;
         if (nowMicros - _sample.SinceMicros < FastMicros)
         {
             _fastUntilMicros = nowMicros + FastValidMicros;
-            // A chunk has at least one record. Long records gain nothing, and a window of them would be sent twice.
-            _wantsLargeChunks |= _hasSmallChunks && bytes <= SmallChunkBytes;
+            // If a large chunk holds only one record too, nothing is gained, and a window would be sent twice.
+            _wantsLargeChunks |= _hasSmallChunks && bytes <= options.Fetch.ChunkBytes / 2;
         }
         _sample = (0, nowMicros);
     }
