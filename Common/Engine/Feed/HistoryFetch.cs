@@ -90,9 +90,9 @@ internal sealed class HistoryFetch(
     }
 
     /// <summary>Ends a fetch from another source, if the named upstream is followed again and is to be asked.</summary>
-    public void EndIfUpstreamIsBack(LogIndex position)
+    public void EndIfUpstreamIsBack(LogIndex position, long nowMicros)
     {
-        if (_source is not { IsUpstream: false } source || !sources.AsksOnlyUpstream(position))
+        if (_source is not { IsUpstream: false } source || !sources.AsksOnlyUpstream(position, nowMicros))
             return;
         End();
         // Otherwise the rest of the window would still cross the link.

@@ -160,7 +160,7 @@ public sealed class LogFollower
         {
             _judgedMicros = now;
             _sources.Judge(_position.Index, now);
-            _history.EndIfUpstreamIsBack(_position.Index);
+            _history.EndIfUpstreamIsBack(_position.Index, now);
             bool isInOrder = _isLive && _run.IsEmpty && !_history.IsOpen;
             if (_batches.Judge(_position.Index, isInOrder, _history.IsSlow(now), now))
                 ForgetLive();

@@ -166,7 +166,7 @@ internal sealed class SourceTable(
     {
         if (Chosen is { } chosen && CanServe(chosen, position, nowMicros))
             return chosen;
-        if (AsksOnlyUpstream(position))
+        if (AsksOnlyUpstream(position, nowMicros))
             return null;
         FeedSource? best = null;
         foreach (FeedSource source in _sources)
@@ -178,9 +178,11 @@ internal sealed class SourceTable(
     }
 
     /// <summary>Whether history must come from the named upstream, even if that does not have it yet.</summary>
-    public bool AsksOnlyUpstream(LogIndex position) =>
+    /// <remarks>An upstream that has refused records as too old is paused, and others are asked meanwhile.</remarks>
+    public bool AsksOnlyUpstream(LogIndex position, long nowMicros) =>
         Chosen is { IsUpstream: true, Who.TransferAddress.Length: > 0, FetchHealth.Failures: 0 } upstream
-        && upstream.FirstKept <= position.Next;
+        && upstream.FirstKept <= position.Next
+        && (upstream.FirstKept == LogIndex.Zero || upstream.FetchHealth.IsReady(nowMicros));
 
     /// <summary>A transfer port has answered the <see cref="CommitProbe"/>.</summary>
     public void TakeAnswer(string address, CommitAnswer answer)

@@ -40,6 +40,17 @@ public sealed class PreferredSourceTests
         Assert.Equal("preferred", world.Follower.Source);
     }
 
+    [Fact]
+    public void A_fetch_from_another_source_goes_on_while_an_upstream_that_refused_is_paused()
+    {
+        (SubscriberWorld world, FakeSource upstream, FakeSource other) = Start(isLogger: true, commit: 100);
+        upstream.FirstKept = 10;
+        other.ChunkMicros = Second / 20;
+        world.Pass(4 * Second);
+        Assert.Equal(("preferred", 100ul), (world.Follower.Source, world.Last));
+        Assert.Empty(world.Disconnected);
+    }
+
     private static (SubscriberWorld World, FakeSource Preferred, FakeSource Other) Start(bool isLogger, ulong commit)
     {
         var options = new LogFollowerOptions
