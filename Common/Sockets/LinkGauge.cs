@@ -38,7 +38,7 @@ internal sealed class LinkGauge(SocketMonitor monitor)
         }
         _hasConnected = true;
         _roundTripMicros = TcpConnection.RoundTripMicros(monitor.Descriptor);
-        uint segments = TcpConnection.DataSegments(monitor.Descriptor);
+        uint segments = TcpConnection.OutOfOrderSegments(monitor.Descriptor);
         bool awaitsLostSegment = received == _received && segments != _segments;
         if (!_hasMessage && (received - _received >= PartBytesMin || awaitsLostSegment))
             _partAtMs = Environment.TickCount64;

@@ -24,7 +24,7 @@ internal static unsafe partial class TcpConnection
     private const int ReceivedAt = 128;
     private const int RoundTripAt = 68;
     private const int InfoBytes = 136;
-    private const int DataSegmentsAt = 152;
+    private const int OutOfOrderSegmentsAt = 224;
 
     private const int AddressBytesMax = 128;
 
@@ -72,16 +72,17 @@ internal static unsafe partial class TcpConnection
     }
 
     /// <summary>
-    /// The segments with data that have come in; 0 if that is not known. Unlike the bytes, they also count while they
-    /// wait for a lost segment, which takes many seconds if that is sent again through a long queue.
+    /// The segments that have come in behind a lost one; 0 if that is not known, as before Linux 5.4. Their bytes count
+    /// only when the lost one has come, which takes many seconds if it is sent again through a long queue. Duplicates
+    /// of what has been received in order do not count: a peer that hears no acknowledgments keeps sending those.
     /// </summary>
-    internal static uint DataSegments(int descriptor)
+    internal static uint OutOfOrderSegments(int descriptor)
     {
-        const int Bytes = DataSegmentsAt + sizeof(uint);
+        const int Bytes = OutOfOrderSegmentsAt + sizeof(uint);
         byte* info = stackalloc byte[Bytes];
         int length = Bytes;
         bool isKnown = GetOption(descriptor, TcpLevel, InfoOption, info, &length) == 0 && length == Bytes;
-        return isKnown ? *(uint*)(info + DataSegmentsAt) : 0;
+        return isKnown ? *(uint*)(info + OutOfOrderSegmentsAt) : 0;
     }
 
     /// <summary>The other side's <c>host:port</c>; null if the connection has ended.</summary>

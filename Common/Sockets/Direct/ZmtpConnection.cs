@@ -29,7 +29,7 @@ internal sealed class ZmtpConnection : IWatched
     // Positions in the outgoing stream: of the last ping, and up to where the other side had received at the last look.
     private long _pingPosition;
     private long _deliveredPosition;
-    private uint _dataSegments;
+    private uint _outOfOrderSegments;
     private bool _hasHeard;
     private long _silenceMaxMs = long.MaxValue;
     private bool _isDeaf;
@@ -424,7 +424,7 @@ internal sealed class ZmtpConnection : IWatched
             _askedAtMs = nowMs;
             _pingPosition = BytesWritten + _outlet.CountBytes();
             _deliveredPosition = DeliveredPosition();
-            _dataSegments = TcpConnection.DataSegments(_descriptor);
+            _outOfOrderSegments = TcpConnection.OutOfOrderSegments(_descriptor);
             Send([FrameFormat.Command, 7, 4, (byte)'P', (byte)'I', (byte)'N', (byte)'G', 0, 0]);
         }
 
@@ -443,9 +443,9 @@ internal sealed class ZmtpConnection : IWatched
     // The other side is sending, although nothing can be read until a lost segment has come again.
     private bool HasDataArrived()
     {
-        uint before = _dataSegments;
-        _dataSegments = TcpConnection.DataSegments(_descriptor);
-        return _dataSegments != before;
+        uint before = _outOfOrderSegments;
+        _outOfOrderSegments = TcpConnection.OutOfOrderSegments(_descriptor);
+        return _outOfOrderSegments != before;
     }
 
     private long DeliveredPosition() => BytesWritten - TcpConnection.Unacknowledged(_descriptor);
