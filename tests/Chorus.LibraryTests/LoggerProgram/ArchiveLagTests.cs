@@ -166,7 +166,12 @@ public sealed class ArchiveLagTests : IDisposable
         _heardAtMicros = _nowMicros;
     }
 
-    private void Reach(ulong offset) => _archive.SkipTo(_archive.Find(Files, 0)!, offset);
+    private void Reach(ulong offset)
+    {
+        ArchivedPartition partition = _archive.Find(Files, 0)!;
+        if (offset != partition.Next)
+            _archive.SkipTo(partition, offset);
+    }
 
     private LoggerStatus Pass(int seconds, bool hearsSource, string stateOfLog = "live")
     {
