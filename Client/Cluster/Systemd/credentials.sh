@@ -2,12 +2,15 @@
 # read it, but not change it. These functions run as root.
 # shellcheck shell=sh
 
+# The unit that waits for a volume does not count, because it runs no server.
+has_server_units() { [ -e /etc/systemd/system/chorus@.service ] || [ -e /etc/systemd/system/chorus-logger@.service ]; }
+
 # look_at_folder FOLDER: says its revisions, or "absent", or "by hand" if the machine has services that the tool did
 # not install.
 look_at_folder() {
   command -v systemctl >/dev/null || fail 'systemd is not installed'
   say_revisions "$1"
-  if [ ! -d /etc/chorus-launch ] && ls /etc/systemd/system/chorus*@.service >/dev/null 2>&1; then say 'by hand'
+  if [ ! -d /etc/chorus-launch ] && has_server_units; then say 'by hand'
   elif [ ! -d "$1/keys" ]; then say absent
   fi
 }
