@@ -38,7 +38,9 @@ has_restarted() { [[ $(pid_of "$1" "$2") != @(0|"$3") ]]; }
 runs_next() { cmp -s "$next" "/proc/$(pid_of "$1" "$2")/exe"; }
 # serves_certificate HOST PORT: the one in the launch folder, and a strict client accepts it.
 serves_certificate() {
-  [ "$(openssl s_client -connect "$1:$2" -CAfile load-keys/ca.crt -x509_strict -verify_hostname "$1" -verify_return_error \
+  local verify=-verify_hostname
+  [[ $1 != [0-9]* ]] || verify=-verify_ip
+  [ "$(openssl s_client -connect "$1:$2" -CAfile load-keys/ca.crt -x509_strict "$verify" "$1" -verify_return_error \
     </dev/null 2>/dev/null | openssl x509 -noout -serial)" = "$(openssl x509 -noout -serial -in "prod/tls/$1.pem")" ]
 }
 prometheus_finds() { curl -s localhost:9090/api/v1/query --data-urlencode "query=$1" | grep '"value"' >/dev/null; }
