@@ -217,6 +217,59 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     [Fact]
+    public void A_new_logger_is_not_caught_up_while_the_one_with_the_history_has_missed_a_request()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+
+        _isSilent = _ => true;
+        second.Mirror.Work(["replica"], ["a"]);
+        Assert.Equal(12, second.Mirror.Lag);
+        _isSilent = null;
+        second.Mirror.Work(["replica"], ["a"]);
+
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void A_new_logger_does_not_wait_for_a_silent_replica()
+    {
+        Publish(12);
+        Trim(9);
+        MonotonicMicros += 60_000_000;
+        Archive logger = Open("a");
+
+        logger.Mirror.Work(["replica", "unreachable"], []);
+
+        Assert.Equal(["gap to 9", .. Numbers(9, 12)], Read(logger));
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_new_logger_copies_the_history_as_soon_as_the_one_that_has_it_returns(bool sendsLists)
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        _isSilent = _ => true;
+        second.CatchUp("a");
+        Assert.Equal(["gap to 9", .. Numbers(9, 12)], Read(second));
+        _isSilent = request => !sendsLists || request.Read is not null;
+        second.CatchUp("a");
+
+        _isSilent = null;
+        second.CatchUp("a");
+
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
     public void A_silent_logger_is_waited_for_also_after_one_of_its_files_was_given_up()
     {
         Archive first = Open("a");
@@ -623,7 +676,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         logger.Worker.Losses.Update();
         var copier = new ExtentCopier(logger.State.Writer, Call);
 
-        new ArchiveRefill("a", logger.State, copier, this, NullLogger.Instance).Work(logger.Worker.Losses, ["b"]);
+        new ArchiveRefill("a", logger.State, copier, this, NullLogger.Instance).Work(logger.Worker.Losses, ["b"], []);
 
         Assert.Equal(Numbers(0, 4), Read(logger));
     }

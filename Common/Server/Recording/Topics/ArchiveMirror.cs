@@ -20,12 +20,13 @@ namespace Chorus.Common.Hosting;
 /// <param name="copier">Reaches the sources.</param>
 /// <param name="catalogs">Knows what they have said.</param>
 /// <param name="choice">Chooses among them.</param>
+/// <param name="refill">Asks again for what is given up.</param>
 /// <param name="stream">Null if all is copied in rounds.</param>
 /// <param name="clock">Time.</param>
 /// <param name="logger">Where lines go.</param>
 internal sealed class ArchiveMirror(
     string name, TopicArchive archive, ExtentCopier copier, ArchiveCatalogs catalogs, ArchiveChoice choice,
-    ArchiveStream? stream, IClock clock, ILogger logger)
+    ArchiveRefill refill, ArchiveStream? stream, IClock clock, ILogger logger)
 {
     // Of one partition in one round, so that its backlog does not outlast the retention of the others.
     private const long RoundBytesMax = 16 << 20;
@@ -266,13 +267,14 @@ internal sealed class ArchiveMirror(
         }
         bool awaitsSource = false;
         bool isBacklogSilent = false;
-        foreach ((string source, ExtentList? list) in sources.Zip(lists))
+        // Only other Loggers keep what was trimmed before this one came.
+        foreach ((string source, ExtentList? list) in sources.Zip(lists).Skip(owesNothing ? nearCount : 0))
         {
             awaitsSource |= IsAwaited(source, isSilent: !backlog.IsCoveredBy(list));
             isBacklogSilent |= !backlog.IsCoveredBy(list) && source == partition.BacklogSource;
         }
         if (!isBacklogSilent)
-            return !awaitsSource || owesNothing;
+            return !awaitsSource;
         partition.SilentSinceMicros ??= clock.MonotonicMicros;
         return clock.MonotonicMicros - partition.SilentSinceMicros >= StalledMicrosMax;
     }
@@ -312,6 +314,8 @@ internal sealed class ArchiveMirror(
         if (until <= from)
             return;
         archive.SkipTo(partition, until);
+        if (from == 0)
+            refill.WantHistory(partition, until);
         if (archive.IsCompanion(partition.Files))
             return;
         string topic = archive.NameOf(partition.Files);

@@ -33,9 +33,9 @@ internal sealed class ArchiveScrub(TopicArchive archive, ArchiveRefill refill, A
             _stepAtMicros = _steps.Count == 0
                 ? now + pace.ScrubPauseMicros
                 : Math.Max(_stepAtMicros, now - CreditMicros) + ((step.Extent?.Bytes ?? 0) / BytesPerMicro);
-            // What was removed for the limit, or after its upload, must not come back.
-            bool removesFiles = archive.HasLimit || archive.WaitsForUpload || archive.HasRemoved;
-            if (step.Extent is null ? !removesFiles : archive.Has(step.Extent) && IsWhole(step.Extent))
+            if (step.Extent is null)
+                refill.WantHistory(step.Partition, step.Partition.First);
+            else if (archive.Has(step.Extent) && IsWhole(step.Extent))
                 FindGap(step.Partition, step.Extent);
         }
     }
@@ -76,12 +76,12 @@ internal sealed class ArchiveScrub(TopicArchive archive, ArchiveRefill refill, A
         return found == extent.Content;
     }
 
-    // The gap after a file, or before the first one. What a bucket has is none.
-    private void FindGap(ArchivedPartition partition, ArchivedExtent? before)
+    // The gap after a file. What a bucket has is none.
+    private void FindGap(ArchivedPartition partition, ArchivedExtent before)
     {
-        var place = new ExtentKey(partition.Files, partition.Number, before?.Content.End ?? 0);
-        var gap = new OffsetGap(place, before is null ? partition.First : partition.FirstAfter(before.Key.First));
-        if (place.First < gap.Until && (before is null || archive.Stored?.GapsIn(gap) is not []))
+        var place = new ExtentKey(partition.Files, partition.Number, before.Content.End);
+        var gap = new OffsetGap(place, partition.FirstAfter(before.Key.First));
+        if (place.First < gap.Until && archive.Stored?.GapsIn(gap) is not [])
             refill.Want(gap);
     }
 }

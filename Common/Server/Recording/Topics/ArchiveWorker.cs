@@ -79,9 +79,9 @@ internal sealed class ArchiveWorker
         _stream = links is null ? null : new ArchiveStream(archive, Catalogs, links, pace, clock);
         archive.BetweenSyncs = () => Serve();
         Choice = new ArchiveChoice(archive, copier, Catalogs, _stream, clock);
-        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, Choice, _stream, clock, logger);
-        Repair = new ArchiveRepair(name, archive, copier, clock, logger);
         _refill = new ArchiveRefill(name, archive, copier, clock, logger);
+        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, Choice, _refill, _stream, clock, logger);
+        Repair = new ArchiveRepair(name, archive, copier, clock, logger);
         _scrub = new ArchiveScrub(archive, _refill, pace, clock);
         Losses = new ArchiveLosses(archive);
     }
@@ -175,7 +175,7 @@ internal sealed class ArchiveWorker
             Try(() => hasMore = Repair.Work(all)),
             Try(() => _stream?.IsPaused = IsCongested()),
             Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers, mayStream)),
-            Try(() => hasMore |= near.Count > 0 && !IsCongested() && _refill.Work(Losses, all)),
+            Try(() => hasMore |= near.Count > 0 && !IsCongested() && _refill.Work(Losses, all, loggers)),
             Try(Store),
         ];
         if (Mirror.LostTotal > lost || _clock.MonotonicMicros >= _countAtMicros)
