@@ -80,8 +80,14 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         context.Report($"restoring {target.NameOf(plan.Nodes.First())} from {From}");
         ProgramResult result = await target.RestoreAsync(plan, this).ConfigureAwait(false);
         // A bucket with several clusters lists them. One that has only another cluster may be restored all the same.
-        if (!result.IsOk && !IsDirectory && Cluster is null && formerId.Length > 0 && NamesFormer(result))
+        // If the former cluster has an heir, this may be an old copy of the folder, and only the operator can tell.
+        if (!result.IsOk && !IsDirectory && Cluster is null && formerId.Length > 0 && NamesFormer(result)
+            && !result.Output.Contains($"heir of {formerId}", StringComparison.Ordinal))
+        {
+            context.Warn($"{From} has several clusters. Restoring {formerId}, which this folder has last had; if that "
+                + "was itself replaced since, name its successor with -cluster");
             result = await target.RestoreAsync(plan, this with { Cluster = formerId }).ConfigureAwait(false);
+        }
         Report(result, context);
         if (!NamesFormer(result))
             context.Warn($"this is not the state of {formerId}, the cluster that {context.Folder.Path} has last had");

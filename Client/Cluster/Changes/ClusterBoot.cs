@@ -96,6 +96,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
         if (seen.Any(one => one.HasData || one.State != ProcessState.Stopped))
             target.Confirm("sets aside the data of its failed first boot");
         await target.RequireOwnAsync(failed).ConfigureAwait(false);
+        await next.RequireOwnAsync(wanted).ConfigureAwait(false);
         await next.CheckFlagsAsync(RolloutOf(wanted, kept: null) with { DiscardsData = true }).ConfigureAwait(false);
         await target.StopAllAsync(failed).ConfigureAwait(false);
         if (!failed.FoundData)
@@ -124,7 +125,6 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             await former.LookAsync(target, plan).ConfigureAwait(false);
         Rollout rollout = RolloutOf(plan, kept);
         await target.CheckAsync(rollout).ConfigureAwait(false);
-        former?.Retire();
         await target.InstallAsync(rollout).ConfigureAwait(false);
         if (request.Restore is { } restore)
         {
@@ -132,6 +132,9 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             Folder.Write(plan with { IsAbandoned = true });
             plan = await restore.RunAsync(context, target, plan, former?.Id ?? "").ConfigureAwait(false);
             rollout = rollout with { Plan = plan };
+            // Until here, the former machines may have had the only sound copy of the data.
+            if (former?.Retire() == true)
+                await target.PublishAsync(plan).ConfigureAwait(false);
         }
         // Stored before the first process starts, so that shutdown finds every one. The restore itself does not
         // depend on the machine of a shared Logger, and leaves it alone.

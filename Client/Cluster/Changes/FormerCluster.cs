@@ -57,14 +57,16 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
     /// The new servers then start with new keys. If the restore is abandoned, a boot with the former plan brings new
     /// keys to the former machines in the same way.
     /// </remarks>
-    public void Retire()
+    /// <returns>Whether it has revoked any.</returns>
+    public bool Retire()
     {
         foreach (PlannedServer server in _left.Except(_running))
             _keys.Discard(server.Process.Name);
         if (_left.Except(_running).Select(server => server.Host!.Host).Distinct().ToArray() is [_, ..] hosts)
         {
-            context.Warn($"the keys of the former servers on {string.Join(", ", hosts)} are revoked. Erase those "
-                + "machines: if their nodes return, they acknowledge writes that are sent to the old addresses");
+            context.Warn($"the keys of the former servers on {string.Join(", ", hosts)} are revoked. Once you have "
+                + "checked the restored data, erase those machines: if their nodes return, they acknowledge writes "
+                + "that are sent to the old addresses");
         }
         foreach ((ServerProcess process, ClusterHost? host, _) in _running)
             context.Warn($"the former {process.Name} still runs on {host!.Host}, so its key stays valid");
@@ -75,6 +77,7 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
         }
         foreach (GuestRecording one in former.Guests)
             context.Warn($"{one.Name} records nothing until you repeat attach with -dir {one.OtherFolder}");
+        return _left.Length > _running.Length;
     }
 
     private async Task<bool> RunsAsync(SystemdTarget services, PlannedServer server)

@@ -174,7 +174,7 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         using var browser = new HttpClient(new SocketsHttpHandler { UseProxy = false });
         Assert.Contains(
             "\"offset\":0", await browser.GetStringAsync($"http://{http}/topic/orders/messages?from=1h&limit=1"));
-        Assert.Contains("has 2 clusters", Restore(ExitCodes.Failed, ["-dry-run"], "c").Error);
+        Assert.Matches("has 2 clusters.* \\(heir of ", Restore(ExitCodes.Failed, ["-dry-run"], "c").Error);
     }
 
     [Fact]
