@@ -35,6 +35,9 @@ internal sealed record Rollout(
     /// <summary>Whether the present data will be set aside, so that the flags need not fit it.</summary>
     public bool DiscardsData { get; init; }
 
+    /// <summary>Nodes that are known to be at their addresses, and that the servers should therefore join.</summary>
+    public IReadOnlyList<ServerProcess> Contacts { get; init; } = [];
+
     public bool Restarts => Kind is RolloutKind.Reconfigure or RolloutKind.Upgrade;
 
     public IEnumerable<ClusterHost> Machines => Servers.Select(Plan.HostOf).OfType<ClusterHost>().Distinct();

@@ -355,13 +355,16 @@ def move_logger(world, cluster):
 
 @when(lambda world, cluster: cluster.is_whole and has_no_guests(world, cluster))
 def change_address(world, cluster):
-    machine = world.random.choice(cluster.machines)
-    address = f"10.0.0.{100 + int(world.new_name(''))}"
-    world.say(f"# {machine.name} now has the address {address}")
-    machine.change_address(address)
-    world.tool(cluster, "launch", cluster.servers_on(machine)[0], "-host", machine.line, "-wait", 300)
+    of_nodes = {cluster.servers[node] for node in cluster.nodes}
+    machines = world.random.sample(cluster.machines, world.random.choice([1, len(of_nodes), len(cluster.machines)]))
+    for machine in machines:
+        address = f"10.0.0.{100 + int(world.new_name(''))}"
+        world.say(f"# {machine.name} now has the address {address}")
+        machine.change_address(address)
+    for machine in machines:
+        world.tool(cluster, "launch", cluster.servers_on(machine)[0], "-host", machine.line, "-wait", 300)
     hand_out(world, cluster)
-    if cluster.recording and len(cluster.nodes) == 1:
+    if cluster.recording and of_nodes <= set(machines):
         cluster.recording.is_current = False
         if owner := owner_for(world, cluster):
             attach_to(world, cluster, owner)
@@ -388,6 +391,25 @@ def find_upload_lag(world, cluster):
     commit = re.search(r"^\S+ +leader +\d+ +(\d+)", status, re.MULTILINE)
     uploaded = re.search(r"restorable up to.* (\d+)$", status, re.MULTILINE)
     return not (commit and uploaded and int(uploaded[1]) >= int(commit[1])) and f"the bucket lags: {status}"
+
+
+@when(lambda world, cluster: cluster.is_whole and world.unused() and has_no_guests(world, cluster))
+def abandon_restore(world, cluster):
+    world.tool(cluster, "shutdown", "-yes")
+    (machine,) = take_machines(world, 1)
+    world.say(f"mv {cluster.name}/plan {cluster.name}/plan.old; mkdir -p empty; echo '{machine.line}' >spare.txt")
+    Path(cluster.name, "plan").replace(Path(cluster.name, "plan.old"))
+    Path("empty").mkdir(exist_ok=True)
+    Path("spare.txt").write_text(f"{machine.line}\n")
+    outcome = world.try_tool(cluster, "boot", 1, "-on", "systemd:spare.txt", "-programs", PROGRAMS, "-from", "empty")
+    if outcome.code == 0 or "erase" in outcome.text.lower():
+        raise Violation(f"nothing is lost without a word: a restore of no backup says: {outcome.text}")
+    world.say(f"# {machine.name} is erased")
+    machine.erase()
+    machine.start()
+    world.say(f"mv {cluster.name}/plan.old {cluster.name}/plan")
+    Path(cluster.name, "plan.old").replace(Path(cluster.name, "plan"))
+    world.tool(cluster, "boot", len(cluster.nodes), "-wait", 300)
 
 
 def can_restore(world, cluster):

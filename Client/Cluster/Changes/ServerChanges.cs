@@ -28,7 +28,7 @@ internal sealed class ServerChanges(Launcher launcher)
         if (host is not null && Target is SystemdTarget services
             && await services.IsNewAddressAsync(Plan, server, host).ConfigureAwait(false))
         {
-            await ChangeAddressAsync(server, host).ConfigureAwait(false);
+            await ChangeAddressAsync(services, server, host).ConfigureAwait(false);
             return true;
         }
         IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
@@ -104,29 +104,30 @@ internal sealed class ServerChanges(Launcher launcher)
     }
 
     // The members announce their new addresses themselves. This needs no leader, because all machines may have moved.
-    private async Task ChangeAddressAsync(ServerProcess server, ClusterHost host)
+    private async Task ChangeAddressAsync(SystemdTarget services, ServerProcess server, ClusterHost host)
     {
         ServerProcess[] moving = [.. Plan.ProcessesOn(Plan.HostOf(server)!)];
         Array.ForEach(moving, RequireNoGuests);
         ClusterPlan plan = moving.Aggregate(Plan, (next, one) => ServerPlacement.With(next, one, host));
-        // Without another node to ask, a Logger finds the cluster only by its command line.
-        bool isOnlyContact = !plan.InService().NodesOf(0).Except(moving).Any();
-        ServerProcess[] restarting =
-            [.. plan.InService().Processes.Where(one => moving.Contains(one) || (one.IsLogger && isOnlyContact))];
-        var rollout = new Rollout(RolloutKind.Reconfigure, Plan, plan, restarting);
-        await Target.CheckAsync(rollout).ConfigureAwait(false);
-        await Target.InstallAsync(rollout).ConfigureAwait(false);
-        foreach (ServerProcess one in restarting)
+        ServerProcess[] moved = [.. plan.InService().Processes.Intersect(moving)];
+        var rollout = new Rollout(RolloutKind.Reconfigure, Plan, plan, moved);
+        await services.CheckAsync(rollout).ConfigureAwait(false);
+        await services.InstallAsync(rollout).ConfigureAwait(false);
+        ClusterPlan staying = plan.InService().Where(one => !moving.Contains(one.Process));
+        var move = new MachineMove(plan, moved, await services.ObserveAsync(staying).ConfigureAwait(false));
+        foreach (ServerProcess one in moved.Concat(move.StrandedLoggers))
         {
             Context.Report($"restarting {one.Name}");
-            await Target.RestartAsync(plan, one).ConfigureAwait(false);
+            await services.StopAsync(plan, one, StopKind.ForRestart).ConfigureAwait(false);
+            var start = new Rollout(RolloutKind.Launch, plan, plan, [one]) { Contacts = move.Contacts };
+            await services.StartAsync(start).ConfigureAwait(false);
         }
         // The plan is stored last, so that a repeated command restarts them too.
         launcher.Store(plan);
         launcher.Unlock();
         static bool IsUp(Observation one) => one.Process.IsLogger ? !one.IsDown : one.Responds;
-        await launcher.WaitAsync(restarting, IsUp, needsLeader: false).ConfigureAwait(false);
-        foreach (GuestRecording one in isOnlyContact ? plan.Attachments : [])
+        await launcher.WaitAsync(moved, IsUp, needsLeader: false).ConfigureAwait(false);
+        foreach (GuestRecording one in move.IsOnlyContact ? plan.Attachments : [])
             Context.Warn($"{one.Name} records nothing until you run attach {one.Logger.Name} -of {one.OtherFolder}");
     }
 

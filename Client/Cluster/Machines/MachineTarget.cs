@@ -113,6 +113,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         {
             ServerProcess contact = seen.Where(one => one.Process.Group == process.Group)
                 .OrderBy(one => one.Process == process)
+                .ThenByDescending(one => rollout.Contacts.Contains(one.Process))
                 .ThenByDescending(one => Volumes.IsHolder(one.Process))
                 .ThenByDescending(one => running.Contains(one.Process))
                 .ThenByDescending(one => one.HasData)
