@@ -92,8 +92,17 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
     public async Task<IReadOnlyList<Observation>> LookAsync()
     {
         IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
-        if (Standings.Update(Plan, seen) != Plan)
-            await UpdateAsync(stored => Standings.Update(stored, seen)).ConfigureAwait(false);
+        try
+        {
+            if (Standings.Update(Plan, seen) != Plan)
+                await UpdateAsync(stored => Standings.Update(stored, seen)).ConfigureAwait(false);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // Looking at a cluster, and stopping it, must work from a read-only folder and with a full disk.
+            context.Warn($"the plan in {context.Folder.Path} was not updated: {error.Message}");
+            Plan = Standings.Update(Plan, seen);
+        }
         return seen;
     }
 
