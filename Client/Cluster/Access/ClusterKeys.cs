@@ -90,6 +90,14 @@ internal sealed class ClusterKeys(string folder)
         }
     }
 
+    /// <summary>Deletes a secret whose successor is trusted, so that <see cref="Ensure"/> makes a new one.</summary>
+    public void ForgetIfReplaced(string name)
+    {
+        if (File.Exists(SecretOf(name)) && KeyringFolder.FingerprintOf(TrustedOf(name)) is { } trusted
+            && trusted != KeyringFolder.FingerprintOf(SecretOf(name)))
+            File.Delete(SecretOf(name));
+    }
+
     /// <summary>Makes a CURVE key unless it exists, so one that was revoked stays revoked.</summary>
     public void Ensure(string name, KeyRole? role)
     {

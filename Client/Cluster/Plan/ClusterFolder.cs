@@ -20,6 +20,8 @@ internal sealed class ClusterFolder(string path)
     /// <summary>The id that a plan of this folder has last had, even one that is gone; empty if none had any.</summary>
     public string LastClusterId => File.Exists(LastIdPath) ? File.ReadAllText(LastIdPath).Trim() : "";
 
+    public string LockPath => PathOf("plan.lock");
+
     private string PlanPath => PathOf("plan");
 
     private string LastIdPath => PathOf("last-cluster");
@@ -47,12 +49,11 @@ internal sealed class ClusterFolder(string path)
         if (_lock is { CanWrite: true })
             return null;
         Directory.CreateDirectory(Path);
-        string file = PathOf("plan.lock");
         for (int tries = 1; ; tries++)
         {
             try
             {
-                _lock = new FileStream(file, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
+                _lock = new FileStream(LockPath, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.None);
                 return _lock;
             }
             catch (IOException error) when (IsLocked(error))

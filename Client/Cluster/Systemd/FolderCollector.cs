@@ -19,7 +19,9 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
     public async Task RunAsync(ClusterHost first)
     {
         string path = context.Folder.Path;
-        if (File.Exists(path) || (Directory.Exists(path) && Directory.EnumerateFileSystemEntries(path).Any()))
+        // A boot that was refused for want of the folder has left its lock there.
+        if (File.Exists(path) || (Directory.Exists(path)
+            && Directory.EnumerateFileSystemEntries(path).Any(entry => entry != context.Folder.LockPath)))
         {
             throw ChorusException.Failed(
                 "file_exists", $"{path} is not empty",
@@ -130,9 +132,14 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
             Directory.CreateDirectory(Path.GetDirectoryName(made.PathOf(name))!);
             KeyFile.Write(made.PathOf(name), text);
         }
+        foreach (ServerProcess server in NewestPlan().Processes)
+            new ClusterKeys(made.Keys).ForgetIfReplaced(server.Name);
         made.Write(NewestPlan());
         if (Directory.Exists(context.Folder.Path))
+        {
+            File.Delete(context.Folder.LockPath);
             Directory.Delete(context.Folder.Path);
+        }
         Directory.Move(made.Path, context.Folder.Path);
     }
 

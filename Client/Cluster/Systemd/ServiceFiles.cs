@@ -164,13 +164,21 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
         }
         if (lines is not [var first, var last])
             return false;
-        if (part.Path != Folder && !_revisions.Has(first))
+        if (part.Path == Folder)
+        {
+            _revisions.Check(part.Host, first, last);
+            return true;
+        }
+        if (!_revisions.Has(first))
         {
             throw ChorusException.Failed(
                 "other_cluster", $"{part.Path} on {part.Host.Host} belongs to another cluster",
                 "Give attach another -name");
         }
-        _revisions.Check(part.Host, first, last);
+        // A folder is not collected from there, so only the operator can bring it up to date.
+        _revisions.RequireCurrent(
+            part.Host, last,
+            $"If that is lost, repeat its revocations here, and delete {part.Path}/{FolderRevisions.FileName} there");
         return true;
     }
 

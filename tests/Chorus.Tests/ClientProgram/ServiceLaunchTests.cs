@@ -141,6 +141,38 @@ public sealed class ServiceLaunchTests : IDisposable
     }
 
     [Fact]
+    public void A_failed_restore_leaves_the_former_cluster_its_keys_and_its_machines()
+    {
+        string former = File.ReadAllText(_keys.TrustedOf("node0"));
+
+        Restore("-from backup", "error: the backup is damaged", "5");
+
+        Assert.Equal(former, File.ReadAllText(_keys.TrustedOf("node0")));
+        Assert.DoesNotContain("rase those machines", _program.Error);
+    }
+
+    [Fact]
+    public void A_restore_does_not_choose_the_cluster_of_an_old_folder_if_that_has_an_heir()
+    {
+        Restore("-from s3://acme/shop", $"error: choose cluster {FormerId}, cluster new (heir of {FormerId})", "2");
+
+        Assert.DoesNotContain("-cluster=", Assert.Single(_machines.CallsOf("fill_with")));
+    }
+
+    [Fact]
+    public void A_corrected_first_boot_sends_nothing_to_a_machine_of_another_cluster()
+    {
+        _folder.Write(_plan with { HasFormed = false, IsAbandoned = true, Attachments = [] });
+        File.WriteAllText(PathOf("hosts"), "beta 127.0.0.83\n");
+        _machines.Respond("beta.look_at_folder", "1 foreign", "1 foreign");
+
+        Assert.Equal(1, Run($"boot 1 -on systemd:hosts -port 1570 -rsh {_machines.Rsh} -programs programs -yes"));
+
+        Assert.Contains("beta belongs to a cluster", _program.Error);
+        Assert.Empty(_machines.CallsOf("try_flags_with"));
+    }
+
+    [Fact]
     public void A_restore_beside_a_cluster_that_still_runs_changes_neither_its_keys_nor_its_logger()
     {
         string former = File.ReadAllText(_keys.TrustedOf("node0"));
@@ -213,6 +245,61 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.Equal([follow ? new("beta", "127.0.0.83") : Alpha], _folder.Read()!.Machines);
         Assert.Equal(FormerId, _folder.Read()!.Groups[0].ClusterId);
         Assert.Equal(follow ? 2 : 0, _machines.CallsOf("start_server").Count(call => call.Contains("127.0.0.83:")));
+    }
+
+    [Theory]
+    [InlineData(false, "log1")]
+    [InlineData(true, "")]
+    public void A_logger_that_has_stayed_is_told_the_new_address_of_a_node_if_no_other_responds(
+        bool responds, string told)
+    {
+        ClusterPlan plan = ServerPlacement.With(_plan, ServerProcess.Node(1), new("moved", "moved"));
+        plan = ServerPlacement.With(plan, ServerProcess.Logger(1), new("stayed", "stayed"));
+        plan = ServerPlacement.With(plan, ServerProcess.Logger(2), new("lost", "lost"));
+        Observation[] others =
+        [
+            new(ServerProcess.Node(0), ProcessState.Running) { Responds = responds },
+            new(ServerProcess.Logger(0), ProcessState.Running),
+            new(ServerProcess.Logger(1), ProcessState.Running),
+            new(ServerProcess.Logger(2), ProcessState.Unreachable),
+        ];
+
+        var move = new MachineMove(plan, [ServerProcess.Node(1)], others);
+
+        Assert.Equal(told, string.Join(' ', move.StrandedLoggers.Select(one => one.Name)));
+        Assert.Equal(responds, move.Contacts.Contains(ServerProcess.Node(0)));
+    }
+
+    [Fact]
+    public void A_server_whose_machine_has_missed_the_rotation_of_its_key_gets_a_new_one_from_collect()
+    {
+        _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
+        Assert.Equal(0, Run("push"));
+        Keep("beta", ["keys/log0.key_secret", "keys/log0.key", "plan"]);
+        Assert.Equal(0, _program.Run(["access", "rotate", "log0", "-keyring", "prod/keys"]));
+        Assert.Equal(0, Run("push"));
+        Keep("alpha", ["keys/node0.key_secret", "plan"]);
+        Directory.Delete(_folder.Path, recursive: true);
+        // A boot that was refused for want of the folder leaves this.
+        Directory.CreateDirectory(_folder.Path);
+        File.WriteAllText(_folder.PathOf("plan.lock"), "");
+
+        Assert.Equal(0, Collect());
+
+        Assert.Equal(
+            KeyFile.Read(_keys.TrustedOf("log0")).Fingerprint, KeyFile.Read(_keys.SecretOf("log0")).Fingerprint);
+    }
+
+    [Fact]
+    public void A_shared_logger_that_is_ahead_of_the_folder_is_named_with_the_file_of_this_cluster()
+    {
+        Assert.Equal(0, Run("push"));
+        string first = File.ReadLines(_folder.PathOf(FolderRevisions.FileName)).First();
+        _machines.Respond("shared.look_at_folder", first, "2 later");
+
+        Assert.Equal(1, Run("push"));
+
+        Assert.Contains("delete /etc/chorus-guests/prod-log0/keys/revisions", _program.Error);
     }
 
     [Fact]
