@@ -64,7 +64,7 @@ step() { echo "== $SECONDS s: $*"; }
 # page PATTERN: runs the first block of the deployment pages that has such a line.
 page() {
   local commands document
-  for document in systemd launch-tool kubernetes; do
+  for document in deployment launch-tool kubernetes; do
     commands=$(block "docs/$document.md" "$1")
     [ -z "$commands" ] || break
   done

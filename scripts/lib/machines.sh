@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Virtual Debian machines with real systemd, sshd and sudo, on which to follow docs/production.md and docs/systemd.md.
+# Virtual Debian machines with real systemd, sshd and sudo, on which to follow docs/production.md and docs/deployment.md.
 #
 #   machines.sh image DIR       builds the image, once
 #   machines.sh tree DIR        builds only the files of such a machine, with libzmq, for tests that boot them as containers

@@ -1,4 +1,4 @@
-# The part of scripts/test-machines that follows docs/moving.md.
+# The part of scripts/test-machines that follows "Move a team to its own cluster" of docs/sharding.md.
 # shellcheck shell=bash
 # shellcheck disable=SC2016,SC2029 # handlers expand their own variables; commands for ssh expand here
 
@@ -10,7 +10,7 @@ secret=salary-of-another-team
 # moving PATTERN: runs the block of the guide that has such a line.
 moving() {
   local commands
-  commands=$(block docs/moving.md "$1")
+  commands=$(block docs/sharding.md "$1")
   { [ -n "$commands" ] && lines <<<"$commands"; } || fail "the block with '$1' is missing, or has failed"
 }
 
@@ -101,7 +101,7 @@ test_move() {
   done
   moving diff
   Client publish shop.orders late -keyring prod/keys
-  ! block docs/moving.md diff | lines || fail "the comparison misses a late publish"
+  ! block docs/sharding.md diff | lines || fail "the comparison misses a late publish"
   offsets shop | grep -F '["shop.orders","kitchen",[5]]' || fail "the guide compares no offsets"
   seq 10 12 | Client publish shop.orders -keyring new-shop-keys
   Client consumer replay shop.orders packers -alone -keyring new-shop-keys || fail "the dead job cannot be replayed"

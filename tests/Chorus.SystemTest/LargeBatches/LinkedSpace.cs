@@ -6,7 +6,7 @@ namespace Chorus.SystemTest;
 /// <summary>
 /// Two topics share every segment, and the larger one is deleted. The leader, whose small disk they have filled, must
 /// take publishes again. The followers have plenty of room, and must still keep the bound on wasted space
-/// that docs/topics-reference.md states.
+/// that docs/topics.md states.
 /// </summary>
 internal sealed class LinkedSpace(Run run, Programs programs, Cluster cluster, KeyValueStore store)
 {

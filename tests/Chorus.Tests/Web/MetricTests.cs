@@ -71,7 +71,7 @@ public sealed partial class MetricTests
         ];
         string[] listed =
         [
-            .. AlertRowPattern().Matches(Repository.Read("docs/alerts.md")).SelectMany(
+            .. AlertRowPattern().Matches(Repository.Read("docs/monitoring.md")).SelectMany(
                 row => row.Groups[1].Captures.Select(name => $"{name} {row.Groups[2]}")),
         ];
         string tests = Repository.Read("monitoring/alerts.test.yml");
