@@ -46,7 +46,9 @@ internal static partial class FlagReference
         ];
         var page = new StringBuilder("# Commands and flags\n\n");
         page.Append("[Flags and variables](client.md#flags-and-variables) explains the syntax.\n\n");
-        page.Append("## Shared flags\n\n");
+        Row[] universal = [.. shared.Where(row => all.All(help => help.Flags.Contains(row)))];
+        page.Append("## Shared flags\n\nEvery program and command takes these: ").Append(Names(universal));
+        page.Append(". The other flags in this table are named under each command that takes them.\n\n");
         AppendTable(page, "flag", shared);
         List<(string Name, Row[] Rows)> listed = [];
         foreach (Help help in all)
@@ -55,7 +57,7 @@ internal static partial class FlagReference
                 .Select(earlier => (earlier.Name, Rows: help.Flags.Intersect(earlier.Rows).ToArray()))
                 .Where(earlier => earlier.Rows.Length >= RepeatedMin)
                 .OrderByDescending(earlier => earlier.Rows.Length).FirstOrDefault(("", []));
-            Append(page, help, shared, repeated);
+            Append(page, help, shared, universal, repeated);
             listed.Add((help.Name, [.. help.Flags.Except(shared).Except(repeated.Rows)]));
         }
         return page.ToString();
@@ -92,7 +94,8 @@ internal static partial class FlagReference
             Rows("arguments:\n"), groups, Section("examples:\n"));
     }
 
-    private static void Append(StringBuilder page, Help help, Row[] shared, (string Name, Row[] Rows) repeated)
+    private static void Append(
+        StringBuilder page, Help help, Row[] shared, Row[] universal, (string Name, Row[] Rows) repeated)
     {
         Row[] elsewhere = [.. shared, .. repeated.Rows];
         string? manual = Programs.FirstOrDefault(program => program.Name == help.Name).Manual;
@@ -113,11 +116,11 @@ internal static partial class FlagReference
         if (repeated.Rows.Length > 0)
         {
             page.Append("As for [").Append(repeated.Name).Append("](#").Append(PageNavigation.Anchor(repeated.Name));
-            page.Append("): `").AppendJoin("`, `", repeated.Rows.Select(row => row.Name.Split(' ')[0]));
-            page.Append("`.\n\n");
+            page.Append("): ").Append(Names(repeated.Rows)).Append(".\n\n");
         }
-        page.Append("[Shared flags](#shared-flags): `");
-        page.AppendJoin("`, `", help.Flags.Intersect(shared).Select(row => row.Name.Split(' ')[0])).Append("`.\n\n");
+        Row[] sharedRows = [.. help.Flags.Intersect(shared).Except(universal)];
+        if (sharedRows.Length > 0)
+            page.Append("[Shared flags](#shared-flags): ").Append(Names(sharedRows)).Append(".\n\n");
         if (help.Examples.Length > 0)
             page.Append("```sh\n").Append(Regex.Replace(help.Examples, "(?m)^  ", "")).Append("\n```\n\n");
     }
@@ -130,6 +133,8 @@ internal static partial class FlagReference
         page.AppendJoin('\n', rows.Select(row => $"| `{row.Name.Replace("|", @"\|")}` | {Escape(row.Text)} |"));
         page.Append("\n\n");
     }
+
+    private static string Names(Row[] rows) => string.Join(", ", rows.Select(row => $"`{row.Name.Split(' ')[0]}`"));
 
     private static string Escape(string text) => Regex.Replace(text, @"[\\|<*\[]", @"\$0");
 
