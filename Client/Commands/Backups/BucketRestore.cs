@@ -309,8 +309,8 @@ internal sealed class BucketRestore : IDisposable
             + "Logger retire takes a lost one out of the choice";
         if (all.Exists(one => one.Group.Length > 0))
             cure += ". For a sharded store, restore each -group NAME, start them, and run Client shards rebind";
-        IEnumerable<string> choices = (found.Count == 0 ? all : found).Select(
-            one => Inheritance.ParentOf(_root, one.Id) is { } parent ? $"{one} (heir of {parent.ClusterId})" : $"{one}");
+        IEnumerable<string> choices = (found.Count == 0 ? all : found).Select(one =>
+            Inheritance.ParentOf(_root, one.Id) is { } parent ? $"{one} (heir of {parent.ClusterId})" : $"{one}");
         throw ChorusException.Failed("which_cluster", $"{_root.Location} {what} {string.Join(", ", choices)}", cure);
     }
 }
