@@ -8,7 +8,11 @@ namespace Chorus.Common.Feed;
 /// <param name="AskedAtMicros">When the question was sent, on the monotonic clock.</param>
 /// <param name="LastIndex">Committed and durable at the source.</param>
 /// <param name="Leads">Whether it has answered as the leader.</param>
-internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIndex, bool Leads);
+internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIndex, bool Leads)
+{
+    /// <summary>See <see cref="UpstreamCycle.Upstreams"/>; empty if the source is no Logger, or is older.</summary>
+    public IReadOnlyList<string> Upstreams { get; init; } = [];
+}
 
 /// <summary>Asks sources at their transfer ports how far they are.</summary>
 /// <remarks>
@@ -50,6 +54,9 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
             return null;
         // Replicas before 0.11.0 only say whether they know a leader.
         bool leads = description.HasLeads ? description.Leads : !description.Leaderless;
-        return new CommitAnswer((long)(message.Stream - Mark), new LogIndex(description.LastIndex), leads);
+        return new CommitAnswer((long)(message.Stream - Mark), new LogIndex(description.LastIndex), leads)
+        {
+            Upstreams = description.Following?.Upstreams ?? [],
+        };
     }
 }

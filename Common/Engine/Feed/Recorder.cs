@@ -377,6 +377,8 @@ public sealed class Recorder : ILogSink
         if (_log.LastIndex == LogIndex.Zero)
             (_isNew, _emptyAtMicros) = (true, now);
         bool worked = _follower.DoWork();
+        if (_membership.Cycle.Watch(_follower, now))
+            _follower.Use(_membership.Sources);
         JudgeMembership(now);
         // It is live at the end of that logger's record, too, and may not have heard the replicas by then.
         if (_isNew && _follower.State == FollowerState.Live && now - _emptyAtMicros >= SilentSourceMicros

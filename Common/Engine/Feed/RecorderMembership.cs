@@ -19,6 +19,7 @@ internal sealed class RecorderMembership
     public RecorderMembership(RecorderOptions options, IReadOnlyList<ConfigurationEntry> recovered, long nowMicros)
     {
         _options = options;
+        Cycle = new UpstreamCycle(options.Id.Value, options.Upstream);
         _namedMicros = nowMicros;
         if (recovered.Count > 0)
             Latest = recovered[^1].Configuration;
@@ -34,6 +35,9 @@ internal sealed class RecorderMembership
     /// <summary>The newest configuration that is known.</summary>
     public Configuration Latest { get; private set; } = Configuration.Empty;
 
+    /// <summary>Knows whether the named upstream copies from this Logger.</summary>
+    public UpstreamCycle Cycle { get; }
+
     /// <summary>Transfer addresses of all replicas, each of which may come to lead, and of the upstream.</summary>
     public IReadOnlyList<string> ReportAddresses { get; private set; }
 
@@ -41,7 +45,8 @@ internal sealed class RecorderMembership
     /// Whom to follow. History names members that are long gone, so until the record has caught up those count too that
     /// the cluster has named itself.
     /// </summary>
-    public IReadOnlyList<FollowSource> Sources => FollowSources.Of(Members, _options.Id, _options.Upstream);
+    public IReadOnlyList<FollowSource> Sources =>
+        FollowSources.Of(Members, _options.Id, Cycle.IsBrokenHere ? "" : _options.Upstream);
 
     /// <summary>Names of the members among which it chooses.</summary>
     public IEnumerable<string> Names => Members.Select(member => member.Id.Value).Distinct();

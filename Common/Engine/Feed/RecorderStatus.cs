@@ -99,6 +99,7 @@ internal sealed class RecorderStatus(
             Why = why,
             Cure = cure,
             Notice = Notice(membership),
+            Upstreams = membership.Cycle.Upstreams,
             IsDiskFull = log.IsDiskFull,
             DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,
             SlowFlushMicros = _flushes.RecentSlowMicros(nowMicros),
@@ -161,6 +162,12 @@ internal sealed class RecorderStatus(
             ? ""
             : $"-upstream {options.Upstream} is not a member of the cluster, so another source is followed. "
                 + $"The members are {string.Join(", ", membership.Names)}";
+        if (membership.Cycle.IsBrokenHere)
+        {
+            string cycle = string.Join(", ", membership.Cycle.Upstreams);
+            notice = $"-upstream {options.Upstream} is ignored, because {cycle} name each other as their upstream. "
+                + "Drop that flag at one of them";
+        }
         if (notice.Length > 0 && _notice.Length == 0)
             logger.UpstreamUnknown(options.Id, notice);
         return _notice = notice;

@@ -14,7 +14,7 @@ internal enum SiteLayout
     /// <summary>All others name the first.</summary>
     Star,
 
-    /// <summary>The first two name each other, by mistake.</summary>
+    /// <summary>Each names the one before it, and the first, by mistake, names one of the others.</summary>
     Mutual,
 
     /// <summary>None does, and the first has a fast link of its own.</summary>
@@ -24,6 +24,8 @@ internal enum SiteLayout
 /// <summary>What a seed decides about a site, its link and its load.</summary>
 internal sealed class SitePlan
 {
+    private readonly int _mistaken;
+
     public SitePlan(RunId run)
     {
         Layout = run.Pick("layout", [
@@ -35,6 +37,7 @@ internal sealed class SitePlan
             SiteLayout.Star => 3,
             _ => run.Pick("loggers", [2, 2, 3]),
         };
+        _mistaken = run.Has("ring", 0.5) ? Loggers : 2;
         Voters = run.Pick("voters", [1, 3]);
         DelayMicros = run.Pick("delay", [1_000L, 20_000, 100_000]);
         QueueMicros = run.Pick("queue", [0L, 100_000, 500_000]);
@@ -79,7 +82,7 @@ internal sealed class SitePlan
     /// <summary>The upstream of a Logger, by its number from 1; empty if it has none.</summary>
     public string UpstreamOf(int logger) => Layout switch
     {
-        SiteLayout.Mutual when logger == 1 => "o2",
+        SiteLayout.Mutual when logger == 1 => $"o{_mistaken}",
         SiteLayout.Chain or SiteLayout.Mutual when logger > 1 => $"o{logger - 1}",
         SiteLayout.Star when logger > 1 => "o1",
         _ => "",

@@ -80,9 +80,7 @@ internal sealed class SiteScenario
             Pass(_random.Pick([0, Second, 10 * Second]));
         }
         long spareBytesPerSecond = (long)(_link.BytesPerSecond * (1 - _plan.Loss)) - _needBytesPerSecond;
-        // Loggers that name each other may return to each other at the same time, and stall, several times in a row.
-        long slackMicros = _plan.Layout == SiteLayout.Mutual ? 5 * SlackMicros : SlackMicros;
-        AwaitNoLag("every lag ends", _watches, slackMicros + (2 * _debtBytes * Second / spareBytesPerSecond));
+        AwaitNoLag("every lag ends", _watches, SlackMicros + (2 * _debtBytes * Second / spareBytesPerSecond));
         _load.IsRunning = false;
         _link.BytesPerSecond *= 100;
         _link.Loss = 0;
@@ -131,12 +129,10 @@ internal sealed class SiteScenario
         long measured = (_link.BytesTotal - before) * Second / MeasuredMicros;
         long copies = (long)(CrossingsMax * _plan.LoadBytesPerSecond);
         long heartbeats = BehindLink.Count() * _plan.Voters * HeartbeatBytesPerSecond;
-        // Loggers that name each other may both be copying from the replicas at the moment, or neither.
-        bool isSteady = _plan.Layout != SiteLayout.Mutual;
         long planned = (_plan.DirectLoggers * copies) + heartbeats;
-        if (isSteady && measured > planned)
+        if (measured > planned)
             Fail("cost follows change", $"the link carries {measured} bytes a second, and {planned} are planned");
-        _needBytesPerSecond = isSteady ? measured : planned + copies;
+        _needBytesPerSecond = measured;
     }
 
     private void LimitLink()

@@ -102,7 +102,8 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
 
     private void CheckUpstream()
     {
-        if (cluster.Find(logger.Upstream) is not SimulatedLogger upstream)
+        // The first Logger has an upstream only by mistake, and must ignore it.
+        if (cluster.Find(logger.Upstream) is not SimulatedLogger upstream || logger == cluster.Loggers[0])
             return;
         long now = _context.Events.Now;
         bool follows = logger.Process!.FollowedName == upstream.Name;

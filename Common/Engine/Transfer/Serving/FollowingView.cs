@@ -32,6 +32,9 @@ public sealed record FollowingReport
     /// <summary>What an operator should know although it records; empty: nothing.</summary>
     internal string Notice { get; init; } = "";
 
+    /// <summary>Its named upstream, that one's upstream, and so on.</summary>
+    internal IReadOnlyList<string> Upstreams { get; init; } = [];
+
     /// <summary>Whether its disk has no room for the next file.</summary>
     internal bool IsDiskFull { get; init; }
 

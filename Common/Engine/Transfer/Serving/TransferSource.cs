@@ -93,6 +93,7 @@ public sealed record TransferSource
             Why = report.Why,
             Cure = report.Cure,
             Notice = report.Notice,
+            Upstreams = { report.Upstreams },
             Source = report.Source,
             CommitIndex = report.Commit.Value,
         };

@@ -49,19 +49,12 @@ internal sealed class UpstreamWatch
     // The periods of the trend are so many times the patience, or as many times shorter if the lag is urgent.
     private const int TrendFactor = 4;
 
-    // An upstream that has kept up for so long is trusted again.
-    private const long SettledMicros = 60_000_000;
-
     // A slow record may also have been an outage, so its lesson is not kept for good.
     private const long LearnedMicros = 600_000_000;
 
     private readonly LagTrend _trend = new();
-
-    // Two Loggers that name each other are level only while one of them is away, so each return stalls both.
-    private readonly SourceHealth _health = new(pauseMicrosMin: 1_000_000, pauseMicrosMax: 32_000_000);
     private UpstreamProgress _last;
     private bool? _isAway;
-    private long _enteredAtMicros;
     private long _patienceMicros = PatienceMicrosMin;
 
     // How long the upstream may stand still. It does so for as long as one record takes on the link, which the Logger
@@ -90,7 +83,8 @@ internal sealed class UpstreamWatch
             _advancedAtMicros = _receivedAtMicros = nowMicros;
         if (progress.Lag == 0)
         {
-            Relax(hasReceived, nowMicros);
+            _trend.Reset();
+            _patienceMicros = PatienceMicrosMin;
             return false;
         }
         if (nowMicros - _advancedAtMicros >= _stallMicros)
@@ -106,13 +100,10 @@ internal sealed class UpstreamWatch
     /// <summary>Called regularly while another source is followed, and the upstream is heard.</summary>
     public bool ShouldReturn(in UpstreamProgress progress, long nowMicros)
     {
-        bool hasFollowed = _isAway == false;
         if (Enter(isAway: true, progress, nowMicros))
             BeginTrial(nowMicros);
-        if (hasFollowed)
-            _health.Fail(nowMicros);
         if (progress.Lag == 0)
-            return _health.IsReady(nowMicros);
+            return true;
         _wasLevel |= progress.OwnLag == 0;
         if (nowMicros - _trialAtMicros < TrialMicros)
             return false;
@@ -150,17 +141,8 @@ internal sealed class UpstreamWatch
         if (_isAway == isAway)
             return false;
         _isAway = isAway;
-        _enteredAtMicros = nowMicros;
         _trend.Reset();
         return true;
-    }
-
-    private void Relax(bool hasReceived, long nowMicros)
-    {
-        _trend.Reset();
-        _patienceMicros = PatienceMicrosMin;
-        if (hasReceived && nowMicros - _enteredAtMicros >= SettledMicros)
-            _health.Succeed();
     }
 
     private void BeginTrial(long nowMicros)
