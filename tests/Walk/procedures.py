@@ -219,7 +219,7 @@ def retire(world, cluster):
 
 def owner_for(world, guest):
     if guest.recording:
-        owners = [guest.recording.owner] if guest.recording.machine in guest.recording.owner.machines else []
+        owners = [guest.recording.owner] if guest.recording.owner.logger else []
     else:
         owners = [cluster for cluster in world.living if cluster.logger and guest.logger is None]
     return next((owner for owner in owners if owner.is_whole and guest.is_whole), None)
@@ -231,6 +231,8 @@ def attach_to(world, guest, owner):
     outcome = world.tool(guest, "attach", owner.logger, "-of", owner.name, "-yes", "-wait", 300, "-o", "json")
     if not guest.recording.is_current and "earlier cluster" in outcome.text:
         guest.oldest = guest.trimmed
+    if guest.recording.machine is not machine:
+        accept_loss(guest, outcome)
     guest.recording = Recording(owner, machine, json.loads(outcome.output)["http"].removeprefix("https://"))
 
 

@@ -68,6 +68,11 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
                 + "checked the restored data, erase those machines: if their nodes return, they acknowledge writes "
                 + "that are sent to the old addresses");
         }
+        foreach ((ServerProcess process, ClusterHost? host, _) in _left.Where(server => server.Process.IsLogger))
+        {
+            context.Warn($"keep the data of the former {process.Name} on {host!.Host}, unless a bucket has it: it may "
+                + "be the only copy of trimmed messages, which a backup in a directory lacks");
+        }
         foreach ((ServerProcess process, ClusterHost? host, _) in _running)
             context.Warn($"the former {process.Name} still runs on {host!.Host}, so its key stays valid");
         foreach (GuestRecording one in former.Attachments)

@@ -151,7 +151,7 @@ internal sealed class ServerChanges(Launcher launcher)
         {
             throw ChorusException.Failed(
                 "refused", $"{server.Name} also records the cluster of {guest.OtherFolder}",
-                $"First run remove {guest.Name} -of {Context.Folder.Path} -dir {guest.OtherFolder}");
+                $"First run remove {guest.Name} -of {Context.Folder.Path} -dir {guest.OtherFolder} -yes");
         }
     }
 

@@ -66,7 +66,10 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         Observation.RequireLeader(seen, 0, $"the cluster of {GuestPath} has no leader that could add the Logger");
         Status leader = Observation.LeaderOf(seen, 0)!;
         GuestRecording recording = Describe(logger, name, seen.First(one => one.Status?.Id == leader.Id).Process);
-        CheckName(recording, leader);
+        GuestRecording? former =
+            guest.Plan.Attachments.FirstOrDefault(one => one.Name == recording.Name && HasLeft(one));
+        if (former is null)
+            CheckName(recording, leader);
         ClusterPlan ofGuest = guest.Plan with
         {
             Attachments =
@@ -75,6 +78,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         ClusterPlan ofOwner = owner.Plan with { Guests = [.. Except(owner.Plan.Guests, recording.Name), recording] };
         var rollout = new Rollout(RolloutKind.Reconfigure, owner.Plan, ofOwner, [logger]);
         await CheckAsync(rollout, ofGuest, recording).ConfigureAwait(false);
+        if (former is not null)
+            await LeaveFormerAsync(former).ConfigureAwait(false);
 
         // A former guest of that name may have left its recording, which no start may open with this guest's keys.
         var clusterId = new Guid(leader.ClusterId.Span);
@@ -97,6 +102,12 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         GuestRecording? attached = guest.Plan.Attachments.FirstOrDefault(one => one.Name == name);
         GuestRecording recording = attached ?? hosted ?? throw ChorusException.Usage(
             $"no Logger of {OwnerPath} is attached to {GuestPath} as '{name}'", "The 'list' command shows the names");
+        if (attached is not null && hosted is null && HasLeft(attached))
+        {
+            guest.Target.Confirm($"removes {name}");
+            await LeaveFormerAsync(attached).ConfigureAwait(false);
+            return attached;
+        }
         Require(
             owner.Plan.HostOf(recording.Logger) == recording.Host, $"{name} is not in a Logger of {OwnerPath}",
             $"Name {recording.OtherFolder} with -of, or leave -of out if that Logger is gone");
@@ -153,6 +164,18 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         new ClusterKeys(guest.Context.Folder.Keys).Discard(name);
         await guest.Target.PublishAsync(plan).ConfigureAwait(false);
         guest.Store(plan);
+    }
+
+    // The owner was restored on other machines, so its plan knows nothing of this recording.
+    private bool HasLeft(GuestRecording attached) => attached.OtherFolder == OwnerPath
+        && owner.Plan.HostOf(attached.Logger) != attached.Host
+        && owner.Plan.Guests.All(one => one.Name != attached.Name);
+
+    private async Task LeaveFormerAsync(GuestRecording former)
+    {
+        await LeaveAsync(guest, former.Name).ConfigureAwait(false);
+        guest.Context.Warn($"the former recording stays in {SystemdTarget.DirectoryOf(former)} on {former.Host.Host}, "
+            + "and may hold the only copy of trimmed messages. Its key is revoked; stop that Logger if it runs");
     }
 
     private CredentialCopier CopierOf(ClusterPlan ofGuest, GuestRecording recording) =>

@@ -138,6 +138,7 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.NotEqual(former, File.ReadAllText(_keys.TrustedOf("node0")));
         Assert.False(File.Exists(_keys.TrustedOf("log0")));
         Assert.Contains("the former servers on alpha are revoked", _program.Error);
+        Assert.Contains("keep the data of the former log0 on alpha", _program.Error);
     }
 
     [Fact]
@@ -170,6 +171,20 @@ public sealed class ServiceLaunchTests : IDisposable
 
         Assert.Contains("beta belongs to a cluster", _program.Error);
         Assert.Empty(_machines.CallsOf("try_flags_with"));
+    }
+
+    [Fact]
+    public void A_recording_can_be_removed_after_its_owner_was_restored_on_other_machines()
+    {
+        var owner = new ClusterFolder(Directory.CreateDirectory(PathOf("owner")).FullName);
+        var beta = new ClusterHost("beta", "127.0.0.83");
+        ClusterPlan restored = _plan.Processes.Aggregate(_plan, (plan, one) => ServerPlacement.With(plan, one, beta));
+        owner.Write(restored with { Attachments = [] });
+        _folder.Write(_plan with { Attachments = [Recording with { OtherFolder = owner.Path }] });
+
+        Assert.Equal(2, Run("remove prod-log0 -of owner"));
+
+        Assert.Contains("removes prod-log0. If you mean that, repeat it with -yes", _program.Error);
     }
 
     [Fact]
