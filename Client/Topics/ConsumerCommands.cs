@@ -4,6 +4,7 @@ using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Client.Topics;
 
@@ -45,22 +46,31 @@ internal sealed class ConsumerCommands(CommandContext context)
             .WithoutVariable();
         FlagOption<bool> ordered = Flag.Switch("ordered", "make a work queue an ordered consumer again")
             .WithoutVariable();
+        FlagOption<bool> fifo = Flag.Switch(
+            "fifo", "as -shared, and the queue runs one job of each partition at a time, the oldest first")
+            .WithoutVariable();
+        FlagOption<bool> noFifo = Flag.Switch("no-fifo", "let a FIFO queue run its jobs in any order again")
+            .WithoutVariable();
         return new Command(
             "set", "Makes a consumer a shared or an ordered one, which continues at its offsets. "
-                + "Stop its processes first.")
+                + "Stop its processes first. A work queue can gain or lose -fifo while it runs.")
         {
             _topic, _name,
         }
             .Does(
-                context, [shared, ordered],
-                [new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs")],
+                context, [shared, ordered, fifo, noFifo],
+                [
+                    new("Client consumer set jobs mail -shared", "from now on the topic keeps its unfinished jobs"),
+                    new("Client consumer set payments ledger -fifo", "the jobs of each key run in order"),
+                ],
                 async (parsed, topics) =>
                 {
-                    if (parsed.GetValue(shared) == parsed.GetValue(ordered))
-                        throw ChorusException.Usage("name one kind of consumer", "Pass -shared or -ordered");
+                    Kind kind = KindToSet(
+                        parsed.GetValue(shared), parsed.GetValue(ordered), parsed.GetValue(fifo),
+                        parsed.GetValue(noFifo));
                     var share = new TopicStep
                     {
-                        Kind = parsed.GetValue(shared) ? TopicStep.Types.Kind.Share : TopicStep.Types.Kind.Unshare,
+                        Kind = kind,
                         Topic = topics.Topic(parsed.GetRequiredValue(_topic)).Name,
                         Consumer = NameOf(parsed),
                         Converts = true,
@@ -117,6 +127,16 @@ internal sealed class ConsumerCommands(CommandContext context)
                 return topics.TellDeleted(
                     await topic.DeleteConsumerAsync(name, topics.Stop).ConfigureAwait(false), topic.Name, name);
             });
+
+    private static Kind KindToSet(bool shared, bool ordered, bool fifo, bool noFifo) =>
+        (shared, ordered, fifo, noFifo) switch
+        {
+            (shared: true, ordered: false, fifo: false, noFifo: false) => Kind.Share,
+            (shared: false, ordered: true, fifo: false, noFifo: false) => Kind.Unshare,
+            (shared: _, ordered: false, fifo: true, noFifo: false) => Kind.ShareFifo,
+            (shared: _, ordered: false, fifo: false, noFifo: true) => Kind.EndFifo,
+            _ => throw ChorusException.Usage("name one kind of consumer", "Pass -shared, -ordered, -fifo or -no-fifo"),
+        };
 
     private static async Task NoteSkippedAsync(TopicOperations topics, string topic, ConsumerDescription old)
     {

@@ -135,6 +135,7 @@ internal static class TopicViews
 
     private static string OwnerOf(ConsumerDescription consumer) => consumer switch
     {
+        { Jobs.Fifo: not null } => "fifo",
         { Jobs: not null } => "shared",
         { Members: > 0 } => "kafka",
         _ => "-",
@@ -152,7 +153,25 @@ internal static class TopicViews
                 Units.Count(jobs.Delayed), Units.Count(jobs.Dead),
                 consumer.Lag == 0 ? "-" : RoughAge(jobs.AgeOfOldest(DateTimeOffset.UtcNow)));
         }
-        return table.ToString();
+        string held = HeldPartitions(consumers.Select(one => (one.Topic.Name, one.Consumer.Name, one.Consumer.Jobs)));
+        return held.Length == 0 ? table.ToString() : $"{table}\n\n{held}";
+    }
+
+    /// <summary>The partitions of FIFO queues that a job holds up; empty if there are none.</summary>
+    public static string HeldPartitions(IEnumerable<(string Topic, string Consumer, JobCounts? Jobs)> consumers)
+    {
+        TextTable table = new("TOPIC", "CONSUMER", "PARTITION", "HELD UP BY JOB", "ATTEMPT", "JOBS BEHIND");
+        bool hasRows = false;
+        foreach ((string topic, string consumer, JobCounts? jobs) in consumers)
+        {
+            foreach (HoldingJob job in jobs?.Fifo?.Holders ?? [])
+            {
+                table.Add(
+                    topic, consumer, $"{job.Partition}", $"{job.Offset}", $"{job.Attempts}", Units.Count(job.Behind));
+                hasRows = true;
+            }
+        }
+        return hasRows ? table.ToString() : "";
     }
 
     /// <summary>An age in its largest unit.</summary>

@@ -27,7 +27,7 @@ internal sealed class WorkCommand(CommandContext context)
         RareFlags =
         [
             "-servers", "-consumer", "-parallel", "-tries", "-retry-delay", "-time-limit", "-lease", "-dead-letters",
-            "-stop-at-end", "-retry-for", "-grace", "-keyring", "-zmq",
+            "-stop-at-end", "-retry-for", "-grace", "-keyring", "-zmq", "-fifo",
         ],
     };
 
@@ -37,6 +37,10 @@ internal sealed class WorkCommand(CommandContext context)
 
     private readonly FlagOption<int> _parallel =
         Flag.Integer("parallel", "N", "commands that run at once", 1, 1, JobRules.CountMax).WithoutVariable();
+
+    private readonly FlagOption<bool> _fifo = Flag.Switch(
+        "fifo", "run the jobs of each partition in order: create a FIFO queue, and fail if the consumer is not one")
+        .WithoutVariable();
 
     private readonly FlagOption<int> _tries = Flag.Integer(
         "tries", "N", "attempts before a job becomes a dead letter", WorkerOptions.DefaultTries, 1, int.MaxValue)
@@ -82,8 +86,8 @@ internal sealed class WorkCommand(CommandContext context)
         }
             .WithFlags(
             [
-                .. context.ClusterFlags, _consumer, _parallel, _tries, _retryDelay, _retryFor, _timeLimit, _grace,
-                _lease, _deadLetters, _stopAtEnd,
+                .. context.ClusterFlags, _consumer, _parallel, _fifo, _tries, _retryDelay, _retryFor, _timeLimit,
+                _grace, _lease, _deadLetters, _stopAtEnd,
             ])
             .WithExamples(
                 new("Client work jobs -consumer mail -parallel 4 -retry-for 24h -- ./send.sh", "start any number"),
@@ -169,6 +173,7 @@ internal sealed class WorkCommand(CommandContext context)
         var options = new WorkerOptions(topic, parsed.GetValue(_consumer)!)
         {
             Concurrency = parsed.GetValue(_parallel),
+            Fifo = parsed.GetValue(_fifo),
             Tries = parsed.GetValue(_tries),
             RetryDelay = TimeSpan.FromSeconds(parsed.GetValue(_retryDelay)),
             RetryFor = TimeSpan.FromSeconds(parsed.GetValue(_retryFor)),

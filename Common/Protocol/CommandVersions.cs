@@ -64,8 +64,11 @@ internal static class CommandVersions
     /// <summary>The size of Kafka's transactions follows the memory quota.</summary>
     public const byte LargeTransactions = 8;
 
+    /// <summary>A work queue can keep the order of each partition.</summary>
+    public const byte FifoQueues = 9;
+
     /// <summary>The highest that this program knows.</summary>
-    public const byte Newest = 8;
+    public const byte Newest = 9;
 
     /// <summary>
     /// What a member that does not report its version is taken to support: that of 0.6.0, the last release whose
@@ -112,7 +115,7 @@ internal static class CommandVersions
     /// <summary>What a cluster does worse before it has the newest version, with the cure; null if nothing.</summary>
     public static string? LossesAt(uint enabled)
     {
-        // Version 8 only adds requests, and their refusals name it.
+        // Versions 8 and 9 only add requests, whose refusals name the version.
         if (enabled >= JobErrors)
             return null;
         string compression = enabled < Settings ? "new topics drop the compression of Kafka's producers, " : "";

@@ -111,7 +111,7 @@ internal static class TopicStepText
             ("timers", step.Kind == Kind.Fire ? (ulong)step.Fired.Count : null),
             ("until", step.Keep?.Until),
             ("kept", step.Keep?.Block?.Count),
-            ("jobs", step.Kind == Kind.Take ? step.Count : null),
+            ("jobs", step.Kind.IsTake() ? step.Count : null),
             ("receipts", step.Kind == Kind.Settle ? (ulong)step.Receipts.Count : null),
             ("partitions", step.Settings is { HasPartitions: true } ? step.Settings.Partitions : null),
             ("age_ms", step.Settings is { HasAgeMs: true } ? step.Settings.AgeMs : null),

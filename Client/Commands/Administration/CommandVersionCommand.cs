@@ -41,10 +41,17 @@ internal static class CommandVersionCommand
         + "for the programs of earlier releases, and change readers of 0.4.0 stop. The limits of Kafka's transactions "
         + "then follow the free part of the memory quota.";
 
+    private const string ConsequencesOf9 =
+        "Replicas then cannot go back to 0.10.0. Its Client backup, Client restore and Recovery refuse the data, and "
+        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Workers, "
+        + "change readers and other clients of 0.5.0 and later go on. Version 9 includes versions 5 to 8, so the same "
+        + "holds for the programs of earlier releases, change readers of 0.4.0 stop, and the limits of Kafka's "
+        + "transactions follow the free part of the memory quota.";
+
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5 to 8");
+        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5 to 9");
         FlagOption<bool> confirmed = Flag.Switch("yes", "switch it on; without this, print what would stop working")
             .WithoutVariable();
         return new Command(
@@ -110,7 +117,8 @@ internal static class CommandVersionCommand
             "6" => (CommandVersions.Jobs, ConsequencesOf6),
             "7" => (CommandVersions.JobErrors, ConsequencesOf7),
             "8" => (CommandVersions.ReopenedJobs, ConsequencesOf8),
-            _ => throw ChorusException.Usage("this program can switch on the versions 5 to 8", "Name one"),
+            "9" => (CommandVersions.FifoQueues, ConsequencesOf9),
+            _ => throw ChorusException.Usage("this program can switch on the versions 5 to 9", "Name one"),
         };
     }
 

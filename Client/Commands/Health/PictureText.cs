@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using Chorus.Client.Report;
+using Chorus.Client.Topics;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
@@ -82,6 +83,10 @@ internal static class PictureText
         text.Append('\n').Append(consumers).Append('\n');
         if (summary.Lags.Count > TopicsShown)
             text.Append("and more with less lag: Client consumer list\n");
+        string held = TopicViews.HeldPartitions(
+            summary.Lags.Take(TopicsShown).Select(one => (one.Topic, one.Consumer, (JobCounts?)one.Jobs)));
+        if (held.Length > 0)
+            text.Append('\n').Append(held).Append('\n');
     }
 
     private static string SpeedOf(ClusterPicture picture)

@@ -71,9 +71,10 @@ internal static class ConsumerFindings
         if (stall >= StallMax)
         {
             string where = progress.HasStalledPartition ? $" in partition {progress.StalledPartition}" : "";
+            string holder = progress.HasStalledJob ? $"; job {progress.StalledJob} holds up its partition" : "";
             yield return FindingCatalogue.ConsumerStalled.Of(
                 $"{name} is stalled: it has finished nothing{where} for {TextOf(stall)}, with a lag of "
-                    + Plural.Grouped(consumer.Lag, "message"),
+                    + Plural.Grouped(consumer.Lag, "message") + holder,
                 "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
                     + $"{words} shows where it stands. {DeletionWarning}");
         }

@@ -67,24 +67,32 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
     }
 
-    /// <summary>Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither.</summary>
+    /// <summary>
+    /// Commits with <c>from</c> and <c>to</c>, resets with <c>to</c>, and creates with neither. With <c>fifo</c> it
+    /// sets whether a work queue keeps order.
+    /// </summary>
     public async Task PutAsync(HttpContext context)
     {
         (string name, string consumer) = (TopicRequest.TopicOf(context), TopicRequest.ConsumerToMove(context));
         byte[] body = await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false);
-        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition");
+        var fields = new JsonFields(JsonFields.Parse(body), "from", "to", "partition", "fifo");
         (TopicPlace? from, TopicPlace? to) =
             (OffsetRoutes.PlaceOf(fields, "from"), OffsetRoutes.PlaceOf(fields, "to"));
         int? partition = (int?)fields.Integer("partition", 0, TopicLimits.PartitionsMax - 1)
             ?? to?.Cursor?.Only ?? from?.Cursor?.Only;
         if (from is not null && (to is null || from is { Cursor: null, Offset: null }))
             throw JsonFields.Invalid("a commit needs to, and an offset or a cursor in from");
+        bool? fifo = fields.Boolean("fifo");
+        if (fifo is not null && (to is not null || partition is not null))
+            throw JsonFields.Invalid("fifo must be the only field; move the offsets with a request of their own");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
         TopicConditions.Of(context).Check(topic.Id, exists: stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
-        if (stored is null && from is null && pages.ServesHistory)
+        if (fifo is not null)
+            await SetFifoAsync(context, template, fifo.Value).ConfigureAwait(false);
+        else if (stored is null && from is null && pages.ServesHistory)
         {
             TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
                 .FindAsync(pages, name, topic, null, context.RequestAborted).ConfigureAwait(false);
@@ -139,6 +147,15 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         .. cursor.Offsets.Select(
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
+
+    private async Task SetFifoAsync(HttpContext context, TopicStep template, bool isFifo)
+    {
+        // The route needs only the right to consume, which does not include changing a queue for all its workers.
+        DataGuard.Require(context, Rights.Write);
+        DataGuard.PermitTopic(context, template.Topic, Rights.Write);
+        var step = new TopicStep(template) { Kind = isFifo ? Kind.ShareFifo : Kind.EndFifo, Converts = isFifo };
+        await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
+    }
 
     private async Task<JsonObject> DescribeAsync(HttpContext context, bool withMembers = false)
     {

@@ -237,6 +237,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Version7"/>, with command version 8.</summary>
     Version8 = 11,
 
+    /// <summary>As <see cref="Version8"/>, with command version 9.</summary>
+    Version9 = 12,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

@@ -34,8 +34,8 @@ internal static class JobRules
     /// <summary>Checks a SHARE, TAKE, SETTLE or WAKE, or a step of <see cref="StepFamily.Control"/>.</summary>
     public static string? Check(TopicStep step) => TopicRules.CheckName("consumer", step.Consumer) ?? step.Kind switch
     {
-        Kind.Take when step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
-        Kind.Take or Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
+        _ when step.Kind.IsTake() && step.Count is 0 or > CountMax => $"a TAKE must ask for 1 to {CountMax} jobs",
+        Kind.Take or Kind.TakeFifo or Kind.Claim => TopicRules.CheckLease(step.LeaseMs),
         Kind.Skip when step.Offset <= step.From || step.Offset - step.From > 2 => "a SKIP is for one or two messages",
         Kind.Reopen when step.TopicId == 0 || !step.HasOffset => "a REOPEN needs the id of its topic, and an offset",
         Kind.Mark when step.Member.Length > 0 => TopicRules.CheckName("member", step.Member),
@@ -76,7 +76,7 @@ internal static class JobRules
 
     /// <summary>Whether a command does more than settle and take jobs.</summary>
     public static bool HasEffects(TopicSteps steps, bool isEdit) =>
-        isEdit || steps.Steps.Any(step => step.Kind is not (Kind.Settle or Kind.Take));
+        isEdit || steps.Steps.Any(step => step.Kind is not (Kind.Settle or Kind.Take or Kind.TakeFifo));
 
     /// <summary>The consumer of a dead-letter topic that records how far the letters of another are replayed.</summary>
     public static string ReplayerOf(string topic, string consumer)
@@ -117,6 +117,11 @@ internal static class JobRules
     /// <summary>What the processes of a paused consumer report.</summary>
     public static string PausedText(string topic, string consumer) =>
         $"the consumer is paused until Client consumer resume {topic} {consumer}";
+
+    /// <summary>Why a worker ends that has asked for jobs in order.</summary>
+    public static string NotFifoText(string topic, string consumer) =>
+        $"consumer {consumer} of topic {topic} is not a FIFO queue; choose another name, or run: Client consumer set "
+        + $"{topic} {consumer} -fifo";
 
     /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
     public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(

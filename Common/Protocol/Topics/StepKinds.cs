@@ -61,6 +61,10 @@ internal static class StepKinds
         new(Kind.Fire, Version: 7, StepFamily.Timer, Sender: Leader),
 
         new(Kind.Reopen, Version: 8, StepFamily.Control, StepCompany.AfterSkip),
+
+        new(Kind.ShareFifo, Version: 9),
+        new(Kind.TakeFifo, Version: 9, Company: StepCompany.Last),
+        new(Kind.EndFifo, Version: 9, StepFamily.Control),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>
@@ -83,6 +87,12 @@ internal static class StepKinds
 
     /// <summary>Whether they set, cancel or fire timers.</summary>
     public static bool IsTimer(this Kind kind) => kind.Row() is { Family: StepFamily.Timer };
+
+    /// <summary>Whether they create a shared consumer if it is missing.</summary>
+    public static bool IsShare(this Kind kind) => kind is Kind.Share or Kind.ShareFifo;
+
+    /// <summary>Whether they lease the next jobs of a shared consumer.</summary>
+    public static bool IsTake(this Kind kind) => kind is Kind.Take or Kind.TakeFifo;
 
     /// <summary>Whether they steer a consumer that exists, or one of its jobs.</summary>
     public static bool IsControl(this Kind kind) => kind.Row() is { Family: StepFamily.Control };

@@ -17,7 +17,7 @@ internal static class TopicCommand
 
     /// <summary>Whether a command may change which messages its topic keeps. Allocates nothing.</summary>
     public static bool ChangesRetention(in StoreCommand command) => HasSettings(command)
-        || (command.Operation == Operation.TopicWrite && KindOf(command) == Kind.Share);
+        || (command.Operation == Operation.TopicWrite && KindOf(command).IsShare());
 
     /// <summary>The kind of step that creates a topic: the oldest that can hold the settings.</summary>
     public static Kind KindToCreate(TopicSettings? settings) => settings switch

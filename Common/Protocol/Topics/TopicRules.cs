@@ -165,7 +165,7 @@ internal static class TopicRules
         Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
-        Kind.Share or Kind.Take or Kind.Settle or Kind.Wake => JobRules.Check(step),
+        Kind.Share or Kind.ShareFifo or Kind.Take or Kind.TakeFifo or Kind.Settle or Kind.Wake => JobRules.Check(step),
         _ when step.Kind.IsControl() => JobRules.Check(step),
         Kind.Join when CheckLease(step.LeaseMs) is { } error => error,
         Kind.Join or Kind.Leave => CheckName("consumer", step.Consumer) ?? CheckName("member", step.Member),

@@ -208,8 +208,8 @@ internal sealed class TopicStepsReader
     {
         switch (field.Field, field.WireType)
         {
-            case (TopicStep.KindFieldNumber, 0)
-                when field.Number is (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.Commit:
+            case (TopicStep.KindFieldNumber, 0) when field.Number
+                is (ulong)Kind.Settle or (ulong)Kind.Take or (ulong)Kind.TakeFifo or (ulong)Kind.Commit:
                 step.Kind = (Kind)field.Number;
                 return true;
             case (TopicStep.OffsetFieldNumber, 0):

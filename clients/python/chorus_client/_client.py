@@ -183,6 +183,7 @@ class Chorus:
         *,
         stop: threading.Event | None = None,
         concurrency: int = 1,
+        fifo: bool = False,
         tries: int | None = None,
         retry_for: Duration | None = None,
         timeout: float = 60,
@@ -197,6 +198,7 @@ class Chorus:
             consumer: The name of the queue. All workers with this name share the jobs.
             stop: Ends this call, once the running jobs have ended. So does Ctrl-C.
             concurrency: How many jobs run at a time.
+            fifo: Runs the jobs of each partition in order. Creates a FIFO queue, and fails on any other.
             tries: After this many attempts a job is a dead letter. The default is 5, within 15 seconds.
             retry_for: Keeps trying for this long instead.
             timeout: A handler that takes more seconds has failed.
@@ -205,7 +207,7 @@ class Chorus:
         """
         queue = Queue(self._servers, topic, consumer, handler, lease, timeout, stop or threading.Event())
         settings = {"lease": lease, "tries": tries, "retry_for": duration_of(retry_for), "dead_letters": dead_letters}
-        complete(Worker(queue, concurrency, settings).run())
+        complete(Worker(queue, concurrency, settings, fifo=fifo).run())
 
     def subscribers(self, topic: str) -> Subscribers:
         """Who is online: the users whose tickets follow a topic at this client's servers. It asks each server once."""

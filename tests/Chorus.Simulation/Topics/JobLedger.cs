@@ -17,6 +17,8 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
 {
     private const ulong RestoreEvery = 8;
 
+    private readonly FifoLedger _fifo = new(seen);
+
     /// <summary>The jobs that a worker has done without effects.</summary>
     public HashSet<(string Stream, ulong Offset)> Handled { get; } = [];
 
@@ -30,9 +32,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     public void Apply(ModelTopic topic, TopicStep step, TopicResult result, Command command)
     {
         StepCount++;
-        if (step.Kind == Kind.Share)
-            topic.Queues.TryAdd(step.Consumer, new ModelQueue(topic));
-        else if (step.Kind == Kind.Take)
+        if (step.Kind.IsShare())
+            Share(topic, step);
+        else if (step.Kind == Kind.EndFifo)
+            topic.Queues[step.Consumer].EndOrder();
+        else if (step.Kind.IsTake())
             Take(topic.Queues[step.Consumer], step, result, command);
         else if (step.Kind == Kind.Claim)
             Claim(topic.Queues[step.Consumer], step, result.Jobs[0].Receipt, command);
@@ -61,7 +65,10 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                     throw new Violation("the floor is the oldest unfinished job", $"{where}: {stored}, not {floor}");
             }
             foreach (Job job in actual.Consumers[consumer].Queue!.Jobs)
+            {
                 CheckError(queue, job.Info, index);
+                FifoLedger.CheckReceipt(queue, job.Info, index);
+            }
         }
     }
 
@@ -92,6 +99,16 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             throw new Violation("a job keeps its last error", $"{job} at {index} should have {sent.ToBase64()}");
     }
 
+    private void Share(ModelTopic topic, TopicStep step)
+    {
+        bool isNew = topic.Queues.TryAdd(step.Consumer, new ModelQueue(topic));
+        if (step.Kind != Kind.ShareFifo || !(isNew || step.Converts))
+            return;
+        ModelQueue queue = topic.Queues[step.Consumer];
+        seen.NoteIf(!queue.IsFifo && queue.OpenJobs.Any(), Situation.OrderBegunWithOpenJobs);
+        queue.IsFifo = true;
+    }
+
     private void Take(ModelQueue queue, TopicStep step, TopicResult result, Command command)
     {
         if (result.HasMore && result.Jobs.Count < step.Count)
@@ -101,6 +118,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         if (queue.IsPaused && result.Jobs.Count > 0)
             throw new Violation("a paused consumer hands out nothing", $"{step} gets {result}");
         seen.NoteIf(queue.IsPaused, Situation.PausedQueueAsked);
+        _fifo.Take(queue, step, result, command.TimeMicros);
         foreach (TakenJob taken in result.Jobs)
         {
             JobReceipt receipt = taken.Receipt;
@@ -119,10 +137,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
             seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
             job.Receipt = receipt.Index;
+            job.IsInOrder = queue.IsFifo;
             job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
         }
         seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
-        if (result.Jobs.Count > 0 && store.Topics.HasVersion6)
+        if (result.Jobs.Count > 0 && store.Topics.HasVersion6 && !queue.IsFifo)
             CheckShares(queue, step, result);
         if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
             CheckRestore(step, result, command);
@@ -133,12 +152,13 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
     private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt)
     {
         bool isRetry = queue.Knows(receipt);
-        bool overtakes = isRetry && queue.HasNewJob;
+        // In a FIFO queue the partitions take turns instead.
+        bool overtakes = isRetry && queue.HasNewJob && !queue.IsFifo;
         seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
         bool isUntried = store.Topics.HasVersion7 && isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
         if (!isUntried)
             queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
-        queue.NewJobsInRow = isRetry ? 0 : queue.NewJobsInRow + 1;
+        queue.NewJobsInRow = isRetry || queue.IsFifo ? 0 : queue.NewJobsInRow + 1;
         queue.JobOf(receipt).IsRetry = isRetry;
         if (queue.RetriesInRow > 1)
             throw new Violation("a healthy job begins within a bound", $"{receipt} is the second retry ahead of one");
@@ -170,6 +190,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         seen.NoteIf(job.Receipt != 0, Situation.RunningJobClaimed);
         job.Attempts += job.IsExcused ? 0u : 1;
         job.IsExcused = true;
+        job.IsInOrder = false;
         job.Receipt = command.Index;
         job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
     }
@@ -217,6 +238,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             string stream = TopicMember.EffectsOf(topic, step.Consumer, (int)receipt.Partition);
             if (receipt.Action == JobAction.Ack && !command.HasEffects && !Handled.Contains((stream, receipt.Offset)))
                 throw new Violation("a job is done or a dead letter", $"{receipt} of {stream} is neither");
+            _fifo.Settle(queue, receipt);
             job.DueMicros = command.TimeMicros + (receipt.AfterMs * 1_000L);
             job.IsExcused = receipt is { Action: JobAction.Extend, Stopping: true } && store.Topics.HasVersion6;
             job.IsDone = receipt.Action == JobAction.Ack;
@@ -245,6 +267,12 @@ internal sealed class ModelQueue(ModelTopic topic)
         topic.Partitions.Index().ToDictionary(one => one.Index, one => one.Item.First);
 
     public bool IsPaused { get; set; }
+
+    public bool IsFifo { get; set; }
+
+    /// <summary>The partitions that have a message which is not finished.</summary>
+    public IEnumerable<int> BusyPartitions =>
+        topic.Partitions.Index().Where(one => FloorOf(one.Index) < one.Item.End).Select(one => one.Index);
 
     /// <summary>How many of the last jobs were retries that went ahead of a new job.</summary>
     public int RetriesInRow { get; set; }
@@ -283,6 +311,17 @@ internal sealed class ModelQueue(ModelTopic topic)
             throw new Violation("only a finished job is reopened", $"job {offset} of partition {partition} is not");
         _floors[partition] = Math.Min(FloorOf(partition), offset);
         _jobs[(partition, offset)] = new ModelJob();
+        // A later job that is under way may still finish first.
+        foreach (JobReceipt open in OpenJobs.Where(one => one.Partition == partition).ToArray())
+            JobOf(open).IsInOrder = false;
+    }
+
+    /// <summary>It is no FIFO queue any more.</summary>
+    public void EndOrder()
+    {
+        IsFifo = false;
+        foreach (ModelJob job in _jobs.Values)
+            job.IsInOrder = false;
     }
 
     public bool IsFinished(JobReceipt receipt) =>
@@ -313,6 +352,9 @@ internal sealed class ModelJob
 
     /// <summary>Whether it was last handed out as a retry, under command version 6.</summary>
     public bool IsRetry { get; set; }
+
+    /// <summary>Whether it must be the next job of its partition to finish.</summary>
+    public bool IsInOrder { get; set; }
 
     /// <summary>Whether its next take is no attempt.</summary>
     public bool IsExcused { get; set; }

@@ -13,6 +13,7 @@ internal sealed class TopicFeatures
     {
         HasKafka = run.Kind == RunKind.Topics && run.Has("Kafka's producers", 0.75);
         HasQueues = HasKafka && run.Has("work queues", 0.7);
+        HasFifoQueue = HasQueues && run.Has("FIFO", 0.3);
         bool needsNewerVersions = HasKafka || run.Kind == RunKind.Compaction;
         HasOnlyNewestVersion = needsNewerVersions && run.Has("only the newest version", 0.33);
         SwitchesByItself = needsNewerVersions && run.Has("no operator's switch", 0.5);
@@ -28,6 +29,9 @@ internal sealed class TopicFeatures
 
     /// <summary>Whether it also has shared consumers.</summary>
     public bool HasQueues { get; }
+
+    /// <summary>Whether its shared consumer keeps order for most of the run.</summary>
+    public bool HasFifoQueue { get; }
 
     /// <summary>Whether a single cluster begins at the newest command version, as with <c>-init-newest</c>.</summary>
     public bool HasOnlyNewestVersion { get; }

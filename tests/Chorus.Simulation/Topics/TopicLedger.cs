@@ -59,6 +59,8 @@ internal sealed class TopicLedger
 
     public bool HasVersion8 => _log.Store.Topics.HasVersion8;
 
+    public bool HasFifoQueues => _log.Store.Topics.EnabledVersion >= CommandVersions.FifoQueues;
+
     /// <summary>A message of a stream.</summary>
     public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
     {
@@ -186,7 +188,7 @@ internal sealed class TopicLedger
         {
             TopicStep step = steps.Steps[i];
             Apply(step, reply.Results[i], timeMicros);
-            if (step.Kind is Kind.Share or Kind.Take or Kind.Settle or Kind.Wake
+            if (step.Kind.IsShare() || step.Kind.IsTake() || step.Kind is Kind.Settle or Kind.Wake
                 || (step.Kind.IsControl() && step.Consumer == WorkerProgram.Consumer))
                 Jobs.Apply(Find(step.Topic)!, step, reply.Results[i], command);
         }

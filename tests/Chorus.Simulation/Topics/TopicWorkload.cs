@@ -150,10 +150,15 @@ internal sealed class TopicWorkload
 
     private void StartWorkers(string topic)
     {
-        _workers.AddRange(Enumerable.Range(0, 3).Select(i => new WorkerProgram(new(_cluster, $"w{i}"), topic)));
+        bool isFifo = _cluster.Context.Features.HasFifoQueue;
+        // The last one stands for the workers of earlier releases, which do not ask for order.
+        _workers.AddRange(Enumerable.Range(0, 3).Select(
+            i => new WorkerProgram(new(_cluster, $"w{i}"), topic) { AsksForOrder = isFifo && i < 2 }));
         _workers.ForEach(worker => worker.Start());
         new CarelessWorker(new(_cluster, "script"), topic).Think();
         new ConsumerOperator(new(_cluster, "oncall"), topic).Think();
+        if (isFifo)
+            new FifoOperator(new(_cluster, "sorter"), topic).Think();
     }
 
     private void StopWorkers()

@@ -31,6 +31,9 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     private JobWorker _worker = null!;
     private bool _isStopped;
 
+    /// <summary>Whether it has the option <see cref="WorkerOptions.Fifo"/> while the workload runs.</summary>
+    public bool AsksForOrder { get; init; }
+
     /// <summary>The publish that is the effect of a job, or its dead letter. The ledger allows only one.</summary>
     public static TopicStep EffectOf(string stream, JobReceipt job, string target = "effects") => new()
     {
@@ -54,6 +57,9 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         _process.HasEnded = true;
     }
 
+    private static bool MeansNoOrder(ChorusClientException failure) =>
+        failure is TopicException { Error: TopicError.WrongKind } || TopicResponses.NeedsCommandVersion(failure);
+
     private void Restart()
     {
         if (_isStopped)
@@ -62,7 +68,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         _process = process;
         _inHand.Clear();
         _worker = new JobWorker(
-            process, _options, jobs => Accept(process, jobs),
+            process, _options with { Fifo = AsksForOrder && caller.IsRunning }, jobs => Accept(process, jobs),
             status => Later(process, 100, () => Follow(process, status)));
         _worker.Start();
     }
@@ -126,7 +132,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private void Follow(MemberProcess process, WorkerStatus status)
     {
-        if (status.Failure is { } failure)
+        if (status.Failure is { } failure && !(AsksForOrder && MeansNoOrder(failure)))
             throw new Violation("a worker survives faults", $"{caller.Name}: {failure.Message}");
         if (status.HasLeft)
             End(process);

@@ -11,7 +11,8 @@ public sealed class SweepTests
     [InlineData(RunKind.Health, 4)]
     [InlineData(RunKind.Slow, 8)]
     [InlineData(RunKind.Scripted, 40, Situation.SubscriberSkippedCutRecords, Situation.LoggerBeginsAfterSnapshot)]
-    [InlineData(RunKind.Topics, 14, Situation.BatchAcknowledged, Situation.BatchesCopiedOut)]
+    [InlineData(
+        RunKind.Topics, 14, Situation.BatchAcknowledged, Situation.BatchesCopiedOut, Situation.JobFinishedInOrder)]
     [InlineData(RunKind.Compaction, 8, Situation.TableRestored)]
     [InlineData(RunKind.Timers, 12, Situation.TimerHeld)]
     [InlineData(RunKind.ShardedTopics, 2)]

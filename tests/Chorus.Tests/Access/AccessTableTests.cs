@@ -266,7 +266,7 @@ public sealed class AccessTableTests(GuardedServer server)
         string roles = kind switch
         {
             Kind.Join or Kind.Leave or Kind.Commit or Kind.Reset or Kind.Mark => Consumers,
-            Kind.Share or Kind.Take or Kind.Settle => Consumers,
+            Kind.Share or Kind.ShareFifo or Kind.Take or Kind.TakeFifo or Kind.Settle => Consumers,
             _ => kind.Row()?.Sender == StepSender.Members ? Members : Writers,
         };
         return AtClientPort($"step {kind}", roles, Limit.OwnKeys, topic =>

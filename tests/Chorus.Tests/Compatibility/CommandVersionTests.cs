@@ -98,11 +98,29 @@ public sealed class CommandVersionTests : IDisposable
 
         Assert.Equal(0, Run("topic", "create", "prices-of-today", "-compact"));
         Assert.Equal(0, Run("command-version"));
-        Assert.StartsWith("command version 6; Client command-version 8", program.Out, StringComparison.Ordinal);
+        Assert.StartsWith("command version 6; Client command-version 9", program.Out, StringComparison.Ordinal);
         Assert.Equal(2, Run("command-version", "7"));
         Assert.Contains("Loggers refuse the snapshots", program.Error, StringComparison.Ordinal);
         Assert.Equal(0, Run("command-version", "7", "-yes"));
         Assert.Equal("command version 7\n", program.Out);
+    }
+
+    [Fact]
+    public void A_worker_that_asks_for_order_fails_until_version_9_is_on()
+    {
+        using var replica = new RunningReplica(
+            FormatsWriter.Founder, StoredFormats.Copy(8, ReopenFormats.Directory, _folder.Path));
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
+        string[] work = ["work", "jobs", "-consumer", "ledger", "-fifo", "-servers", replica.ClientAddress];
+
+        Assert.NotEqual(0, program.Run([.. work, "-stop-at-end", "--", "true"]));
+        Assert.Contains("Client command-version 9", program.Error, StringComparison.Ordinal);
+        Assert.Equal(2, Run("command-version", "9"));
+        Assert.Contains("cannot go back to 0.10.0", program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, Run("command-version", "9", "-yes"));
+        Assert.Equal(0, Run("consumer", "set", "jobs", "ledger", "-fifo"));
+        Assert.Contains("fifo", program.Out, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -120,7 +138,7 @@ public sealed class CommandVersionTests : IDisposable
             Assert.Equal(2, program.Run("command-version", "5", "-servers", replica.ClientAddress));
             Assert.Contains("change readers", program.Error, StringComparison.Ordinal);
             program.Run("doctor", "-servers", replica.ClientAddress);
-            Assert.Contains("command version 4; Client command-version 8", program.Out, StringComparison.Ordinal);
+            Assert.Contains("command version 4; Client command-version 9", program.Out, StringComparison.Ordinal);
             Assert.Equal(0, program.Run("command-version", "5", "-yes", "-servers", replica.ClientAddress));
             Assert.Equal("command version 5\n", program.Out);
         }
@@ -167,6 +185,7 @@ public sealed class CommandVersionTests : IDisposable
     [InlineData(6, SnapshotSection.Version6)]
     [InlineData(7, SnapshotSection.Version7)]
     [InlineData(8, SnapshotSection.Version8)]
+    [InlineData(9, SnapshotSection.Version9)]
     public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();

@@ -161,6 +161,18 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_FIFO_queue_has_one_open_job_in_each_partition()
+    {
+        string data = StoredFormats.Copy(9, FifoFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(9, FifoFormats.Directory), $"{store.Digest:x16}");
+        Topic topic = store.Topics.Find("jobs")!;
+        Assert.Equal([1u, 1], topic.Consumers["ledger"].Info.Positions.Select(position => position.OpenJobs));
+        Assert.False(topic.Consumers["mail"].Queue!.IsFifo);
+    }
+
+    [Fact]
     public void A_stored_jump_over_a_lag_and_a_stored_hole_are_read()
     {
         string data = StoredFormats.Copy(8, SideFileFormats.Directory, _folder.Path);

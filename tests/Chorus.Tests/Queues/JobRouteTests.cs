@@ -355,6 +355,41 @@ public sealed class JobRouteTests(DoorServers servers)
         }
     }
 
+    [Fact]
+    public async Task A_waiting_take_of_a_FIFO_queue_gets_the_next_job_when_its_partition_becomes_free()
+    {
+        await PublishAsync("a", "b", "c");
+        JsonNode first = Assert.Single(await TakeAsync("fifo=true&limit=3&lease=1h"));
+        Task<JsonNode[]> waiting = TakeAsync("limit=3&wait=60&lease=1h");
+
+        await SettleAsync("ack", [first]);
+
+        JsonNode second = Assert.Single(await waiting);
+        Assert.Equal("b", (string?)second["value"]);
+        await SettleAsync("release", [second], """ "delay": "1h" """);
+        Assert.Equal(
+            """{"held_partitions":1,"held_by":[{"partition":0,"offset":1,"attempt":1,"behind":1}]}""",
+            (await GetAsync($"{_topic}/consumer/c"))["fifo"]!.ToJsonString());
+    }
+
+    [Fact]
+    public async Task A_take_that_asks_for_order_is_refused_until_the_queue_is_set_to_keep_it()
+    {
+        await PublishAsync("a");
+        await SettleAsync("ack", await TakeAsync());
+
+        JsonNode refusal = await PostAsync("consumer/c/take?fifo=true&wait=60", "", 409);
+
+        Assert.Contains($"Client consumer set {_topic} c -fifo", (string?)refusal["detail"]);
+        Assert.NotNull((await PutAsync("""{"fifo": true}""", 200))["fifo"]);
+        Assert.Empty(await TakeAsync("fifo=true"));
+        await PutAsync("""{"fifo": true, "to": 0}""", 400);
+        Assert.Null((await PutAsync("""{"fifo": false}""", 200))["fifo"]);
+
+        Task<JsonNode> PutAsync(string body, int status) =>
+            servers.Http.PutAsync($"topic/{_topic}/consumer/c", new StringContent(body)).JsonAsync(status);
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
 
     // Three jobs whose worker has crashed twice.

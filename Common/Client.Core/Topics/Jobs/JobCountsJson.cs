@@ -6,7 +6,7 @@ namespace Chorus.Common.Client;
 /// <summary>The jobs of a shared consumer, the same in the status, over HTTP and on the command line.</summary>
 internal static class JobCountsJson
 {
-    /// <summary>Adds the field <c>jobs</c> to a consumer, if it is a shared one.</summary>
+    /// <summary>Adds the field <c>jobs</c> to a shared consumer, and <c>fifo</c> to a FIFO queue.</summary>
     /// <param name="consumer">Gets the field.</param>
     /// <param name="jobs">Null for an ordered consumer.</param>
     /// <param name="logTime">The time in the log; null if it is unknown, so that the wall clock must do.</param>
@@ -21,6 +21,19 @@ internal static class JobCountsJson
             ["delayed"] = jobs.Delayed,
             ["dead"] = jobs.Dead,
             ["oldest_seconds"] = (long)jobs.AgeOfOldest(logTime ?? DateTimeOffset.UtcNow).TotalSeconds,
+        };
+        if (jobs.Fifo is not { } fifo)
+            return consumer;
+        consumer["fifo"] = new JsonObject
+        {
+            ["held_partitions"] = fifo.HeldPartitions,
+            ["held_by"] = new JsonArray([.. fifo.Holders.Select(job => new JsonObject
+            {
+                ["partition"] = job.Partition,
+                ["offset"] = job.Offset,
+                ["attempt"] = job.Attempts,
+                ["behind"] = job.Behind,
+            })]),
         };
         return consumer;
     }

@@ -39,8 +39,9 @@ internal sealed class JobPages(TopicRequests requests)
         JobReceipt place = job.Receipt;
         if (Find(name, topic.TopicId, place) is { } kept)
             return kept;
+        long shareBytes = Math.Min(PageBytesMax, KeptBytesMax / 2 / topic.Partitions);
         // The neighbours of a retry are mostly finished, so it gets only its own batch.
-        long pageBytes = job.Attempt > 1 ? 1 : Math.Min(PageBytesMax, KeptBytesMax / 2 / topic.Partitions);
+        long pageBytes = job.Attempt > 1 && !topic.Fifo ? 1 : shareBytes;
         var fetch = new TopicFetch
         {
             TopicId = topic.TopicId,
@@ -57,11 +58,28 @@ internal sealed class JobPages(TopicRequests requests)
                 return null;
             if (messages.Count == 0)
                 continue;
-            Keep(new Page(name, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes)));
+            var page = new Page(name, messages, reader.PageBytes + (messages.Count * MessageOverheadBytes));
+            Keep(topic.Fifo && page.Bytes > shareBytes ? Shorten(page, shareBytes) : page);
             return messages[0];
         }
         throw new TopicException(
             TopicError.Unavailable, $"topic {name} cannot be read: {reader.Failure ?? "the server lags"}");
+    }
+
+    // A FIFO queue goes round all its partitions. If their large batches were kept whole, each would be displaced
+    // before its second message is needed. The messages are copied, because a slice would keep its batch in memory.
+    private static Page Shorten(Page page, long bytesMax)
+    {
+        List<StoredMessage> first = [];
+        int bytes = 0;
+        foreach (StoredMessage message in page.Messages)
+        {
+            first.Add(message with { Bytes = message.Bytes.ToArray() });
+            bytes += message.Bytes.Length + MessageOverheadBytes;
+            if (bytes >= bytesMax)
+                break;
+        }
+        return new Page(page.Topic, first, bytes);
     }
 
     private StoredMessage? Find(string name, ulong topicId, JobReceipt place)

@@ -162,7 +162,7 @@ internal sealed class JobWorker
         int count = Math.Min(FreePlaces + freedPlaces, JobRules.CountMax);
         if (IsLeaving || count == 0)
             return null;
-        TopicStep take = Requests.StepOf(Kind.Take, topicId: 0);
+        TopicStep take = Requests.StepOf(Options.Fifo ? Kind.TakeFifo : Kind.Take, topicId: 0);
         take.Count = (uint)count;
         take.LeaseMs = (uint)Options.Lease.TotalMilliseconds;
         take.TakesSuspect = !_hasSuspect;
@@ -182,6 +182,8 @@ internal sealed class JobWorker
             _hasSuspect = result?.Jobs.Any(job => job.Suspect) ?? false;
         if (result is null)
             return;
+        if (Options.Fifo && !result.Fifo)
+            Fail(new TopicException(TopicError.WrongKind, JobRules.NotFifoText(Options.Topic, Options.Consumer)));
         _hasJobs = result.HasMore;
         if (result.Jobs.Count == 0)
             return;
@@ -277,7 +279,9 @@ internal sealed class JobWorker
 
     private bool Succeeds(ChorusClientException? error)
     {
-        Outage = TopicResponses.IsOutage(error) ? error : null;
+        // Only an operator can switch the version on, and a deployment should show that at once.
+        bool lacksFifo = Options.Fifo && TopicResponses.NeedsCommandVersion(error);
+        Outage = TopicResponses.IsOutage(error) && !lacksFifo ? error : null;
         if (Outage is not null)
             Pause();
         else if (error is not null)
@@ -310,7 +314,7 @@ internal sealed class JobWorker
                 TopicError.NoConsumer, $"consumer {Options.Consumer} of topic {Options.Topic} was deleted"));
             return;
         }
-        TopicStep share = Requests.StepOf(Kind.Share, topicId: 0);
+        TopicStep share = Requests.StepOf(Options.Fifo ? Kind.ShareFifo : Kind.Share, topicId: 0);
         if (_beginsAtEnd)
             share.Offset = ulong.MaxValue;
         _isWaiting = true;
@@ -362,6 +366,8 @@ internal sealed class JobWorker
         }
         // Without the consumer, a take finds out why: it is missing or ordered, or the server is too old.
         _hasJobs |= page.HasJobs || !page.HasHasJobs;
+        // A take also decides whether the queue keeps order, because this replica may be behind.
+        _hasJobs |= Options.Fifo && !page.Fifo;
         EndWait(pauseMs: 0);
     }
 

@@ -19,6 +19,9 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>How many jobs it holds at a time.</summary>
     public int Concurrency { get; init; } = 1;
 
+    /// <summary>Whether it works only on a FIFO queue, and creates a missing consumer as one.</summary>
+    public bool Fifo { get; init; }
+
     /// <summary>After this many attempts a job is a dead letter.</summary>
     public int Tries { get; init; } = DefaultTries;
 

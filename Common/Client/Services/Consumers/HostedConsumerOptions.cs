@@ -15,6 +15,12 @@ public sealed record HostedConsumerOptions
     /// </summary>
     public bool Shared { get; init; }
 
+    /// <summary>
+    /// With <see cref="Shared"/>: the work queue runs one job of each partition at a time, the oldest first. It is
+    /// created that way, and the consumer fails if an existing queue does not keep order. Needs command version 9.
+    /// </summary>
+    public bool Fifo { get; init; }
+
     /// <summary>How many messages of a shared consumer this process handles at once, up to 1,024. Default 8.</summary>
     public int? Concurrency { get; init; }
 
@@ -60,6 +66,8 @@ public sealed record HostedConsumerOptions
     {
         if (IncludesHistory && Shared)
             throw new ArgumentException("IncludesHistory needs Shared = false, because only replicas keep jobs");
+        if (Fifo && !Shared)
+            throw new ArgumentException("Fifo needs Shared = true, because it is a setting of a work queue");
         if (Concurrency is not null && !Shared)
             throw new ArgumentException("Concurrency needs Shared = true, because it gives up the order");
         ArgumentOutOfRangeException.ThrowIfLessThan(Concurrency ?? 1, 1, nameof(Concurrency));

@@ -15,6 +15,7 @@ internal sealed class SharedWorkers : IConsumerWorkers, IJobHandler
         var worker = new WorkerOptions(context.Topic.Name, context.Name)
         {
             Concurrency = options.Concurrency ?? HostedConsumerOptions.DefaultConcurrency,
+            Fifo = options.Fifo,
             Tries = options.Tries,
             RetryDelay = options.RetryDelay,
             RetryFor = options.RetryFor,

@@ -37,7 +37,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     public async Task AnswerAsync(HttpContext context)
     {
         var queue = new DoorQueue(context, requests, pages);
-        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters");
+        TopicRequest.AllowOnly(context, "limit", "wait", "lease", "tries", "retry_for", "dead_letters", "fifo");
         byte[] body = await KeyRequest.BodyOfAsync(context, guard.Budget).ConfigureAwait(false);
         if (JsonFields.TryParse(body) is not { ValueKind: JsonValueKind.Object } json || json.GetPropertyCount() > 0)
             throw JsonFields.Invalid("a take has no body; put its settings into the URL, as in take?limit=10");
@@ -51,7 +51,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             new RetrySchedule(tries, WorkerOptions.DefaultRetryDelay, retryFor).Tries, (uint)lease.TotalMilliseconds,
             query["dead_letters"].FirstOrDefault() ?? "", retryFor);
         queue.DeadLettersOf(settings);
-        TopicStep take = queue.StepOf(Kind.Take);
+        TopicStep take = queue.StepOf(context.Request.IsOn("fifo") ? Kind.TakeFifo : Kind.Take);
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
         take.LeaseMs = settings.LeaseMs;
         take.TakesSuspect = !HoldsSuspect(context.Request);
@@ -85,6 +85,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             : throw new ProblemException(Problem.BadRequest(
                 $"{BytesHeader} must be a number of bytes", "Send a whole number, or leave the header out"));
     }
+
+    private static ProblemException NotFifo(DoorQueue queue) =>
+        new(TopicProblems.Of(Failure.WrongKind, JobRules.NotFifoText(queue.Topic, queue.Consumer)));
 
     private static byte[] JsonOf(DoorQueue queue, List<Job> jobs) => KeyJson.Make(json =>
     {
@@ -219,7 +222,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             if (isCurrent && answer.HasHasJobs)
                 queue.SeenIn = answer.TopicId;
             bool isBehind = answer.State != PageState.Ok || answer.Lagging;
-            bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs;
+            // A take decides whether the queue keeps order, because this replica may be behind.
+            bool mayBeRefused = take.Kind == Kind.TakeFifo && !answer.Fifo;
+            bool mayHaveJobs = answer.HasJobs || !answer.HasHasJobs || mayBeRefused;
             if (isBehind || !(mayHaveJobs || isCurrent))
             {
                 // Any replica answers the question. After this read it has all that the caller has published.
@@ -234,6 +239,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             if (mayHaveJobs || isBehind)
             {
                 TopicResult taken = await LeaseAsync(queue, take).ConfigureAwait(false);
+                if (take.Kind == Kind.TakeFifo && !taken.Fifo)
+                    throw NotFifo(queue);
                 if (await PrepareAsync(queue, taken, request).ConfigureAwait(false) is { Count: > 0 } jobs)
                     return jobs;
                 if (taken.Jobs.Count > 0 && (Left() > TimeSpan.Zero || ++lateTakes < LateTakesMax))
@@ -293,7 +300,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 Cure = "Stop this worker: another take creates the consumer anew, which runs finished jobs again",
             });
         }
-        await TopicRoutes.ApplyAsync(requests, queue.StepOf(Kind.Share)).ConfigureAwait(false);
+        TopicStep share = queue.StepOf(take.Kind == Kind.TakeFifo ? Kind.ShareFifo : Kind.Share);
+        await TopicRoutes.ApplyAsync(requests, share).ConfigureAwait(false);
         return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
     }
 

@@ -3,6 +3,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
+using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
 
 namespace Chorus.Common.Store;
 
@@ -15,6 +16,9 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private const long SecondMicros = 1_000_000;
     private const long LookMicros = 2 * SecondMicros;
     private const long RemindMicros = 600 * SecondMicros;
+
+    // Of the jobs that hold up the partitions of a FIFO queue, the status names this many.
+    private const int HoldersMax = 3;
 
     private readonly Dictionary<Consumer, Observation> _observed = [];
     private long _lookAtMicros;
@@ -62,7 +66,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Lag = consumer.LagOf(state.IsArchived && !JobRules.IsReplayer(consumer.Info.Name)),
             Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
             Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
-            Jobs = consumer.Queue?.Describe(),
+            Jobs = CountsOf(consumer.Queue),
             Progress = JobRules.IsReplayer(consumer.Info.Name)
                 ? null
                 : ProgressOf(consumer, replayers[consumer.ReplayerName], limits, fullTopics),
@@ -80,6 +84,27 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         }
     }
 
+    private static JobCounts? CountsOf(JobQueue? queue)
+    {
+        JobCounts? counts = queue?.Describe();
+        while (counts?.Fifo?.Holders is { Count: > HoldersMax } holders)
+            holders.RemoveAt(holders.Count - 1);
+        return counts;
+    }
+
+    // One job can hold up its partition while the others go on.
+    private static void ObserveFifo(JobQueue queue, Consumer consumer, Stall[] stalls, long now)
+    {
+        foreach (ConsumerPosition position in consumer.Info.Positions)
+        {
+            ulong finished = position.Untaken - position.OpenJobs;
+            ulong unfinished = queue.Topic.Partitions[position.Partition].End - finished;
+            bool isUnderWay = queue.Find(position.Partition, position.Offset) is { Info.State: not JobState.Ready };
+            bool hasWaitingJobs = unfinished > (isUnderWay ? 1u : 0);
+            stalls[position.Partition].Note(finished, hasWaitingJobs && !queue.IsPaused, now);
+        }
+    }
+
     private static long NewestMicrosOf(Topic topic) =>
         topic.Partitions.Max(one => one.Extents.LastOrDefault()?.LastMicros) ?? 0;
 
@@ -88,7 +113,11 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         if (!_observed.TryGetValue(consumer, out Observation? seen))
             _observed[consumer] = seen = new Observation();
         bool isPaused = consumer.Info.Paused;
-        if (consumer.Queue is { } queue)
+        if (consumer.Queue is { IsFifo: true } fifo)
+        {
+            ObserveFifo(fifo, consumer, seen.UseStalls(consumer.Topic.Partitions.Length), now);
+        }
+        else if (consumer.Queue is { } queue)
         {
             seen.UseStalls(1)[0].Note(consumer.FinishedCount, !isPaused && queue.WaitingCount > 0, now);
         }
@@ -144,8 +173,12 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         if (stalls.Min(stall => stall.SinceMicros) is { } sinceMicros)
         {
             progress.StalledSeconds = (uint)((clock.MonotonicMicros - sinceMicros) / SecondMicros);
+            int partition = Array.FindIndex(stalls, stall => stall.SinceMicros == sinceMicros);
             if (stalls.Length > 1)
-                progress.StalledPartition = (uint)Array.FindIndex(stalls, stall => stall.SinceMicros == sinceMicros);
+                progress.StalledPartition = (uint)partition;
+            ConsumerPosition position = consumer.Info.Positions[partition];
+            if (consumer.Queue is { IsFifo: true } && position.OpenJobs > 0)
+                progress.StalledJob = position.Offset;
         }
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
@@ -169,7 +202,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     {
         public long AtMicros { get; set; }
 
-        /// <summary>One for a shared consumer, and one for each partition of an ordered one.</summary>
+        /// <summary>One for each partition of a consumer that keeps order, and otherwise one in all.</summary>
         public Stall[] Stalls { get; private set; } = [];
 
         public long QuietUntilMicros { get; set; } = long.MinValue;

@@ -136,8 +136,13 @@ internal sealed class JobWaits(
     private void ReplyMissing(in ReplyTarget target, string topic) =>
         Reply(target, new TopicPage { State = state.Find(topic) is null ? PageState.NoTopic : PageState.Ok });
 
-    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs, JobQueue? idle) =>
-        Reply(target, new TopicPage { TopicId = epoch, HasJobs = hasJobs, Hindrance = HindranceOf(idle) });
+    private void Reply(in ReplyTarget target, ulong epoch, bool hasJobs, JobQueue? idle) => Reply(target, new TopicPage
+    {
+        TopicId = epoch,
+        HasJobs = hasJobs,
+        Hindrance = HindranceOf(idle),
+        Fifo = idle is { IsFifo: true },
+    });
 
     // The time of the request is not measured: waiting is what the worker asked for.
     private void Reply(in ReplyTarget target, TopicPage page)

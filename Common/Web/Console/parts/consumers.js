@@ -15,7 +15,7 @@ const KINDS = { ordered: "Ordered", shared: "Work queue", kafka: "Kafka group", 
 /** A Kafka group's id may have characters that the name of its consumer only stands for. */
 export const labelOf = (consumer) => consumer.group ?? consumer.consumer;
 
-export const kindOf = (consumer) => KINDS[consumer.kind];
+export const kindOf = (consumer) => (consumer.fifo ? "FIFO queue" : KINDS[consumer.kind]);
 
 /** Internal consumers record which dead letters were replayed, so their lag is not a backlog. */
 export const isOrdinary = (consumer) => consumer.kind !== "internal";
@@ -29,7 +29,13 @@ export const topicLink = (topic) => link(addressOf(["topics", topic]), topic);
 /** The name as the link of its row, which leads to the view "consumers" or "jobs". */
 export function nameCell(view, consumer) {
   const name = rowLink(addressOf([view, consumer.topic, consumer.consumer]), labelOf(consumer));
-  return [name, consumer.paused && [" ", badge("paused", "warn")], h("small", null, consumer.topic)];
+  const badges = [consumer.paused && badge("paused", "warn"), heldBadge(consumer)].filter(Boolean);
+  return [name, badges.map((one) => [" ", one]), h("small", null, consumer.topic)];
+}
+
+/** Null unless a job holds up a partition of a FIFO queue. */
+export function heldBadge({ fifo }) {
+  return fifo?.held_partitions > 0 ? badge(`${count(fifo.held_partitions, "partition")} held up`, "warn") : null;
 }
 
 // Workers and HTTP clients are not members, so having none does not mean that nothing runs.

@@ -5,7 +5,7 @@ import { consumerPath, get, mayChange } from "../lib/api.js";
 import { h, update } from "../lib/dom.js";
 import { whole } from "../lib/format.js";
 import { deleteConsumer, pauseButton, resetConsumer } from "../parts/consumer-actions.js";
-import { kindOf, labelOf, Trend, topicLink } from "../parts/consumers.js";
+import { heldBadge, kindOf, labelOf, Trend, topicLink } from "../parts/consumers.js";
 import { badge, button, card, heading, link, meter, poll, soft } from "../parts/page.js";
 import { rowLink, table } from "../parts/table.js";
 
@@ -17,7 +17,7 @@ export function show(page) {
   const refresh = poll(page, async (signal) => {
     const consumer = { ...(await get(consumerPath(topic, name), { members: 1 }, signal)), topic };
     await trend.load(consumer, signal);
-    const badges = [badge(kindOf(consumer)), consumer.paused && badge("paused", "warn")];
+    const badges = [badge(kindOf(consumer)), consumer.paused && badge("paused", "warn"), heldBadge(consumer)];
     update(
       page.root,
       heading(labelOf(consumer), { above: above(), badges, actions: actionsOf(page, consumer, refresh) }),
@@ -40,15 +40,21 @@ function actionsOf(page, consumer, refresh) {
   ];
 }
 
-function partitionsCard({ topic, partitions }) {
+function partitionsCard({ topic, consumer, partitions, fifo }) {
   const most = Math.max(1, ...partitions.map((position) => position.lag));
   const nameOf = ({ partition, offset }) =>
     rowLink(addressOf(["topics", topic, "messages"], { partition, from: offset }), partition);
   const lagOf = ({ lag, uncommitted }) =>
     lag > 0 ? [whole(lag), meter(lag / most, "warn")] : soft(uncommitted ? "no commit yet" : "up to date");
   const hasOwners = partitions.some((position) => position.owner);
+  const holders = new Map(fifo?.held_by.map((job) => [job.partition, job]));
+  const holderOf = ({ partition }) => {
+    const job = holders.get(partition);
+    return job && [link(addressOf(["jobs", topic, consumer]), `Job ${job.offset}`), soft(`, attempt ${job.attempt}`)];
+  };
   const columns = [
     { title: "Partition", cell: nameOf },
+    holders.size > 0 && { title: "Held up by", cell: holderOf },
     hasOwners && { title: "Owner", kind: "key-cell long minor", cell: (position) => position.owner },
     { title: "Next offset", kind: "number", cell: (position) => whole(position.offset) },
     { title: "End", kind: "number minor", cell: (position) => whole(position.end) },

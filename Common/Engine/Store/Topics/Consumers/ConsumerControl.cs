@@ -20,7 +20,7 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
     {
         (not Kind.Unpause, _) when consumer.Info.Kafka is not null =>
             Fail(Failure.WrongKind, $"{Name} is a Kafka group, whose clients decide what they read; stop them instead"),
-        (Kind.Claim or Kind.Reopen, null) => Fail(Failure.WrongKind, $"{Name} is an ordered one"),
+        (Kind.Claim or Kind.Reopen or Kind.EndFifo, null) => Fail(Failure.WrongKind, $"{Name} is an ordered one"),
         (Kind.Skip or Kind.Mark, not null) => Fail(Failure.WrongKind, $"{Name} is a shared one"),
         (Kind.Retry, _) when !step.HasOffset => null,
         (Kind.Retry or Kind.Claim, { } queue) => CheckJob(queue),
@@ -54,6 +54,9 @@ internal readonly struct ConsumerControl(TopicState state, Consumer consumer, To
             case Kind.Unshare:
                 if (consumer.Queue is not null)
                     state.Unshare(consumer.Topic, consumer);
+                break;
+            case Kind.EndFifo:
+                consumer.Info.Shared.Fifo = false;
                 break;
             case Kind.Mark:
                 CrashWatches.Mark(Position, step);

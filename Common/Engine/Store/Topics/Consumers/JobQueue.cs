@@ -63,6 +63,14 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     public bool IsPaused => consumer.Info.Paused;
 
+    /// <summary>Whether it hands out its jobs by <see cref="FifoOrder"/>.</summary>
+    public bool IsFifo => consumer.Info.Shared.Fifo;
+
+    /// <summary>Whether any open job waits for a worker.</summary>
+    public bool HasReadyJobs => _ready.Count + _suspects.Count > 0;
+
+    private FifoOrder Fifo => new(this, Positions);
+
     private RepeatedField<ConsumerPosition> Positions => consumer.Info.Positions;
 
     // How many new jobs may be opened.
@@ -80,6 +88,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         if (IsPaused)
             return 0;
+        if (IsFifo)
+            return Fifo.CountAvailable(withSuspects, Room);
         return _ready.Count + (withSuspects ? _suspects.Count : 0) + Math.Min(CountUntaken(), Room);
     }
 
@@ -114,9 +124,15 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Carries out a TAKE.</summary>
     public void Take(TopicStep step, LogIndex index, long timeMicros, TopicResult result)
     {
-        if (IsPaused)
+        result.Fifo = IsFifo;
+        if (IsPaused || (step.Kind == TopicStep.Types.Kind.TakeFifo && !IsFifo))
             return;
         long dueMicros = Deadline(timeMicros, step.LeaseMs);
+        if (IsFifo)
+        {
+            TakeInOrder(step, index, dueMicros, result);
+            return;
+        }
         bool takesSuspect = step.TakesSuspect;
 
         // Takes stay with a partition for a moment, so that workers need few pages.
@@ -180,6 +196,10 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Finds an open job.</summary>
     public Job? Find(uint partition, ulong offset) =>
         _byPartition.TryGetValue(partition, out var jobs) && jobs.TryGetValue(offset, out Job? job) ? job : null;
+
+    /// <summary>The open jobs of a partition, the oldest first.</summary>
+    public IEnumerable<Job> JobsOf(ConsumerPosition position) =>
+        _byPartition.GetValueOrDefault(position.Partition)?.Values ?? Enumerable.Empty<Job>();
 
     /// <summary>The open jobs for a query, without their errors, which would make the response too long.</summary>
     public IEnumerable<TopicRecord.Types.Job> List() => Jobs.Select(job => Listed(job, ByteString.Empty));
@@ -290,6 +310,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         Delayed = (ulong)_delayed.Count,
         Dead = CountDeadLetters(),
         OldestMicros = topic.Partitions.Min(partition => partition.PublishedMicros(FloorOf(partition))) ?? 0,
+        Fifo = IsFifo ? Fifo.Describe() : null,
     };
 
     private static TopicRecord.Types.Job Listed(Job job, ByteString error) =>
@@ -316,6 +337,44 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (consumer.Info.Shared.TookRetry)
             return false;
         return _leasedRetries <= _leased.Count - _leasedRetries;
+    }
+
+    // The partitions take turns, whether their next job is a retry or a new one.
+    private void TakeInOrder(TopicStep step, LogIndex index, long dueMicros, TopicResult result)
+    {
+        bool takesSuspect = step.TakesSuspect;
+        int first = (int)consumer.Info.Shared.NextPartition;
+        for (int i = 0; i < Positions.Count && !result.HasMore; i++)
+        {
+            ConsumerPosition position = Positions[(first + i) % Positions.Count];
+            if (!Fifo.HasNext(position, out Job? retry) || (retry is null && !HasRoom))
+                continue;
+            bool isSuspect = retry is { IsSuspect: true };
+            if (result.Jobs.Count == step.Count)
+            {
+                result.HasMore = !isSuspect;
+                continue;
+            }
+            if (isSuspect && !takesSuspect)
+                continue;
+            takesSuspect &= !isSuspect;
+            if (position.OpenJobs > 1)
+                VoidReceipts(position);
+            consumer.Info.Shared.NextPartition = (position.Partition + 1) % (uint)Positions.Count;
+            result.Jobs.Add(HandOut(retry ?? Open(position), isRetry: retry is not null, index, dueMicros));
+            TakenCount++;
+        }
+    }
+
+    // A job keeps its receipt when its lease lapses. If an older job is handed out next, as after a REOPEN, the worker
+    // of the newer one could otherwise extend its lease or commit its effects while the older one runs.
+    private void VoidReceipts(ConsumerPosition position)
+    {
+        foreach (Job job in JobsOf(position).Where(job => job.Info.Receipt != 0))
+        {
+            job.Info.Receipt = 0;
+            Move(job, job.Info.State, job.Info.DueMicros);
+        }
     }
 
     private TakenJob HandOut(Job job, bool isRetry, LogIndex index, long dueMicros)
@@ -412,9 +471,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     }
 
     private Job? Find(JobReceipt receipt) => Find(receipt.Partition, receipt.Offset);
-
-    private IEnumerable<Job> JobsOf(ConsumerPosition position) =>
-        _byPartition.GetValueOrDefault(position.Partition)?.Values ?? Enumerable.Empty<Job>();
 
     private SortedSet<Job> SetOf(Job job) => job.Info.State switch
     {

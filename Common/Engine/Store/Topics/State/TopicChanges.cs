@@ -72,10 +72,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             case Kind.DeleteConsumer:
                 state.Delete(topic, topic.Consumers[step.Consumer]);
                 break;
-            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share:
+            case Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.Share or Kind.ShareFifo:
                 ChangeConsumer(topic, step, result);
                 break;
-            case Kind.Take:
+            case Kind.Take or Kind.TakeFifo:
                 QueueOf(topic, step).Take(step, index, timeMicros, result);
                 break;
             case Kind.Settle:
@@ -232,8 +232,10 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             ulong offset = step.HasOffset ? Math.Min(step.Offset, partition.End) : partition.First;
             consumer.Reset(partition, offset);
         }
-        if (step.Kind == Kind.Share && consumer.Queue is null)
+        if (step.Kind.IsShare() && consumer.Queue is null)
             state.Share(topic, consumer);
+        if (step.Kind == Kind.ShareFifo && (isNew || step.Converts))
+            consumer.Info.Shared.Fifo = true;
         if (step.Kind == Kind.Join)
         {
             if (Renew(consumer, step) | RemoveMembers(consumer, leaving: ""))

@@ -134,7 +134,10 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             (Kind.Reset or Kind.DeleteConsumer, { HasLeases: true }) => Fail(
                 Failure.Fenced, $"consumer {step.Consumer} has running jobs; stop its workers, and wait for the lease "
                     + "of any that has crashed"),
-            (Kind.Share, null) when step.Converts => CheckConversion(topic, consumer.Info),
+            (Kind.Share or Kind.ShareFifo, null) when step.Converts => CheckConversion(topic, consumer.Info),
+            (Kind.ShareFifo or Kind.TakeFifo, null) => Fail(
+                Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "
+                    + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} -fifo"),
             (Kind.Share or Kind.Take or Kind.Settle or Kind.Wake, null) => Fail(
                 Failure.WrongKind, $"consumer {step.Consumer} of topic {topic.Name} is an ordered one; choose another "
                     + $"name, or stop it and run: Client consumer set {topic.Name} {step.Consumer} -shared"),
@@ -210,14 +213,14 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             _ when step.Kind.IsSetting() => CheckSettings(topic, step),
             Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
                 Fail(Failure.Outdated, "the step does not continue the compaction of its partition"),
-            Kind.Share when topic.IsCompacted => Fail(
+            Kind.Share or Kind.ShareFifo when topic.IsCompacted => Fail(
                 Failure.Compacted, $"topic {topic.Name} is or was compacted, which would remove jobs; read it with an "
                     + "ordered consumer, or use another topic for the queue"),
             Kind.Schedule => CheckKeys(topic, step) ?? CheckRoomForTimer(topic, step.Timer.Name),
             Kind.Grow => CheckGrowth(topic, (int)step.Settings.Partitions - topic.Partitions.Length),
-            Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer or Kind.Share =>
-                CheckKind(topic, step) ?? CheckConsumer(topic, step),
-            Kind.Take or Kind.Settle or Kind.Wake =>
+            Kind.Commit or Kind.Join or Kind.Leave or Kind.Reset or Kind.DeleteConsumer
+                or Kind.Share or Kind.ShareFifo => CheckKind(topic, step) ?? CheckConsumer(topic, step),
+            Kind.Take or Kind.TakeFifo or Kind.Settle or Kind.Wake =>
                 topic.Consumers.ContainsKey(step.Consumer) ? CheckKind(topic, step) : NoQueue(topic, step),
             _ when step.Kind.IsControl() => topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer)
                 ? new ConsumerControl(state, consumer, step).Check()
@@ -263,7 +266,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     private TopicReply? CheckConsumer(Topic topic, TopicStep step)
     {
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(step.Consumer)?.Info;
-        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset or Kind.Share))
+        if (consumer is null && step.Kind is not (Kind.Join or Kind.Reset or Kind.Share or Kind.ShareFifo))
             return NoConsumer(step);
         if (consumer is null && (topic.Consumers.Count >= TopicLimits.ConsumersMax
             || state.PositionCount + topic.Partitions.Length > TopicLimits.PositionsMax))
@@ -275,7 +278,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Fenced, KafkaGroupRules.RunningText(step.Consumer));
         if (step.Kind != Kind.Leave && topic.Consumers.GetValueOrDefault(step.Consumer) is { Holds.Count: > 0 })
             return Fail(Failure.Fenced, HeldOffsets.HolderText(state, topic, step.Consumer));
-        if (step.Kind is Kind.Join or Kind.Commit or Kind.Share && consumer?.Kafka is not null
+        if (step.Kind is Kind.Join or Kind.Commit or Kind.Share or Kind.ShareFifo && consumer?.Kafka is not null
             && state.KafkaGroups?.Serves(step.Consumer) == false)
         {
             return Fail(Failure.Fenced, $"consumer {step.Consumer} is a Kafka group of another shard, and may have "
@@ -289,7 +292,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return Fail(Failure.Limit, $"a consumer can have {TopicLimits.MembersMax} members, and a cluster "
                 + $"{TopicLimits.AllMembersMax}; stop some");
         }
-        bool needsNoMembers = step.Kind is Kind.Reset or Kind.DeleteConsumer or Kind.Share
+        bool needsNoMembers = step.Kind is Kind.Reset or Kind.DeleteConsumer or Kind.Share or Kind.ShareFifo
             || step is { Kind: Kind.Commit, Generation: 0 };
         if (members > 0 && needsNoMembers)
         {

@@ -134,6 +134,12 @@ internal static class TopicMutants
         FloorPassesRetries = false,
         // A trim leaves the jobs whose messages it has removed.
         JobsOutliveTrim = false,
+        // A FIFO queue hands out the next job of a partition while the older one is delayed.
+        FifoPassesDelayedJobs = false,
+        // A FIFO queue hands out the oldest job of a partition, such as a reopened one, while a newer one runs.
+        FifoIgnoresRunningJobs = false,
+        // A job whose lease has lapsed can still be settled after an older one of its partition was handed out.
+        FifoKeepsLapsedReceipts = false,
         // Retention removes unfinished jobs.
         UnfinishedJobsTrimmed = false,
         // An attempt whose lease has lapsed does not count.

@@ -1,0 +1,81 @@
+using Chorus.Common.Protocol;
+using Google.Protobuf.Collections;
+using JobState = Chorus.Common.Protocol.TopicRecord.Types.Job.Types.State;
+
+namespace Chorus.Common.KeyValue;
+
+/// <summary>
+/// The rule of a FIFO queue: a partition offers only its oldest unfinished job, and only while none of its jobs is
+/// leased. The rule reads the replicated state and keeps none of its own.
+/// </summary>
+internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPosition> positions)
+{
+    /// <summary>Whether a partition has a job to hand out now.</summary>
+    /// <param name="position">The partition.</param>
+    /// <param name="retry">That job if it is open; null if it is the first untaken message.</param>
+    public bool HasNext(ConsumerPosition position, out Job? retry)
+    {
+        retry = null;
+        if (position.OpenJobs == 0)
+            return position.Untaken < queue.Topic.Partitions[position.Partition].End;
+        // In a busy queue all open jobs are running, and a take need not look them up.
+        if (!queue.HasReadyJobs)
+            return false;
+        retry = queue.Find(position.Partition, position.Offset);
+        if (retry is not { Info.State: JobState.Ready })
+            return false;
+        // Several jobs are open only after a REOPEN, or if they were taken before the queue kept order.
+        return position.OpenJobs == 1 || queue.JobsOf(position).All(job => job.Info.State != JobState.Leased);
+    }
+
+    /// <summary>How many jobs takes would get now.</summary>
+    /// <param name="withSuspects">Whether suspects count.</param>
+    /// <param name="room">How many new jobs may be opened.</param>
+    public int CountAvailable(bool withSuspects, int room)
+    {
+        int newJobs = 0;
+        int retries = 0;
+        for (int i = 0; i < positions.Count; i++)
+        {
+            if (!HasNext(positions[i], out Job? retry))
+                continue;
+            if (retry is null)
+                newJobs++;
+            else if (withSuspects || !retry.IsSuspect)
+                retries++;
+        }
+        return retries + Math.Min(newJobs, room);
+    }
+
+    /// <summary>Names the partitions that are held up, for a query or the status.</summary>
+    public FifoCounts Describe()
+    {
+        List<HoldingJob> holders = [];
+        foreach (ConsumerPosition position in positions)
+        {
+            if (queue.Find(position.Partition, position.Offset) is not { } job || !HoldsUp(job.Info))
+                continue;
+            ulong untaken = queue.Topic.Partitions[position.Partition].End - position.Untaken;
+            holders.Add(new HoldingJob
+            {
+                Partition = position.Partition,
+                Offset = position.Offset,
+                Attempts = job.Info.Attempts,
+                Behind = untaken + position.OpenJobs - 1,
+            });
+        }
+        return new FifoCounts
+        {
+            HeldPartitions = (uint)holders.Count,
+            Holders = { holders.OrderByDescending(holder => holder.Attempts) },
+        };
+    }
+
+    // A job in its first attempt is the normal case.
+    private static bool HoldsUp(TopicRecord.Types.Job job) => job.State switch
+    {
+        JobState.Delayed => true,
+        JobState.Leased => job.Attempts > 1,
+        _ => job.Attempts > 0,
+    };
+}

@@ -1,0 +1,65 @@
+using Chorus.Common.Protocol;
+using Chorus.Simulation.Checks;
+using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
+
+namespace Chorus.Simulation.Topics;
+
+/// <summary>Checks the order of a FIFO queue, before <see cref="JobLedger"/> enters a step into the model.</summary>
+/// <param name="seen">Counts situations.</param>
+internal sealed class FifoLedger(Situations seen)
+{
+    /// <summary>After each command. Few workers use a displaced receipt, so its outcome alone would seldom tell.
+    /// </summary>
+    public static void CheckReceipt(ModelQueue queue, TopicRecord.Types.Job job, ulong index)
+    {
+        var place = new JobReceipt { Partition = job.Partition, Offset = job.Offset };
+        if (queue.IsFifo && job.Receipt != 0 && queue.JobOf(place).Receipt == 0)
+            throw new Violation("a take voids the other receipts of its partition", $"{job} has one at {index}");
+    }
+
+    /// <summary>A take of any queue has succeeded.</summary>
+    public void Take(ModelQueue queue, TopicStep step, TopicResult result, long timeMicros)
+    {
+        if (result.Fifo != queue.IsFifo)
+            throw new Violation("only an operator changes whether a queue keeps order", $"{step} gets {result}");
+        if (step.Kind == Kind.TakeFifo && !queue.IsFifo && result.Jobs.Count > 0)
+            throw new Violation("a worker that asks for order gets no other jobs", $"{step} gets {result}");
+        if (!queue.IsFifo)
+            return;
+        JobReceipt[] open = [.. queue.OpenJobs];
+        foreach (JobReceipt taken in result.Jobs.Select(job => job.Receipt))
+        {
+            if (taken.Offset != queue.FloorOf((int)taken.Partition))
+                throw new Violation("a FIFO queue hands out the oldest job of a partition", $"{step} gets {taken}");
+            IEnumerable<JobReceipt> neighbours = open.Where(one => one.Partition == taken.Partition);
+            foreach (JobReceipt other in neighbours.Where(one => one.Offset != taken.Offset))
+                Displace(queue.JobOf(other), taken, timeMicros);
+        }
+        if (queue.IsPaused || result.Jobs.Count == step.Count)
+            return;
+        int[] left = [.. queue.BusyPartitions.Except(result.Jobs.Select(job => (int)job.Receipt.Partition))];
+        seen.NoteIf(result.Jobs.Count > 0 && left.Length > 0, Situation.PartitionHeldUp);
+        bool hasRoom = open.Length + result.Jobs.Count < JobRules.OpenJobsMax;
+        if (hasRoom && left.Except(open.Select(job => (int)job.Partition)).Any())
+            throw new Violation("a job holds up only its own partition", $"{step} gets {result}");
+    }
+
+    /// <summary>A valid receipt is used. The effects of a job commit with its acknowledgement.</summary>
+    public void Settle(ModelQueue queue, JobReceipt receipt)
+    {
+        if (receipt.Action != JobReceipt.Types.Action.Ack || !queue.JobOf(receipt).IsInOrder)
+            return;
+        seen.Note(Situation.JobFinishedInOrder);
+        ulong oldest = queue.FloorOf((int)receipt.Partition);
+        if (receipt.Offset != oldest)
+            throw new Violation("the effects of a partition commit in order", $"{receipt} has overtaken job {oldest}");
+    }
+
+    // The other open jobs of the partition must not be running, and their receipts are void from here on.
+    private static void Displace(ModelJob other, JobReceipt taken, long timeMicros)
+    {
+        if (other.Receipt != 0 && timeMicros < other.DueMicros)
+            throw new Violation("a partition runs one job at a time", $"{taken} begins beside another");
+        other.Receipt = 0;
+    }
+}
