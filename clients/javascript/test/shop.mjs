@@ -72,6 +72,22 @@ function work(handler) {
   return chorus.work(`${PREFIX}orders`, "billing", handler, { ...options, signal: stop.signal });
 }
 
+// The balance is read outside of the effects, so it is right only if no other job of the account runs meanwhile.
+async function book(job, effects) {
+  const number = job.json();
+  const balance = await chorus.get(`${PREFIX}balance/${job.key}`);
+  effects.set(`${PREFIX}balance/${job.key}`, (balance?.json() ?? 0) + number);
+  effects.publish(`${PREFIX}booked`, number, { key: "shop.mjs" });
+  if (job.attempt === 1 && number % 100 === 7) throw new Error("the bank is busy");
+}
+
+function keepBooks() {
+  const stop = new AbortController();
+  process.once("SIGTERM", () => stop.abort());
+  const options = { fifo: true, concurrency: 3, tries: 50, leaseMs: 2_000, deadLetters: `${PREFIX}dead` };
+  return chorus.work(`${PREFIX}payments`, "ledger", book, { ...options, signal: stop.signal });
+}
+
 async function follow(count) {
   for await (const message of chorus.subscribe(`${PREFIX}bills`, { from: "start" })) {
     console.log(message.value);
@@ -130,7 +146,7 @@ function scale() {
   return new Chorus(SERVERS, { token: TOKEN }).work(`${PREFIX}photos`, "scaler", handler, options);
 }
 
-const workers = { scale, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
+const workers = { scale, book: keepBooks, bill: () => work(bill), "bill-carelessly": () => work(billCarelessly) };
 const roles = { order, follow, burst, repeat, backlog, ...workers };
 const [role, ...numbers] = process.argv.slice(2);
 await roles[role](...numbers.map(Number));

@@ -68,6 +68,23 @@ def work(handler):
     chorus.work(f"{PREFIX}orders", "billing", handler, stop=stop, **options)
 
 
+def book(job, effects):
+    """The balance is read outside of the effects, so it is right only if no other job of the account runs meanwhile."""
+    number = job.json()
+    balance = chorus.get(f"{PREFIX}balance/{job.key}")
+    effects.set(f"{PREFIX}balance/{job.key}", (balance.json() if balance else 0) + number)
+    effects.publish(f"{PREFIX}booked", number, key="shop.py")
+    if job.attempt == 1 and number % 100 == 7:
+        raise OSError("the bank is busy")
+
+
+def keep_books():
+    stop = threading.Event()
+    signal.signal(signal.SIGTERM, lambda *_: stop.set())
+    options = {"fifo": True, "concurrency": 3, "tries": 50, "lease": 2, "dead_letters": f"{PREFIX}dead"}
+    chorus.work(f"{PREFIX}payments", "ledger", book, stop=stop, **options)
+
+
 def follow(count):
     for message in chorus.subscribe(f"{PREFIX}bills", from_="start"):
         print(message.value)
@@ -132,6 +149,7 @@ def scale():
 ROLES = {
     "backlog": backlog,
     "scale": scale,
+    "book": keep_books,
     "order": order,
     "follow": follow,
     "burst": burst,

@@ -72,6 +72,23 @@ async def work(handler):
     await chorus.work(f"{PREFIX}orders", "billing", handler, stop=stop, **options)
 
 
+async def book(job, effects):
+    """The balance is read outside of the effects, so it is right only if no other job of the account runs meanwhile."""
+    number = job.json()
+    balance = await chorus.get(f"{PREFIX}balance/{job.key}")
+    effects.set(f"{PREFIX}balance/{job.key}", (balance.json() if balance else 0) + number)
+    effects.publish(f"{PREFIX}booked", number, key="shop_async.py")
+    if job.attempt == 1 and number % 100 == 7:
+        raise OSError("the bank is busy")
+
+
+async def keep_books():
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    options = {"fifo": True, "concurrency": 3, "tries": 50, "lease": 2, "dead_letters": f"{PREFIX}dead"}
+    await chorus.work(f"{PREFIX}payments", "ledger", book, stop=stop, **options)
+
+
 async def follow(count):
     async for message in chorus.subscribe(f"{PREFIX}bills", from_="start"):
         print(message.value)
@@ -137,6 +154,7 @@ async def scale():
 ROLES = {
     "backlog": backlog,
     "scale": scale,
+    "book": keep_books,
     "order": order,
     "follow": follow,
     "burst": burst,

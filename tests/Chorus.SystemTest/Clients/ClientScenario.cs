@@ -10,7 +10,8 @@ namespace Chorus.SystemTest;
 /// Each shop takes 2,000 orders over TLS, while its handlers throw and hang. Each order must have one job, one bill
 /// and one confirmation, which travel in batches, and one reminder unless that was cancelled. A worker that bills
 /// outside its effects must fail this check. Then each client, which has 1,024 descriptors, makes a burst of calls.
-/// Before all that, each publishes a backlog and works off large jobs behind a <see cref="ThinLink"/>.
+/// Before all that, each publishes a backlog and works off large jobs behind a <see cref="ThinLink"/>, and all share
+/// one FIFO queue of payments, which must leave each account with the exact sum.
 /// </remarks>
 internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster)
 {
@@ -25,6 +26,12 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     private const int Photos = 32;
     private const int PhotoBytes = 100_000;
 
+    private const int Payments = 2_400;
+    private const int Accounts = 24;
+
+    // Longer than a lease.
+    private const int FreezeMs = 3_000;
+
     // More than the table of producers has entries.
     private const int FloodMessages = 40_000;
 
@@ -38,6 +45,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             _ = run.Spawn("a proxy", proxy.ServeAsync);
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
         string[] scripts = ["shop.mjs", "shop.py", "shop_async.py"];
+        await KeepBooksAsync([.. scripts.Select(script => new Shop(store, script, "m/bank/"))]);
         run.Say("each client goes behind a link of 1 Mbit/s with outages");
         await Task.WhenAll(scripts.Select(script => GoFarAsync(store, script)));
         foreach (string script in scripts)
@@ -62,6 +70,55 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     {
         if (FindMismatch(expected, found, what) is { } mismatch)
             throw new ViolationException(mismatch);
+    }
+
+    private async Task KeepBooksAsync(Shop[] shops)
+    {
+        run.Say($"all clients book {Payments} payments from one FIFO queue");
+        Shop bank = shops[0];
+        TopicClient payments = bank.Topic("payments");
+        await payments.CreateAsync(new TopicOptions { Partitions = 12 });
+        Server[] workers = [.. shops.Select(shop => Start(shop, "bookkeeper", "book"))];
+        int share = Payments / shops.Length;
+        for (int victim = 0; victim < shops.Length; victim++)
+        {
+            int first = victim * share;
+            foreach (int[] numbers in Enumerable.Range(first, share).Chunk(Accounts))
+                await Task.WhenAll(numbers.Select(PayAsync));
+            await run.UntilAsync("payments are booked", async () => await bank.CountAsync("booked") > first + 50);
+            run.Say($"  {shops[victim].Script} is frozen, and then killed with the leader");
+            workers[victim].Freeze();
+            await run.PauseAsync(FreezeMs);
+            workers[victim].Thaw();
+            await run.PauseAsync(100);
+            await Task.WhenAll(workers[victim].KillAsync(), cluster.FailOverAsync());
+            workers[victim] = Start(shops[victim], "bookkeeper", "book");
+            await cluster.HealthyAsync();
+        }
+        await run.UntilAsync(
+            "all payments are booked", async () => await payments.DescribeAsync() is { Consumers: [{ Lag: 0 }] });
+        await Task.WhenAll(workers.Select(worker => worker.StopAsync()));
+        await VerifyBooksAsync(bank, shops.Length);
+
+        Task PayAsync(int number) => payments.PublishAsync(number, new() { Key = $"{number % Accounts}" });
+    }
+
+    private async Task VerifyBooksAsync(Shop bank, int clients)
+    {
+        List<ReceivedMessage<int>> booked = await bank.Topic("booked")
+            .ReadAsync<int>(TopicPosition.At(0), new() { StopAtEnd = true }).ToListAsync();
+        Dictionary<string, int> balances =
+            await bank.Store.ListAsync<int>($"{bank.Prefix}balance/").ToDictionaryAsync();
+        foreach (IGrouping<int, int> account in Enumerable.Range(0, Payments).GroupBy(number => number % Accounts))
+        {
+            int[] found = [.. booked.Select(one => one.Value).Where(number => number % Accounts == account.Key)];
+            Run.Expect(found.SequenceEqual(account), $"account {account.Key} has booked {string.Join(' ', found)}");
+            int balance = balances[$"{bank.Prefix}balance/{account.Key}"];
+            Run.Expect(balance == account.Sum(), $"account {account.Key} has {balance}, not {account.Sum()}");
+        }
+        string[] shares = [.. booked.CountBy(one => one.Key!).Select(share => $"{share.Value} by {share.Key}")];
+        Run.Expect(shares.Length == clients, $"a client has booked nothing: {string.Join(", ", shares)}", Run.Failed);
+        run.Say($"  each account has its payments in order, and their exact sum ({string.Join(", ", shares)})");
     }
 
     private async Task SellAsync(Shop shop)
