@@ -1,8 +1,9 @@
-// The README's worker in Node, for queues.py: kitchen.mjs CHECKOUT PORT HANDLERS SECONDS. Prints its jobs a second.
-// It works on the orders that KitchenBench.cs has published.
+// The README's worker in Node, for queues.py: kitchen.mjs CHECKOUT PORT HANDLERS SECONDS [fifo].
+// It works on the orders that KitchenBench.cs has published, and prints its jobs a second.
 
 const { Chorus } = await import(`${process.argv[2]}/clients/javascript/src/index.js`);
 const [port, concurrency, seconds] = process.argv.slice(3).map(Number);
+const [topic, options] = process.argv[6] === "fifo" ? ["orders16", { fifo: true }] : ["orders1", {}];
 const chorus = new Chorus(`http://127.0.0.1:${port}`);
 const WARM_UP_SECONDS = 4;
 
@@ -17,7 +18,8 @@ async function measure(seconds) {
     count++;
     effects.set(`served/${order.partition}/${order.offset}`, order.value).publish("bills", order.value);
   }
-  await chorus.work("orders1", crypto.randomUUID(), handle, {
+  await chorus.work(topic, crypto.randomUUID(), handle, {
+    ...options,
     concurrency,
     signal: AbortSignal.timeout(1_000 * seconds),
   });

@@ -15,7 +15,8 @@ from runner import Options, Result
 
 JOB_BYTES = 1024
 HANDLERS = 1, 16, 256
-NODE_HANDLERS = 32
+NODE_HANDLERS = 32, 16
+FIFO = "FIFO, 16 partitions, 16 handlers"
 SMALL_MIB = 100
 IDLE_WORKERS = 1000
 CHORUS, OLD, JETSTREAM = "Chorus", "Chorus, old version", "JetStream, sync_interval: always"
@@ -131,9 +132,15 @@ def compare_kitchens(options: Options, command: list[str]) -> None:
         with Replicas("topics", programs=programs) as cluster:
             cluster.start("-init-newest", doors=["-http"])
             rates = json.loads(subprocess.check_output([*generator, "kitchen", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
-            numbers = cluster.door("-http", cluster.settle()), NODE_HANDLERS, options.dur
-            node = subprocess.check_output(["node", f"{ROOT}/bench/kitchen.mjs", checkout_of(programs), *map(str, numbers)], timeout=1800)
-            return {**rates, f"shared, {NODE_HANDLERS} handlers in Node": float(node)}
+            script = ["node", f"{ROOT}/bench/kitchen.mjs", checkout_of(programs), str(cluster.door("-http", cluster.settle()))]
+
+            def in_node(handlers: int, *kind: str) -> float:
+                return float(subprocess.check_output([*script, f"{handlers}", f"{options.dur}", *kind], timeout=1800))
+
+            rates |= {f"shared, {handlers} handlers in Node": in_node(handlers) for handlers in NODE_HANDLERS}
+            if FIFO in rates:
+                rates[f"{FIFO} in Node"] = in_node(16, "fifo")
+            return rates
 
     versions = runner.versions(options.old)
     runner.print_versions(runner.repeat(options, versions, lambda name: measure(versions[name])))

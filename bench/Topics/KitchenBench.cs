@@ -18,16 +18,25 @@ internal sealed class KitchenBench(ChorusClientOptions cluster, TimeSpan time)
         string divided = await FillAsync(partitions: 16);
         WorkerLoad ordered = LoadOf(divided, handlers: 16, new());
         WorkerLoad shared = LoadOf(single, handlers: 256, new() { Shared = true, Concurrency = 256 });
+        var sixteen = new HostedConsumerOptions { Shared = true, Concurrency = 16 };
         await shared.WarmUpAsync();
         await ordered.WarmUpAsync();
-        return new()
+        JsonObject rates = new()
         {
             ["ordered, 1 partition"] = await RateOfAsync(LoadOf(single, handlers: 1, new())),
             ["ordered, 16 partitions"] = await RateOfAsync(ordered),
-            ["shared, 16 handlers"] =
-                await RateOfAsync(LoadOf(single, handlers: 16, new() { Shared = true, Concurrency = 16 })),
+            ["shared, 16 handlers"] = await RateOfAsync(LoadOf(single, handlers: 16, sixteen)),
             ["shared, 256 handlers"] = await RateOfAsync(shared),
         };
+        // By reflection, because this program is also built against the clients of earlier releases.
+        if (typeof(HostedConsumerOptions).GetProperty("Fifo") is not { } fifo)
+            return rates;
+        HostedConsumerOptions inOrder = sixteen with { };
+        fifo.SetValue(inOrder, true);
+        rates["FIFO, 16 partitions, 16 handlers"] = await RateOfAsync(LoadOf(divided, handlers: 16, inOrder));
+        string scattered = await FillAsync(partitions: 256);
+        rates["FIFO, 256 partitions, 16 handlers"] = await RateOfAsync(LoadOf(scattered, handlers: 16, inOrder));
+        return rates;
     }
 
     private async Task<double> RateOfAsync(WorkerLoad load) => (await load.RunAsync(time)).Rate;
