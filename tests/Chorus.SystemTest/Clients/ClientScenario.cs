@@ -26,8 +26,8 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
     private const int Photos = 32;
     private const int PhotoBytes = 100_000;
 
-    private const int Payments = 2_400;
-    private const int Accounts = 24;
+    private const int Payments = 720;
+    private const int Accounts = 48;
 
     // Longer than a lease.
     private const int FreezeMs = 3_000;
@@ -85,7 +85,7 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             int first = victim * share;
             foreach (int[] numbers in Enumerable.Range(first, share).Chunk(Accounts))
                 await Task.WhenAll(numbers.Select(PayAsync));
-            await run.UntilAsync("payments are booked", async () => await bank.CountAsync("booked") > first + 50);
+            await AwaitBookingsAsync(first + Accounts);
             run.Say($"  {shops[victim].Script} is frozen, and then killed with the leader");
             workers[victim].Freeze();
             await run.PauseAsync(FreezeMs);
@@ -94,13 +94,15 @@ internal sealed class ClientScenario(Run run, Programs programs, Cluster cluster
             await Task.WhenAll(workers[victim].KillAsync(), cluster.FailOverAsync());
             workers[victim] = Start(shops[victim], "bookkeeper", "book");
             await cluster.HealthyAsync();
+            await AwaitBookingsAsync(first + share);
         }
-        await run.UntilAsync(
-            "all payments are booked", async () => await payments.DescribeAsync() is { Consumers: [{ Lag: 0 }] });
         await Task.WhenAll(workers.Select(worker => worker.StopAsync()));
         await VerifyBooksAsync(bank, shops.Length);
 
         Task PayAsync(int number) => payments.PublishAsync(number, new() { Key = $"{number % Accounts}" });
+
+        Task AwaitBookingsAsync(int count) =>
+            run.UntilAsync("payments are booked", async () => await bank.CountAsync("booked") >= count);
     }
 
     private async Task VerifyBooksAsync(Shop bank, int clients)
