@@ -20,6 +20,9 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     private readonly ClientLoop _loop;
     private readonly Endpoint? _readFrom;
     private readonly ReadMode _reads;
+    private readonly Lock _lock = new();
+    private ChorusClient? _forJobs;
+    private bool _isClosed;
 
     /// <summary>Starts a client; connects in the background.</summary>
     /// <exception cref="FormatException">A server address is invalid; the message says why.</exception>
@@ -186,10 +189,28 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// Closes the client. Writes that were sent and not answered end with <see cref="Code.OutcomeUnknown"/>, all others
     /// with <see cref="Code.NotLeader"/>.
     /// </summary>
-    public ValueTask DisposeAsync() => new(Task.WhenAll(_loop.CloseAsync(), Routed.Groups.DisposeAsync().AsTask()));
+    public ValueTask DisposeAsync()
+    {
+        lock (_lock)
+            _isClosed = true;
+        Task forJobs = _forJobs?.DisposeAsync().AsTask() ?? Task.CompletedTask;
+        return new(Task.WhenAll(_loop.CloseAsync(), Routed.Groups.DisposeAsync().AsTask(), forJobs));
+    }
 
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => DisposeAsync().AsTask().Wait();
+
+    /// <summary>A second client, on which workers fetch messages and renew leases. It is closed with this one.</summary>
+    /// <remarks>
+    /// A frame holds up all that follows it on its connection, and on a slow link one message can take longer than a
+    /// lease. So takes must not return behind messages, and renewals must not leave behind effects. A renewal may be
+    /// repeated, so it needs no session, whose opening would wait behind a message.
+    /// </remarks>
+    internal ChorusClient OpenForJobs()
+    {
+        lock (_lock)
+            return _isClosed ? this : _forJobs ??= new ChorusClient(Options with { UseSession = false });
+    }
 
     /// <summary>Sends a write or a read for a router, which may have spent part of its time at another group.</summary>
     internal ValueTask<ClientResult> SendAsync(OperationKind kind, ReadOnlyMemory<byte> body, ShardCall call)

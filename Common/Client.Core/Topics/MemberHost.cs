@@ -8,6 +8,9 @@ internal sealed class MemberHost(ICommandClient client) : IMemberHost
 {
     private readonly ClientContext _context = ClientContext.Of(client);
 
+    /// <summary>The client for <see cref="Renew"/>, if that has its own.</summary>
+    public ICommandClient? Renewer { get; init; }
+
     /// <inheritdoc/>
     public long NowMs => _context.Time.NowMs();
 
@@ -27,25 +30,29 @@ internal sealed class MemberHost(ICommandClient client) : IMemberHost
     }
 
     /// <inheritdoc/>
-    public void Write(byte[] command, Action<ClientResult> done) => Send(command, isWrite: true, done);
+    public void Write(byte[] command, Action<ClientResult> done) => Send(client, command, isWrite: true, done);
 
     /// <inheritdoc/>
-    public void Read(byte[] query, Action<ClientResult> done) => Send(query, isWrite: false, done);
+    public void Renew(byte[] command, Action<ClientResult> done) =>
+        Send(Renewer ?? client, command, isWrite: true, done);
 
-    private void Send(byte[] request, bool isWrite, Action<ClientResult> done)
+    /// <inheritdoc/>
+    public void Read(byte[] query, Action<ClientResult> done) => Send(client, query, isWrite: false, done);
+
+    private void Send(ICommandClient via, byte[] request, bool isWrite, Action<ClientResult> done)
     {
-        async Task ExchangeAsync() => done(await SendAsync(request, isWrite).ConfigureAwait(false));
+        async Task ExchangeAsync() => done(await SendAsync(via, request, isWrite).ConfigureAwait(false));
         if (_context.MayBlock)
             _ = Task.Run(ExchangeAsync);
         else
             _context.Leases.Post(() => _ = ExchangeAsync());
     }
 
-    private async Task<ClientResult> SendAsync(byte[] request, bool isWrite)
+    private static async Task<ClientResult> SendAsync(ICommandClient via, byte[] request, bool isWrite)
     {
         try
         {
-            return await (isWrite ? client.WriteAsync(request) : client.ReadAsync(request)).ConfigureAwait(false);
+            return await (isWrite ? via.WriteAsync(request) : via.ReadAsync(request)).ConfigureAwait(false);
         }
         catch (Exception error) when (error is not OutOfMemoryException)
         {

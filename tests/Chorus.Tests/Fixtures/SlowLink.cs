@@ -3,7 +3,7 @@ using System.Net.Sockets;
 
 namespace Chorus.Tests.Fixtures;
 
-/// <summary>Forwards one connection to a port on loopback, at a limited rate in each direction.</summary>
+/// <summary>Forwards connections to a port on loopback, each at a limited rate in each direction.</summary>
 internal sealed class SlowLink : IDisposable
 {
     private const int TicksPerSecond = 50;
@@ -19,7 +19,7 @@ internal sealed class SlowLink : IDisposable
         // Unsent bytes then wait at the sender, as they do before a real link.
         _listener.Server.ReceiveBufferSize = _tickBytes;
         _listener.Start();
-        _ = ForwardAsync(port, _stop.Token);
+        _ = AcceptAsync(port, _stop.Token);
     }
 
     public string Address => $"{_listener.LocalEndpoint}";
@@ -34,9 +34,15 @@ internal sealed class SlowLink : IDisposable
         _stop.Dispose();
     }
 
-    private async Task ForwardAsync(int port, CancellationToken stop)
+    private async Task AcceptAsync(int port, CancellationToken stop)
     {
-        using Socket near = await _listener.AcceptSocketAsync(stop);
+        while (true)
+            _ = ForwardAsync(await _listener.AcceptSocketAsync(stop), port, stop);
+    }
+
+    private async Task ForwardAsync(Socket accepted, int port, CancellationToken stop)
+    {
+        using Socket near = accepted;
         using var far = new Socket(SocketType.Stream, ProtocolType.Tcp);
         await far.ConnectAsync(IPAddress.Loopback, port, stop);
         await Task.WhenAny(CopyAsync(near, far, stop), CopyAsync(far, near, stop));

@@ -98,8 +98,9 @@ internal sealed class JobRunner
         _turnPatience = TimeSpan.FromMilliseconds(requests.Client is RoutedClient ? 250 : 30_000);
         _deadLetters = deadLetters;
         _handler = handler;
-        _pages = new JobPages(requests);
-        _worker = new JobWorker(new MemberHost(requests.Client), _options, OnTaken, OnChanged);
+        ICommandClient forJobs = (requests.Client as RoutedClient)?.First.OpenForJobs().Routed ?? requests.Client;
+        _pages = new JobPages(new TopicRequests(forJobs));
+        _worker = new JobWorker(new MemberHost(requests.Client) { Renewer = forJobs }, _options, OnTaken, OnChanged);
     }
 
     /// <summary>Acknowledges a job in one record with effects, and waits for the outcome.</summary>

@@ -37,7 +37,7 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     /// <summary>Whether the cluster was told that its worker stops. Needs the worker's lock.</summary>
     internal bool IsExcused { get; set; }
 
-    /// <summary>When the request was sent that last gave it a lease. Needs the worker's lock.</summary>
+    /// <summary>When the last request for its lease was sent. Needs the worker's lock.</summary>
     internal long LeasedMs { get; set; } = takenMs;
 
     /// <summary>Since when its handler runs; null if it does not. Needs the worker's lock.</summary>

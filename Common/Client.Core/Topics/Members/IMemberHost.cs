@@ -16,6 +16,9 @@ internal interface IMemberHost
     /// <summary>Sends a command. Every failure is a result.</summary>
     void Write(byte[] command, Action<ClientResult> done);
 
+    /// <summary>Sends a command that renews leases. It may overtake the others.</summary>
+    void Renew(byte[] command, Action<ClientResult> done) => Write(command, done);
+
     /// <summary>Sends a query. Every failure is a result.</summary>
     void Read(byte[] query, Action<ClientResult> done);
 }

@@ -12,9 +12,13 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
     // A new leader spares leases only for some seconds, however long they are.
     private const long LookMsMax = 500;
 
+    // A client without a timeout keeps all its requests during an outage.
+    private const int UnansweredMax = 256;
+
     private static readonly TimeSpan GraceMax = TimeSpan.FromSeconds(10);
 
     private bool _isRunning;
+    private int _unanswered;
 
     private long LeaseMs => (long)worker.Options.Lease.TotalMilliseconds;
 
@@ -28,12 +32,6 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
             return;
         _isRunning = true;
         worker.Requests.After(Math.Min(LeaseMs / 8, LookMsMax), Renew);
-    }
-
-    private void Continue()
-    {
-        _isRunning = false;
-        Start();
     }
 
     private bool IsHung(HeldJob job, long nowMs) =>
@@ -52,24 +50,34 @@ internal sealed class JobRenewals(JobWorker worker, IReadOnlyCollection<HeldJob>
             job.Hung = null;
         }
         HeldJob[] due = [.. held.Where(job => IsDue(job, nowMs)).Take(JobRules.CountMax)];
-        if (due.Length == 0)
+        if (due.Length > 0 && _unanswered < UnansweredMax)
+            Send(due, nowMs);
+        _isRunning = false;
+        Start();
+    }
+
+    // The next renewal does not wait for this one's response, which may be behind a message that takes many leases.
+    private void Send(HeldJob[] jobs, long nowMs)
+    {
+        TopicStep step = worker.SettleStep(jobs.Select(job => job.ReceiptFor(JobAction.Extend, worker.Options.Lease)));
+        foreach (HeldJob job in jobs)
+            (job.LeasedMs, job.IsExcused) = (nowMs, worker.IsLeaving);
+        _unanswered++;
+        worker.Requests.Renew(TopicCommand.Write(step), (reply, error) =>
         {
-            Continue();
-            return;
-        }
-        TopicStep extend = worker.SettleStep(due.Select(job => job.ReceiptFor(JobAction.Extend, worker.Options.Lease)));
-        worker.Requests.Write(TopicCommand.Write(extend), (reply, error) =>
-        {
+            _unanswered--;
             worker.Outage = error;
-            for (int i = 0; reply is not null && i < due.Length; i++)
+            for (int i = 0; i < jobs.Length; i++)
             {
-                due[i].IsExcused = extend.Receipts[i].Stopping;
-                if (reply.Failure == Failure.None && reply.Results[0].Outcomes[i] == JobOutcome.Ok)
-                    due[i].LeasedMs = nowMs;
-                else
-                    due[i].Lose();
+                // After a failure it is due again, unless a later renewal is under way.
+                if (reply is null && jobs[i].LeasedMs == nowMs)
+                    jobs[i].LeasedMs = nowMs - LeaseMs;
+                if (reply is not null && !IsRenewed(reply, i))
+                    jobs[i].Lose();
             }
-            Continue();
         });
     }
+
+    private static bool IsRenewed(TopicReply reply, int receipt) =>
+        reply.Failure == Failure.None && reply.Results[0].Outcomes[receipt] == JobOutcome.Ok;
 }

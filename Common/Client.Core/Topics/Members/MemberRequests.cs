@@ -39,6 +39,10 @@ internal sealed class MemberRequests(IMemberHost host, MemberOptions options, st
     public void Write(byte[] command, Callback<TopicReply> done) =>
         host.Write(command, result => Complete(result, TopicResponses.ReplyOf, done));
 
+    /// <summary>See <see cref="IMemberHost.Renew"/>.</summary>
+    public void Renew(byte[] command, Callback<TopicReply> done) =>
+        host.Renew(command, result => Complete(result, TopicResponses.ReplyOf, done));
+
     /// <summary>Describes the topic, and the consumer if it exists. A missing topic is null.</summary>
     public void Describe(Callback<TopicInfo> done)
     {
