@@ -300,6 +300,9 @@ internal sealed class Connection : IDisposable
     /// </summary>
     internal Guid? Cluster { get; set; }
 
+    /// <summary>Whether a server has responded on the present connection. With NetMQ, any open port connects.</summary>
+    internal bool HasResponded { get; set; }
+
     /// <summary>The client's cluster, if a server at this address has ever belonged to it.</summary>
     internal Guid EarlierCluster { get; set; }
 

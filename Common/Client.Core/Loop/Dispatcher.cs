@@ -147,7 +147,7 @@ internal sealed class Dispatcher(
                 continue;
             if (response.Id == PendingRequests.ReservedSlot)
             {
-                connection.SilentSinceMs = nowMs;
+                (connection.SilentSinceMs, connection.HasResponded) = (nowMs, true);
                 connection.Objection = response.Code == Code.BadRequest && response.ToResult() is var said
                     ? (said.Message, said.Cure)
                     : null;
@@ -180,7 +180,7 @@ internal sealed class Dispatcher(
     /// <summary>A connection broke, and with it the routes that it relayed.</summary>
     internal void Break(Connection connection, long nowMs)
     {
-        connection.IsConnected = false;
+        (connection.IsConnected, connection.HasResponded) = (false, false);
         search.Lost(connection, nowMs);
         Lost(connection);
         foreach (Connection route in relays.Through(connection))

@@ -136,7 +136,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
         string servers = string.Join(", ", known.Take(ServersNamedMax).Select(static one => one.Endpoint));
         if (known.Count > ServersNamedMax)
             servers += ", ...";
-        int connected = known.Count(static one => one.IsConnected || one.Relayed is { IsConnected: true });
+        int connected = known.Count(static one => one.HasResponded || one.Relayed is { IsConnected: true });
         if (!search.CanSend(long.MaxValue) && known.Find(cluster.IsStranger) is { } foreign)
         {
             ClientResult other = cluster.Foreign(foreign, Code.NotLeader);

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using Chorus.Common.Client;
 using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
@@ -128,6 +130,23 @@ public sealed class ChorusClientTests
         Assert.True(result.IsUnreachable);
         Assert.StartsWith("Unreachable: ", new ClientException(result).Message, StringComparison.Ordinal);
         Assert.NotEmpty(result.Cure);
+    }
+
+    [Fact]
+    public async Task A_port_that_greets_with_text_is_no_server_that_answers()
+    {
+        using var port = new TcpListener(IPAddress.Loopback, 0);
+        port.Start();
+        await using ChorusClient client =
+            new(new ChorusClientOptions { Servers = [$"{port.LocalEndpoint}"], Timeout = TimeSpan.FromSeconds(1) });
+        ValueTask<ClientResult> writing = client.WriteAsync(Command);
+        using Socket accepted = await port.AcceptSocketAsync();
+        await accepted.SendAsync("SSH-2.0-OpenSSH_9.2\r\n"u8.ToArray());
+
+        ClientResult result = await writing;
+
+        Assert.DoesNotContain("servers answer", result.Message);
+        Assert.Matches("client addresses|-port address", result.Cure);
     }
 
     [Fact]
