@@ -259,7 +259,12 @@ internal sealed class ClientLoop
             return 0;
         dueMs = Math.Min(dueMs, _dispatcher.NextDueMs);
         foreach (Connection connection in _connections.All)
+        {
             dueMs = Math.Min(dueMs, connection.Local?.ConnectAtMs ?? long.MaxValue);
+            // A round just before a sample is due must not put it off by a whole interval.
+            if (connection.Unanswered > 0 && connection.Progress.SampleAtMs > nowMs)
+                dueMs = Math.Min(dueMs, connection.Progress.SampleAtMs);
+        }
         return (int)Math.Clamp(dueMs - nowMs, 0, _dispatcher.IsIdle ? WaitMsMax : LinkProgress.SampleMs);
     }
 

@@ -39,13 +39,17 @@ public sealed class SlowLinkTests : IDisposable
             Servers = [_link.Address],
             ListedServersOnly = true,
             Timeout = TimeSpan.FromSeconds(2),
+            // Otherwise so short a timeout is strict for the description, which waits for a window in each direction.
+            WaitsForSlowLinks = true,
         });
 
         Task publishing = PublishAsync(far.Topic("up"));
         Task<int> reading = far.Topic("down")
             .ReadAsync<byte[]>(TopicPosition.Beginning, new ReadOptions { StopAtEnd = true }).CountAsync().AsTask();
         Waiting.Poll(() => _link.Bytes > 2 * MessageBytes, "the transfers have begun");
+        long bytesBefore = _link.Bytes;
         Assert.Null(await far.Topic("other").DescribeAsync());
+        Assert.InRange(_link.Bytes - bytesBefore, 0, Partitions * MessageBytes);
 
         await publishing;
         Assert.Equal(Partitions, await reading);
