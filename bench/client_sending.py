@@ -136,6 +136,12 @@ def shape_link(ports: list[int]) -> None:
     subprocess.run(["tc", "-batch", "-"], input="\n".join(commands) + "\n", text=True, check=True)
 
 
+def uploaded_bytes() -> int:
+    """What the link has carried towards the servers, with the headers of its packets."""
+    queues = json.loads(subprocess.check_output("tc -json -statistics qdisc show dev lo".split()))
+    return int(next(queue["bytes"] for queue in queues if queue.get("parent") == "1:1"))
+
+
 @contextmanager
 def outages(port: int) -> Iterator[list[float]]:
     """Now and then drops all packets of a port. Yields a list that gets the seconds of each outage."""
@@ -165,12 +171,14 @@ def compare_backlogs(options: Options) -> None:
 
     def measure(language: str, title: str, version: str) -> Result:
         load, has_outages = BACKLOGS[title]
+        before = uploaded_bytes()
         with ExitStack() as stack:
             durations = stack.enter_context(outages(port_of(clusters[version]))) if has_outages else []
             found = publish(clusters[version], language, load)
-        bits = 8 * load.size * (load.callers - found["failures"])
-        share = bits / UPLINK_BITS / (found["seconds"] - sum(durations))
-        return {f"{language}, {title}: share of the link": share, f"{language}, {title}: failures": found["failures"]}
+        capacity = UPLINK_BITS / 8 * (found["seconds"] - sum(durations))
+        figures = {"share of the link": (uploaded_bytes() - before) / capacity,
+                   "values alone": load.size * (load.callers - found["failures"]) / capacity, "failures": found["failures"]}
+        return {f"{language}, {title}: {name}": value for name, value in figures.items()}
 
     slow_network.ip("link set lo up")
     with ExitStack() as stack:
