@@ -30,6 +30,9 @@ const POLL_MS = 250;
 // An upload is taken to get at least this part of the rate that the others reach.
 const FAIRNESS = 1 / 4;
 
+// A request of this part of the window crosses the link in a fraction of a second.
+const QUICK_PART = 1 / 8;
+
 // After a stuck write, uploads do not pause the clock for this long. It is two default timeouts, so that the calls of
 // a batch expire. It has an end, or an upload that needs longer than a timeout could never succeed again.
 const DOUBT_MS = 60_000;
@@ -113,6 +116,16 @@ export class Link {
     this.#failedAt = Math.min(this.#failedAt, nowMs());
   }
 
+  /**
+   * Whether an upload has the link to itself, and should have ended long ago at the measured rate. A probe would prove
+   * little then: behind a load balancer, it may reach another server. If the link has become slow instead, the attempt
+   * times out, the window collapses, and the repeat gets time for its size.
+   * @param {Transfer} transfer
+   */
+  isTooFastFor(transfer) {
+    return this.#largeTransfers === 1 && transfer.bytes <= QUICK_PART * this.window.bytes;
+  }
+
   /** How many transfers may be using the link. */
   countActive() {
     const idleBefore = nowMs() - IDLE_MS;
@@ -192,6 +205,7 @@ export class Transfer {
     const link = this.#link;
     const untilSlowMs = this.startedAt + SLOW_MS - nowMs();
     if (untilSlowMs > 0) return untilSlowMs;
+    if (link.isTooFastFor(this)) return POLL_MS;
     const elapsedMs = link.probe(this.#url) - this.movedAt;
     if (elapsedMs <= 0) return POLL_MS;
     const othersBytes = link.deliveredBytes - this.#deliveredSeen;

@@ -255,6 +255,20 @@ scenario("an upload that is stuck on a fast link is repeated soon", async (world
   assert.ok(!call.error && call.ms < 20_000, `${call.ms} ms`);
 });
 
+scenario("a lone upload that is stuck on a fast link is repeated as soon as a small one", async (world, client) => {
+  await client.set("k", "".padEnd(1_000_000));
+  let copies = 0;
+  world.routes.txn = () => (++copies === 1 ? new Promise(() => {}) : {});
+  await client.set("k", "".padEnd(1_000_000));
+  assert.ok(world.now < 3_500, `${world.now} ms`);
+});
+
+scenario("a lone upload survives when a fast link becomes slow", async (world, client) => {
+  await client.set("k", "".padEnd(1_000_000));
+  world.bytesPerSecond = 16_000;
+  await client.set("k", "".padEnd(1_000_000));
+});
+
 scenario("a slow upload survives a broken connection", async (world, client) => {
   world.bytesPerSecond = 16_000;
   let copies = 0;

@@ -39,6 +39,9 @@ POLL_SECONDS = 0.25
 # An upload is taken to get at least this part of the rate that the others reach.
 FAIRNESS = 1 / 4
 
+# A request of this part of the window crosses the link in a fraction of a second.
+QUICK_PART = 1 / 8
+
 # After a stuck write, uploads do not pause the clock for this long. It is two default timeouts, so that the calls of a
 # batch expire. It has an end, or an upload that needs longer than a timeout could never succeed again.
 DOUBT_SECONDS = 60
@@ -140,6 +143,14 @@ class Link:
             self.doubted_until = now() + DOUBT_SECONDS
         self._failed_at = min(self._failed_at, now())
 
+    def is_too_fast_for(self, transfer: "Transfer") -> bool:
+        """Whether an upload has the link to itself, and should have ended long ago at the measured rate.
+
+        A probe would prove little then: behind a load balancer, it may reach another server. If the link has become slow
+        instead, the attempt times out, the window collapses, and the repeat gets time for its size.
+        """
+        return len(self._large_transfers) == 1 and transfer.size <= QUICK_PART * self.window.size
+
     def count_active(self) -> int:
         """How many transfers may be using the link."""
         idle_before = now() - IDLE_SECONDS
@@ -235,6 +246,8 @@ class Transfer(Deadline):
         until_slow = self.start + SLOW_SECONDS - now()
         if until_slow > 0:
             return until_slow
+        if link.is_too_fast_for(self):
+            return POLL_SECONDS
         elapsed = link.probe(self._url) - self.moved_at
         if elapsed <= 0:
             return POLL_SECONDS

@@ -258,6 +258,20 @@ class AsyncioTests(unittest.TestCase):
         self.assertLess(world.now, TIMEOUT + 0.1)
 
     @scenario()
+    async def test_a_lone_upload_that_is_stuck_on_a_fast_link_is_repeated_as_soon_as_a_small_one(self, world, client):
+        await client.set("k", " " * 1_000_000)
+        world.leaderless, world.leaderless_response, world.ready_status = "stuck", None, 200
+        asyncio.get_running_loop().call_later(1, setattr, world, "leaderless", None)
+        await client.set("stuck", " " * 1_000_000)
+        self.assertLess(world.now, 3.5)
+
+    @scenario()
+    async def test_a_lone_upload_survives_when_a_fast_link_becomes_slow(self, world, client):
+        await client.set("k", " " * 1_000_000)
+        world.set_rate(16_000)
+        await client.set("k", " " * 1_000_000)
+
+    @scenario()
     async def test_a_slow_upload_survives_a_broken_connection(self, world, client):
         world.set_rate(16_000)
         responses = [{}, ConnectionResetError()]
