@@ -48,6 +48,7 @@ const BODY_BYTES_MAX = 5 << 20;
  * @property {string} [method] In place of POST.
  * @property {Record<string, string>} [headers]
  * @property {AbortSignal} [signal]
+ * @property {(headers: Headers) => void} [onHeaders] Is called when a successful response begins.
  * @property {(json: any) => void} [check] Throws if a successful response is of no use.
  */
 
@@ -326,6 +327,7 @@ export class Servers {
       const response = await this.open(url, request, attempt.signal);
       transfer.noteResponse();
       deadline?.ignorePauses(false);
+      request.onHeaders?.(response.headers);
       const json = await readJson(response, attempt.signal, (bytes) => transfer.noteReceived(bytes));
       const download = { bytes: transfer.receivedBytes, ms: nowMs() - transfer.respondedAt };
       return { json, headers: response.headers, download };

@@ -9,6 +9,7 @@ import { backoffMs, pause } from "./wait.js";
 import { acknowledger } from "./writes.js";
 
 /** @import { Queue } from "./job.js" */
+/** @import { Request } from "./servers.js" */
 /** @import { Fields } from "./values.js" */
 
 // A take is never cut off, which could cost its jobs an attempt. So this is also how long an idle worker needs to stop.
@@ -109,8 +110,7 @@ async function take(queue, query, intake, holdsSuspect) {
   const headers = { "X-Chorus-Holds-Suspect": `${holdsSuspect}`, "X-Chorus-Bytes-Max": `${intake.bytesMax}` };
   for (let failures = 1; !queue.isStopping(); failures++) {
     try {
-      const request = { path: `${queue.path}/take?${query}`, body: "", headers };
-      const { json, download } = await queue.servers.sendOnce(request);
+      const { json, download } = await takeOnce(queue, { path: `${queue.path}/take?${query}`, body: "", headers });
       intake.noteTake(json.messages.length, download);
       return json;
     } catch (error) {
@@ -120,6 +120,24 @@ async function take(queue, query, intake, holdsSuspect) {
     }
   }
   return { messages: [] };
+}
+
+/**
+ * A job that may need longer than its lease to arrive has its receipt in a header, so that it is renewed meanwhile.
+ * @param {Queue} queue
+ * @param {Request} request
+ */
+async function takeOnce({ servers, leases }, request) {
+  let receipt = "";
+  const onHeaders = (/** @type {Headers} */ headers) => {
+    receipt = headers?.get("X-Chorus-Receipt") ?? "";
+    if (receipt) leases.hold(receipt, () => {});
+  };
+  try {
+    return await servers.sendOnce({ ...request, onHeaders });
+  } finally {
+    leases.drop(receipt);
+  }
 }
 
 /**

@@ -66,7 +66,8 @@ export class ModelQueue {
     return this.jobs.every((job) => job.isDone);
   }
 
-  async #take({ server, query, headers }) {
+  async #take(request) {
+    const { server, query, headers } = request;
     this.leaseMs = Number.parseInt(query.get("lease"), 10);
     let bytesLeft = Number((server.kind === "new" && headers["X-Chorus-Bytes-Max"]) || 4 << 20);
     // An old server ignores the limit of bytes, and before its first take a worker does not know the size of the jobs.
@@ -83,6 +84,7 @@ export class ModelQueue {
       messages.push({ offset, attempt, value: "".padEnd(job.bytes), receipt: `${offset} ${attempt}` });
     }
     if (messages.length === 0) await new Promise((resolve) => setTimeout(resolve, 2_000));
+    if (server.kind === "new" && bytesLeft < 0) request.receipt = messages[0].receipt;
     return { messages };
   }
 

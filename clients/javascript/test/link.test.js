@@ -111,6 +111,8 @@ test("slow is not dead: a worker's jobs arrive within their lease", async () => 
     // Only a new server can keep a take small whose jobs are larger than the last ones.
     const isMixed = world.servers[0].kind === "new" && world.chance(0.5);
     const sizes = times(40, (i) => (isMixed && i < 8 ? 10 : size));
+    // At 128 kbit/s, this one needs two leases.
+    if (isMixed) sizes[20] = 1_000_000;
     const queue = new ModelQueue(world, sizes);
     world.bytesPerSecond = world.pick(RATES);
     const handlerMs = world.pick([1, 1_000, 40_000]);

@@ -220,7 +220,11 @@ export class World {
       if (request.route === "readyz") {
         return new Response("", { status: this.readyStatus ?? (this.leaderless ? 503 : 200) });
       }
-      const fields = { "Content-Type": "application/json", "X-Chorus-Lanes": server.kind === "new" ? "1" : null };
+      const fields = {
+        "Content-Type": "application/json",
+        "X-Chorus-Lanes": server.kind === "new" ? "1" : null,
+        "X-Chorus-Receipt": request.receipt ?? null,
+      };
       const link = server.state === "trickling" ? Object.assign(new Link(), { bytesPerSecond: 10 }) : this.downlink;
       if (link.bytesPerSecond < Infinity) {
         const text = JSON.stringify(json).padEnd(server.state === "trickling" ? 1_000 : 0);

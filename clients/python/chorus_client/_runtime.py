@@ -48,6 +48,8 @@ class Request(NamedTuple):
     subject: str | bytes | None = None
     # Whether its first attempt goes on at a silent server.
     outwaits_silence: bool = False
+    # Is called when a successful response begins, with a function that looks up its headers.
+    on_headers: Callable[[Callable[[str], str | None]], None] | None = None
     # Whether it changes nothing, although it is a POST.
     is_read: bool = False
 

@@ -186,6 +186,8 @@ class Servers:
         try:
             with self.noting_failures(url), closing(await self.open(url, request, transfer)) as response:
                 transfer.note_response()
+                if request.on_headers:
+                    request.on_headers(response.header)
                 body = await body_of(response, transfer)
                 seconds = now() - transfer.responded_at
                 content = json.loads(body)

@@ -1,6 +1,7 @@
 import asyncio
 import inspect
 import threading
+from collections.abc import Callable
 from numbers import Number
 from urllib.parse import urlencode
 
@@ -9,6 +10,7 @@ from ._intake import Intake
 from ._job import NOT_PLAIN, Attempt, Queue
 from ._leases import Leases
 from ._runtime import Request, backoff
+from ._servers import Reply
 from ._values import Fields, seconds_of
 
 # A take is never cut off, which could cost its jobs an attempt. So this is also how long an idle worker needs to stop.
@@ -115,7 +117,7 @@ class Worker:
             }
             request = Request(f"{self._take_path}&limit={limit}", b"", headers, "POST")
             try:
-                reply = await self._queue.servers.send_once(request)
+                reply = await self._take_once(request)
                 self._report(reply.json.get("note"))
                 jobs = list(reply.json["messages"])
                 self._intake.note_take(len(jobs), reply.size, reply.download_seconds)
@@ -127,6 +129,20 @@ class Worker:
             failures += 1
             await self._runtime.sleep(backoff(failures))
         return []
+
+    async def _take_once(self, request: Request) -> Reply:
+        """A job that may need longer than its lease to arrive has its receipt in a header, and is renewed meanwhile."""
+        receipt = ""
+
+        def hold(header: Callable[[str], str | None]) -> None:
+            nonlocal receipt
+            if receipt := header("X-Chorus-Receipt") or "":
+                self._leases.hold(receipt, self._runtime.mailbox())
+
+        try:
+            return await self._queue.servers.send_once(request._replace(on_headers=hold))
+        finally:
+            self._leases.drop(receipt)
 
     def _report(self, note: str | None) -> None:
         """Such as a pause, or a topic that is missing because its name is mistyped."""

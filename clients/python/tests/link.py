@@ -70,6 +70,8 @@ class ModelQueue:
             bytes_left -= job.size
             place = {"partition": 0, "offset": offset, "time": "2030-01-01T00:00:00Z", "attempt": job.attempt}
             messages.append({**place, "value": " " * job.size, "receipt": f"{offset} {job.attempt}"})
+        if request.server.kind == "new" and bytes_left < 0:
+            request.receipt = messages[0]["receipt"]
         request.wait = 0 if messages else 2
         return {"messages": messages}
 

@@ -105,7 +105,8 @@ class ModelResponse:
         is_stream = isinstance(content, bytes)
         self.status = content.get("status", 200) if isinstance(content, dict) else 200
         kind = "text/event-stream" if is_stream else "application/problem+json"
-        self.header = {"Content-Type": kind, "X-Chorus-Lanes": "1" if request.server.kind == "new" else None}.get
+        lanes = "1" if request.server.kind == "new" else None
+        self.header = {"Content-Type": kind, "X-Chorus-Lanes": lanes, "X-Chorus-Receipt": request.receipt}.get
         self._rest = content if is_stream else json.dumps(content).encode()
         if request.server.state == "trickling":
             self._rest, link = self._rest.ljust(1000), Link(10)
@@ -216,6 +217,7 @@ class World(TaskRuntime):
             is_open=True,
             has_connected=False,
             wait=0,
+            receipt=None,
             is_leaderless=self.leaderless and self.leaderless in f"{request.path} {request.body}",
             process=self.process,
             route=parts.path.split("/")[-1],

@@ -136,7 +136,11 @@ class AsyncioTests(unittest.TestCase):
             # Only a new server can keep a take small whose jobs are larger than the last ones.
             is_mixed = next(iter(world.servers.values())).kind == "new" and pick([True, False])
             size = pick([300, 20_000, 100_000])
-            queue = ModelQueue(world, [10 if is_mixed and i < 8 else size for i in range(40)])
+            sizes = [10 if is_mixed and i < 8 else size for i in range(40)]
+            if is_mixed:
+                # At 128 kbit/s, this one needs two leases.
+                sizes[20] = 1_000_000
+            queue = ModelQueue(world, sizes)
             world.set_rate(pick(RATES))
             world.run(schedule)
             assert not queue.lapses, "no job loses an attempt on its way"

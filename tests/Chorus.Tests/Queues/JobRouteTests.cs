@@ -390,6 +390,22 @@ public sealed class JobRouteTests(DoorServers servers)
             servers.Http.PutAsync($"topic/{_topic}/consumer/c", new StringContent(body)).JsonAsync(status);
     }
 
+    [Theory]
+    [InlineData("100", true)]
+    [InlineData("100000", false)]
+    public async Task A_job_that_exceeds_the_bytes_of_its_take_has_its_receipt_in_a_header(string bytes, bool exceeds)
+    {
+        await PublishAsync([new string('a', 1_000)]);
+        using var request = new HttpRequestMessage(HttpMethod.Post, $"topic/{_topic}/consumer/c/take?wait=30");
+        request.Headers.Add("X-Chorus-Bytes-Max", bytes);
+
+        using HttpResponseMessage response = await servers.Http.SendAsync(request);
+
+        JsonNode job = JsonNode.Parse(await response.Content.ReadAsStringAsync())!["messages"]![0]!;
+        response.Headers.TryGetValues("X-Chorus-Receipt", out IEnumerable<string>? receipts);
+        Assert.Equal(exceeds ? $"{job["receipt"]}" : null, receipts?.Single());
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
 
     // Three jobs whose worker has crashed twice.

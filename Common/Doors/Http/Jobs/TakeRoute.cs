@@ -24,6 +24,7 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
 
     // With it, a worker behind a slow link takes only what arrives within its lease. Servers before 0.11.0 ignore it.
     private const string BytesHeader = "X-Chorus-Bytes-Max";
+    private const string ReceiptHeader = "X-Chorus-Receipt";
 
     // How many takes may follow the end of the wait because those before have brought only dead letters.
     private const int LateTakesMax = 16;
@@ -202,6 +203,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 throw;
             throw TopicProblems.Unavailable("this server is stopping");
         }
+        // A take returns one job however large that is. With this, its worker can renew the lease during the download.
+        if (jobs is [var only] && body.Length > request.BytesMax)
+            context.Response.Headers[ReceiptHeader] = only.Receipt.Format(queue.Topic, queue.Consumer);
         context.Response.ContentType = "application/json; charset=utf-8";
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);
