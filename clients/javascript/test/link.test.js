@@ -152,7 +152,8 @@ test("dead is found quickly, and a reported failure is final", async () => {
       const limitMs = (timeoutMs ?? TIMEOUT_MS) * (value && error?.maybeApplied ? 2 : 1);
       // An attempt that is under way may yet connect, and a trickle is worth its bytes.
       const slackMs = { down: 1.5 * world.latencyMs, hung: 0, trickling: 0.05 * limitMs }[state];
-      assert.ok(ms <= limitMs + slackMs + 2, `dead is found quickly, and not after ${ms} ms`);
+      // A call may end after a chain of timers, each of which is rounded up.
+      assert.ok(ms <= limitMs + slackMs + 5, `dead is found quickly, and not after ${ms} ms`);
     }
     checkWrites(world, calls);
   });
