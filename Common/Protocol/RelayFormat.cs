@@ -16,8 +16,8 @@ internal static class RelayFormat
     /// <summary>Payload of <see cref="Code.OutcomeUnknown"/>: the relay sent it on, and got no response.</summary>
     public static ReadOnlySpan<byte> Lost => "relay_lost"u8;
 
-    /// <summary>The body of a status request by a client that uses relays by itself.</summary>
-    public static ReadOnlySpan<byte> StatusRequest => [0x80, 0x0F, 1];
+    /// <summary>The body of a request for a brief status, by a client that uses relays by itself.</summary>
+    public static ReadOnlySpan<byte> StatusRequest => [0x80, 0x0F, 1, 0x88, 0x0F, 1];
 
     /// <summary>Whether a response reports that the relay has no connection to the target.</summary>
     public static bool IsFailure(Code code, ReadOnlySpan<byte> payload) =>

@@ -202,8 +202,8 @@ public sealed class RelayTests : IDisposable
     }
 
     [Fact]
-    public void The_status_request_of_a_client_says_that_it_uses_relays() =>
-        Assert.True(StatusRequest.Parser.ParseFrom(RelayFormat.StatusRequest).UsesRelays);
+    public void The_status_request_of_a_client_is_brief_and_says_that_it_uses_relays() =>
+        Assert.True(StatusRequest.Parser.ParseFrom(RelayFormat.StatusRequest) is { UsesRelays: true, Brief: true });
 
     private static ByteString Set => SetOf("key");
 

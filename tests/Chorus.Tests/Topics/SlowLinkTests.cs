@@ -56,6 +56,25 @@ public sealed class SlowLinkTests : IDisposable
         Assert.InRange(_link.Bytes, 2 * Partitions * MessageBytes, 2.1 * Partitions * MessageBytes);
     }
 
+    [Fact]
+    public async Task Finding_the_leader_takes_fewer_bytes_than_one_full_status()
+    {
+        await using var near = new ChorusClient(Waiting.PatientOptions(_replica.ClientAddress));
+        await near.WriteAsync(Array.Empty<byte>());
+        int statusBytes = (await near.StatusAsync(_replica.ClientAddress))!.CalculateSize();
+
+        long BytesOfSearch()
+        {
+            long before = _link.Bytes;
+            using var far = new ChorusClient(Waiting.PatientOptions(_link.Address) with { ListedServersOnly = true });
+            Waiting.Poll(() => far.Leader is not null, "the leader is found");
+            return _link.Bytes - before;
+        }
+
+        // If the machine stalls, the client repeats its question many times.
+        Assert.Contains(Enumerable.Range(0, 3), _ => BytesOfSearch() < statusBytes);
+    }
+
     private static Task<PublishResult[]> PublishAsync(TopicClient topic) =>
         Task.WhenAll(Enumerable.Range(0, Partitions).Select(_ => topic.PublishAsync(new byte[MessageBytes])));
 }

@@ -35,13 +35,14 @@ internal sealed class ClientRequestHandler(
     private readonly Responder _responder = replica.Responder;
     private readonly ReplicaCounters _counters = replica.Counters;
     private byte[]? _status;
+    private byte[]? _briefStatus;
     private bool _saidMalformed;
 
     /// <summary>Takes what has arrived on the client socket. Commands are appended to the log as they come.</summary>
     /// <returns>Whether more may be waiting.</returns>
     public bool Receive(ref bool worked)
     {
-        _status = null;
+        _status = _briefStatus = null;
         writes.Release();
         return ReceiveFrames(ref worked);
     }
@@ -187,7 +188,7 @@ internal sealed class ClientRequestHandler(
         else if (field == ReadField)
             Read(target, body, reads == 0 ? _options.Reads : (ReadMode)Math.Min(reads, int.MaxValue));
         else if (field == StatusField)
-            Describe(target);
+            Describe(target, body);
         else if (field is RemoveMemberField or ChangeField or TransferLeadershipField or ChangeFaultsField)
             _operations.Add((target, field, body.ToArray()));
         else if (field == ChangeSessionField)
@@ -197,8 +198,13 @@ internal sealed class ClientRequestHandler(
                 "See docs/wire-protocol.md");
     }
 
-    private void Describe(in ReplyTarget target) => _responder.Reply(
-        target, Code.Ok, extension.Guard.StatusFor(target.Connection.Caller, _status ??= report.Make()), 0);
+    private void Describe(in ReplyTarget target, ReadOnlySpan<byte> request)
+    {
+        byte[] status = StatusRequest.Parser.ParseOrNull(request) is { Brief: true }
+            ? _briefStatus ??= report.MakeBrief()
+            : _status ??= report.Make();
+        _responder.Reply(target, Code.Ok, extension.Guard.StatusFor(target.Connection.Caller, status), 0);
+    }
 
     private bool Admits(in ReplyTarget target, int field, ReadOnlySpan<byte> body)
     {
