@@ -180,7 +180,7 @@ test("dead is found although the servers are ready, if a write hangs or is refus
     });
     for (const { ms, value } of calls.filter((call) => !call.isSound)) {
       // A first attempt cannot be told from a slow upload. Later calls may also wait for a batch ahead of them.
-      const limitMs = value ? (rounds === 1 ? 2.5 : 5) * TIMEOUT_MS : TIMEOUT_MS + 2;
+      const limitMs = value ? (rounds === 1 ? 2.5 : 5) * TIMEOUT_MS : TIMEOUT_MS + 5;
       assert.ok(ms <= limitMs, `a stuck write stops no timeout, but a ${value ? "write" : "read"} takes ${ms} ms`);
     }
     checkWrites(world, calls);

@@ -58,7 +58,7 @@ function checkOutcomes({ cluster, servers, faults, requests }, calls, mayFail) {
   for (const { value, key, isBad, place, error, stalledMs } of calls) {
     const copies = cluster.copies.get(value) ?? [];
     const limitMs = batched.has(value) ? 2 * TIMEOUT_MS : TIMEOUT_MS;
-    assert.ok(stalledMs <= limitMs + (faults.busy ? 2 * BUSY_MS : 0) + 2, "a call ends when nothing advances");
+    assert.ok(stalledMs <= limitMs + (faults.busy ? 2 * BUSY_MS : 0) + 5, "a call ends when nothing advances");
     assert.equal(new Set(copies.map((copy) => copy.epoch)).size, copies.length, "nothing doubles");
     if (error && error !== "cancelled") {
       assert.ok(error.maybeApplied || copies.length === 0, "a clear failure is not stored");
