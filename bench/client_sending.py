@@ -138,7 +138,7 @@ def shape_link(ports: list[int]) -> None:
 
 def uploaded_bytes() -> int:
     """What the link has carried towards the servers, with the headers of its packets."""
-    queues = json.loads(subprocess.check_output("tc -json -statistics qdisc show dev lo".split()))
+    queues = json.loads(subprocess.check_output(["tc", "-json", "-statistics", "qdisc", "show", "dev", "lo"]))
     return int(next(queue["bytes"] for queue in queues if queue.get("parent") == "1:1"))
 
 
