@@ -24,8 +24,8 @@ internal readonly struct FifoOrder(JobQueue queue, RepeatedField<ConsumerPositio
         retry = queue.Find(position.Partition, position.Offset);
         if (retry is not { Info.State: JobState.Ready })
             return false;
-        // Several jobs are open only after a REOPEN, or if they were taken before the queue kept order.
-        return position.OpenJobs == 1 || queue.JobsOf(position).All(job => job.Info.State != JobState.Leased);
+        // A newer job may be running after a REOPEN, or if it was taken before the queue kept order.
+        return !queue.Leases.IsRunning(position.Partition);
     }
 
     /// <summary>How many jobs takes would get now.</summary>

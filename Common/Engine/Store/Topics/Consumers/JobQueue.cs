@@ -66,6 +66,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     /// <summary>Whether it hands out its jobs by <see cref="FifoOrder"/>.</summary>
     public bool IsFifo => consumer.Info.Shared.Fifo;
 
+    /// <summary>Which partitions have jobs with a lease.</summary>
+    public PartitionLeases Leases { get; } = new();
+
     /// <summary>Whether any open job waits for a worker.</summary>
     public bool HasReadyJobs => _ready.Count + _suspects.Count > 0;
 
@@ -370,7 +373,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // of the newer one could otherwise extend its lease or commit its effects while the older one runs.
     private void VoidReceipts(ConsumerPosition position)
     {
-        foreach (Job job in JobsOf(position).Where(job => job.Info.Receipt != 0))
+        foreach (Job job in Leases.LapsedOf(position.Partition))
         {
             job.Info.Receipt = 0;
             Move(job, job.Info.State, job.Info.DueMicros);
@@ -482,13 +485,15 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private void Enter(Job job)
     {
         SetOf(job).Add(job);
+        Leases.Add(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries++;
     }
 
     private void Exit(Job job)
     {
-        SetOf(job).Remove(job);
+        if (SetOf(job).Remove(job))
+            Leases.Remove(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries--;
     }
