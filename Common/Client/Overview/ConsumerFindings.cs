@@ -72,11 +72,16 @@ internal static class ConsumerFindings
         {
             string where = progress.HasStalledPartition ? $" in partition {progress.StalledPartition}" : "";
             string holder = progress.HasStalledJob ? $"; job {progress.StalledJob} holds up its partition" : "";
+            string cure = progress.HasStalledJob
+                ? $"Check that its workers run. Client consumer jobs {words} shows the error. Then run Client consumer "
+                    + $"retry {words} -job {progress.StalledJob} -partition {progress.StalledPartition}, or the same "
+                    + "with give-up"
+                : "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
+                    + $"{words} shows where it stands. {DeletionWarning}";
             yield return FindingCatalogue.ConsumerStalled.Of(
                 $"{name} is stalled: it has finished nothing{where} for {TextOf(stall)}, with a lag of "
                     + Plural.Grouped(consumer.Lag, "message") + holder,
-                "Start its processes or read their logs, or delete it if it is not used. Client consumer jobs "
-                    + $"{words} shows where it stands. {DeletionWarning}");
+                cure);
         }
 
         TimeSpan age = consumer.Jobs?.AgeOfOldest(logTime) ?? TimeSpan.Zero;

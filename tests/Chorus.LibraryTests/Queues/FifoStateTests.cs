@@ -129,6 +129,25 @@ public sealed class FifoStateTests
         Assert.Equal([holder], status.Jobs.Fifo.Holders);
         Finding finding = Assert.Single(ConsumerFindings.Of(status, DateTimeOffset.UnixEpoch));
         Assert.Matches("nothing in partition 2 .*; job 1 holds up its partition", finding.Advice);
+        Assert.Contains("consumer retry t c -job 1 -partition 2", finding.Advice);
+    }
+
+    [Fact]
+    public void A_partition_that_waits_for_a_busy_worker_is_not_stalled()
+    {
+        Write(Step(Kind.ShareFifo));
+        var clock = new ManualClock();
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), clock, NullLogger.Instance);
+        for (int turn = 0; turn < 6; turn++)
+        {
+            TakenJob job = Assert.Single(Take(1).Jobs);
+            for (int minute = 0; minute < 10; minute++, clock.MonotonicMicros += 60_000_000)
+            {
+                monitor.Work(leads: false);
+                Assert.InRange(monitor.Describe().Single().Progress.StalledSeconds, 0u, 600u);
+            }
+            Settle(job, JobAction.Ack);
+        }
     }
 
     private static TopicStep Step(Kind kind) => new() { Kind = kind, Topic = "t", Consumer = "c", LeaseMs = 10_000 };

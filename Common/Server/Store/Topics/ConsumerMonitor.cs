@@ -92,16 +92,20 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
         return counts;
     }
 
-    // One job can hold up its partition while the others go on.
+    // One job can hold up its partition while the others go on. But a partition that only waits for its turn is not
+    // stalled as long as the workers finish other jobs.
     private static void ObserveFifo(JobQueue queue, Consumer consumer, Stall[] stalls, long now)
     {
+        ulong allFinished = consumer.FinishedCount;
         foreach (ConsumerPosition position in consumer.Info.Positions)
         {
             ulong finished = position.Untaken - position.OpenJobs;
             ulong unfinished = queue.Topic.Partitions[position.Partition].End - finished;
-            bool isUnderWay = queue.Find(position.Partition, position.Offset) is { Info.State: not JobState.Ready };
+            Job? head = queue.Find(position.Partition, position.Offset);
+            bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWaitingJobs = unfinished > (isUnderWay ? 1u : 0);
-            stalls[position.Partition].Note(finished, hasWaitingJobs && !queue.IsPaused, now);
+            ulong progress = isUnderWay || head?.Info.Attempts > 0 ? finished : allFinished;
+            stalls[position.Partition].Note(progress, hasWaitingJobs && !queue.IsPaused, now);
         }
     }
 
