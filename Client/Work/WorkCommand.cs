@@ -126,8 +126,9 @@ internal sealed class WorkCommand(CommandContext context)
         {
             try
             {
+                // On a queue that keeps no order, a worker that has asked for it fails by itself.
                 if (await topics.FindConsumerAsync(options.Topic, options.Consumer).ConfigureAwait(false)
-                    is { Jobs: not null, Lag: 0 })
+                    is { Jobs: { } jobs, Lag: 0 } && (!options.Fifo || jobs.Fifo is not null))
                     return;
             }
             catch (ChorusClientException error) when (TopicResponses.IsOutage(error))

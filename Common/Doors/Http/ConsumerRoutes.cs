@@ -91,7 +91,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
         if (fifo is not null)
-            await SetFifoAsync(context, template, fifo.Value).ConfigureAwait(false);
+            await SetFifoAsync(context, template, fifo.Value, stored).ConfigureAwait(false);
         else if (stored is null && from is null && pages.ServesHistory)
         {
             TopicCursor start = after is { Only: null } ? after : await TopicPlace.Start
@@ -148,12 +148,14 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
 
-    private async Task SetFifoAsync(HttpContext context, TopicStep template, bool isFifo)
+    private async Task SetFifoAsync(HttpContext context, TopicStep template, bool isFifo, ConsumerInfo? stored)
     {
         // The route needs only the right to consume, which does not include changing a queue for all its workers.
         DataGuard.Require(context, Rights.Write);
         DataGuard.PermitTopic(context, template.Topic, Rights.Write);
-        var step = new TopicStep(template) { Kind = isFifo ? Kind.ShareFifo : Kind.EndFifo, Converts = isFifo };
+        // An ordered consumer is refused: its readers over HTTP are no members, so nothing else would protect them.
+        bool converts = isFifo && stored is { Shared: not null };
+        var step = new TopicStep(template) { Kind = isFifo ? Kind.ShareFifo : Kind.EndFifo, Converts = converts };
         await TopicRoutes.ApplyAsync(requests, step).ConfigureAwait(false);
     }
 

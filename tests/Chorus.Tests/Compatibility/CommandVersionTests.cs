@@ -121,6 +121,13 @@ public sealed class CommandVersionTests : IDisposable
         Assert.Equal(0, Run("command-version", "9", "-yes"));
         Assert.Equal(0, Run("consumer", "set", "jobs", "ledger", "-fifo"));
         Assert.Contains("fifo", program.Out, StringComparison.Ordinal);
+
+        // A queue without jobs must not hide that it keeps no order.
+        Assert.Equal(0, Run("topic", "create", "idle"));
+        Assert.Equal(0, Run("consumer", "set", "idle", "ledger", "-shared"));
+        work[1] = "idle";
+        Assert.NotEqual(0, program.Run([.. work, "-stop-at-end", "--", "true"]));
+        Assert.Contains("is not a FIFO queue", program.Error, StringComparison.Ordinal);
     }
 
     [Fact]

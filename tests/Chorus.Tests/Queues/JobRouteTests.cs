@@ -385,9 +385,11 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Empty(await TakeAsync("fifo=true"));
         await PutAsync("""{"fifo": true, "to": 0}""", 400);
         Assert.Null((await PutAsync("""{"fifo": false}""", 200))["fifo"]);
+        await PutAsync("{}", 201, "reader");
+        await PutAsync("""{"fifo": true}""", 409, "reader");
 
-        Task<JsonNode> PutAsync(string body, int status) =>
-            servers.Http.PutAsync($"topic/{_topic}/consumer/c", new StringContent(body)).JsonAsync(status);
+        Task<JsonNode> PutAsync(string body, int status, string name = "c") =>
+            servers.Http.PutAsync($"topic/{_topic}/consumer/{name}", new StringContent(body)).JsonAsync(status);
     }
 
     [Theory]
