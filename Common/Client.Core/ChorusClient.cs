@@ -209,7 +209,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     internal ChorusClient OpenForJobs()
     {
         lock (_lock)
-            return _isClosed ? this : _forJobs ??= new ChorusClient(Options with { UseSession = false });
+            return _isClosed ? this : _forJobs ??= new(Options with { UseSession = false, RepeatsWrites = true });
     }
 
     /// <summary>Sends a write or a read for a router, which may have spent part of its time at another group.</summary>

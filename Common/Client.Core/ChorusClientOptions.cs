@@ -73,6 +73,9 @@ public sealed record ChorusClientOptions
     /// <summary>Whether a short <see cref="Timeout"/> is only meant to pass dead servers, and is not strict.</summary>
     internal bool WaitsForSlowLinks { get; init; }
 
+    /// <summary>Whether a write may be applied twice, so that it is sent again even without a session.</summary>
+    internal bool RepeatsWrites { get; init; }
+
     /// <summary>Makes what routed requests pass on their way to the groups; null: nothing.</summary>
     internal Func<IShardNetwork, IShardNetwork>? Gate { get; init; }
 

@@ -66,7 +66,7 @@ internal sealed class ClientLoop
         _session = new ClientSession(this, options.UseSession, options.Timeout, logger);
         _dispatcher = new Dispatcher(
             _connections, _cluster, _search, backOff, outcomes, new PendingRequests(options.OutstandingMax), _session,
-            relays);
+            relays, options.RepeatsWrites);
         ClientThread.Assign(this, context);
     }
 

@@ -5,11 +5,12 @@ namespace Chorus.Common.Client;
 
 /// <summary>
 /// Sends operations, matches answers and decides what may be sent again. A write that was sent and not
-/// answered is sent again in a session only. Used by the client's thread only.
+/// answered is sent again only in a session, or if all writes of the client may be repeated. Used by the client's
+/// thread only.
 /// </summary>
 internal sealed class Dispatcher(
     Connections connections, ClusterChoice cluster, LeaderSearch search, BackOff backOff, Outcomes outcomes,
-    PendingRequests pending, ClientSession session, Relays relays)
+    PendingRequests pending, ClientSession session, Relays relays, bool repeatsWrites)
 {
     // A write that is refused ends with that answer rather than being sent once more just before its
     // deadline, when it would end without any.
@@ -217,7 +218,7 @@ internal sealed class Dispatcher(
             next = at.Younger;
             if (at.State != OperationState.Sent || at.Connection != connection)
                 continue;
-            if (at.Session == 0 && at.IsWrite)
+            if (at.IsWrite && !IsRepeatable(at))
                 End(at, Outcomes.Lost(at));
             else
                 AskAgain(at);
@@ -439,16 +440,18 @@ internal sealed class Dispatcher(
     {
         for (Operation? at = _all.Oldest; at is not null; at = at.Younger)
         {
-            bool isAskedAgain = at.Session != 0
+            bool isAskedAgain = IsRepeatable(at)
                 || (!at.IsWrite && at is { Kind: not OperationKind.Status, Target: null });
             if (at.State == OperationState.Sent && isAskedAgain && at.Connection == given)
                 AskAgain(at);
         }
     }
 
+    private bool IsRepeatable(Operation operation) => operation.Session != 0 || (repeatsWrites && operation.IsWrite);
+
     private void AskAgain(Operation operation)
     {
-        operation.MayBeApplied |= operation.Session != 0;
+        operation.MayBeApplied |= IsRepeatable(operation);
         Retry(operation);
     }
 

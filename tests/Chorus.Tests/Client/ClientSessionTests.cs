@@ -33,6 +33,21 @@ public sealed class ClientSessionTests
     }
 
     [Fact]
+    public async Task A_renewal_of_a_worker_goes_to_the_new_leader_while_the_old_one_is_frozen()
+    {
+        using FakeServer second = Server(request => FakeServer.Ok(request));
+        using FakeServer frozen = Server(_ => null).Leading();
+        second.Following(frozen.Address);
+        await using ChorusClient client = new(frozen.Options(second));
+        Task<ClientResult> renewal = client.OpenForJobs().WriteAsync("w"u8.ToArray()).AsTask();
+        Waiting.Until(() => _writes.Count == 1, "the renewal");
+
+        second.Leading(term: 2);
+
+        Assert.Equal(Code.Ok, (await renewal).Code);
+    }
+
+    [Fact]
     public async Task A_write_whose_outcome_the_server_does_not_know_is_sent_again()
     {
         int asked = 0;
