@@ -4,13 +4,12 @@ import { nowMs } from "./wait.js";
 
 /** The time by which the calls of a client expire. With the default timeout, it omits the time of slow transfers. */
 export class Clock {
-  #canPause;
   #pausedMs = 0;
   #pausedUntil = -Infinity;
 
   /** @param {boolean} canPause */
   constructor(canPause) {
-    this.#canPause = canPause;
+    this.canPause = canPause;
   }
 
   nowMs() {
@@ -27,7 +26,7 @@ export class Clock {
    * @param {number} ms
    */
   pause(from, ms) {
-    if (!this.#canPause) return;
+    if (!this.canPause) return;
     const start = Math.max(from, this.#pausedUntil);
     this.#pausedUntil = Math.min(start + ms, nowMs());
     this.#pausedMs += this.#pausedUntil - start;

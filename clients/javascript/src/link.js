@@ -71,9 +71,11 @@ export class Link {
   /**
    * @param {string} url
    * @param {number} bytes Of the request.
+   * @param {number} spareMs What is left of the call's time if this attempt times out.
    */
-  begin(url, bytes) {
+  begin(url, bytes, spareMs) {
     const transfer = new Transfer(this, url, bytes, this.#largeTransfers === 0);
+    transfer.hasTimeForRepeat = this.clock.canPause && spareMs > PROBE_TIMEOUT_MS;
     this.transfers.add(transfer);
     if (transfer.isLarge) this.#largeTransfers++;
     return transfer;
@@ -123,7 +125,7 @@ export class Link {
    * @param {Transfer} transfer
    */
   isTooFastFor(transfer) {
-    return this.#largeTransfers === 1 && transfer.bytes <= QUICK_PART * this.window.bytes;
+    return transfer.hasTimeForRepeat && this.#largeTransfers === 1 && transfer.bytes <= QUICK_PART * this.window.bytes;
   }
 
   /** How many transfers may be using the link. */
@@ -166,6 +168,8 @@ export class Transfer {
   /** Whether its upload has been taken to move because its server has answered a probe. */
   isSlowUpload = false;
   hasPausedClock = false;
+  /** Whether a repeat of it could still get time for its size. */
+  hasTimeForRepeat = false;
   #link;
   #url;
   #unsentBytes;

@@ -303,7 +303,7 @@ export class Servers {
    */
   async #attempt(url, request, { patienceMs, silenceMs = Infinity, sendingMs = Infinity, deadline }) {
     const { signal } = request;
-    const transfer = this.#link.begin(url, bytesOf(request.path, request.body));
+    const transfer = this.#link.begin(url, bytesOf(request.path, request.body), (deadline?.leftMs() ?? 0) - patienceMs);
     deadline?.ignorePauses(!transfer.isLarge);
     const attempt = new AbortController();
     /** @type {(reason: unknown) => void} */

@@ -127,7 +127,7 @@ async function take(queue, query, intake, holdsSuspect) {
  * @param {Queue} queue
  * @param {Request} request
  */
-async function takeOnce({ servers, leases }, request) {
+async function takeOnce({ servers, leases, path }, request) {
   let receipt = "";
   const onHeaders = (/** @type {Headers} */ headers) => {
     receipt = headers?.get("X-Chorus-Receipt") ?? "";
@@ -135,6 +135,11 @@ async function takeOnce({ servers, leases }, request) {
   };
   try {
     return await servers.sendOnce({ ...request, onHeaders });
+  } catch (error) {
+    // No handler has seen the job, so it must not lose an attempt. If this fails too, its lease lapses.
+    const body = JSON.stringify({ receipts: [receipt], refund: true, delay: 0 });
+    if (receipt) await servers.send({ path: `${path}/release`, body, isForJob: true }).catch(() => {});
+    throw error;
   } finally {
     leases.drop(receipt);
   }

@@ -36,7 +36,7 @@ class CallClock:
     """The time by which the calls of a client expire. With the default timeout, it omits the time of slow transfers."""
 
     def __init__(self, can_pause: bool) -> None:
-        self._can_pause = can_pause
+        self.can_pause = can_pause
         # The sum of its pauses, and the end of the last one. Threads replace them together.
         self._state = (0.0, -math.inf)
 
@@ -48,7 +48,7 @@ class CallClock:
 
     def pause(self, since: float, seconds: float) -> None:
         """Omits some of the time that has passed since a moment. None is omitted twice, for however many transfers."""
-        if not self._can_pause:
+        if not self.can_pause:
             return
         paused, paused_until = self._state
         start = max(since, paused_until)

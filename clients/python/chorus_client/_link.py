@@ -149,7 +149,8 @@ class Link:
         A probe would prove little then: behind a load balancer, it may reach another server. If the link has become slow
         instead, the attempt times out, the window collapses, and the repeat gets time for its size.
         """
-        return len(self._large_transfers) == 1 and transfer.size <= QUICK_PART * self.window.size
+        is_quick = transfer.size <= QUICK_PART * self.window.size
+        return is_quick and len(self._large_transfers) == 1 and transfer.has_time_for_repeat
 
     def count_active(self) -> int:
         """How many transfers may be using the link."""
@@ -204,8 +205,12 @@ class Transfer(Deadline):
         self.moved_at = self.start
         self._unsent_bytes: float = size if self.is_large else 0
         self._delivered_seen = link.delivered_bytes
+        # Whether a repeat of it could still get time for its size.
+        self.has_time_for_repeat = False
         if limits.deadline:
             limits.deadline.ignore_pauses(not self.is_large)
+            if self.is_large and link.clock.can_pause:
+                self.has_time_for_repeat = limits.deadline.left() - limits.patience > PROBE_TIMEOUT
 
     def is_overdue(self) -> bool:
         """Whether its upload should have ended even at the lowest rate, and yet no response has begun."""

@@ -2,6 +2,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from numbers import Number
 from urllib.parse import urlencode
 
@@ -10,7 +11,7 @@ from ._intake import Intake
 from ._job import NOT_PLAIN, Attempt, Queue
 from ._leases import Leases
 from ._runtime import Request, backoff
-from ._servers import Reply
+from ._servers import Reply, encode
 from ._values import Fields, seconds_of
 
 # A take is never cut off, which could cost its jobs an attempt. So this is also how long an idle worker needs to stop.
@@ -141,8 +142,18 @@ class Worker:
 
         try:
             return await self._queue.servers.send_once(request._replace(on_headers=hold))
+        except ChorusError:
+            if receipt:
+                await self._give_back(receipt)
+            raise
         finally:
             self._leases.drop(receipt)
+
+    async def _give_back(self, receipt: str) -> None:
+        """No handler has seen the job, so it must not lose an attempt. If this fails too, its lease lapses."""
+        body = encode({"receipts": [receipt], "refund": True, "delay": 0})
+        with suppress(ChorusError):
+            await self._queue.servers.send(Request(f"{self._queue.path}/release", body, method="POST", is_for_job=True))
 
     def _report(self, note: str | None) -> None:
         """Such as a pause, or a topic that is missing because its name is mistyped."""

@@ -270,6 +270,38 @@ class AsyncioTests(unittest.TestCase):
         self.assertLess(world.now, 3.5)
 
     @scenario()
+    async def test_a_lone_upload_survives_when_a_fast_link_returns_as_a_slow_one(self, world, client):
+        await client.set("k", " " * 1_000_000)
+        set_all(world, "down")
+        world.set_rate(16_000)
+        asyncio.get_running_loop().call_later(24, set_all, world, "up")
+        await client.set("k", " " * 300_000)
+
+    @scenario(timeout=60)
+    async def test_a_lone_upload_may_use_all_of_a_timeout_that_the_program_has_set(self, world, client):
+        await client.set("k", " " * 1_000_000)
+        world.set_rate(16_000)
+        await client.set("k", " " * 930_000)
+
+    @scenario()
+    async def test_a_job_whose_download_stalls_is_given_back_without_using_an_attempt(self, world, client):
+        stop, releases = asyncio.Event(), []
+
+        def take(request):
+            request.receipt = "r"
+            asyncio.get_running_loop().call_later(5, world.set_rate, 1)
+            asyncio.get_running_loop().call_later(25, world.set_rate, 16_000)
+            stop.set()
+            return {"messages": [{"value": " " * 1_000_000}]}
+
+        world.set_rate(16_000)
+        world.routes = {"take": take, "extend": lambda _: {"outcomes": ["ok"]}}
+        world.routes["release"] = lambda request: releases.append(request) or {}
+        with self.assertLogs(level="WARNING"):
+            await client.work("t", "c", lambda *_: None, stop=stop)
+        self.assertTrue(releases)
+
+    @scenario()
     async def test_a_lone_upload_survives_when_a_fast_link_becomes_slow(self, world, client):
         await client.set("k", " " * 1_000_000)
         world.set_rate(16_000)

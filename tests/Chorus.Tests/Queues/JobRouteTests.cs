@@ -393,11 +393,12 @@ public sealed class JobRouteTests(DoorServers servers)
     }
 
     [Theory]
-    [InlineData("100", true)]
-    [InlineData("100000", false)]
-    public async Task A_job_that_exceeds_the_bytes_of_its_take_has_its_receipt_in_a_header(string bytes, bool exceeds)
+    [InlineData("100", 20_000, true)]
+    [InlineData("100000", 20_000, true)]
+    [InlineData("100000", 1_000, false)]
+    public async Task A_large_job_has_its_receipt_in_a_header(string bytes, int length, bool isLarge)
     {
-        await PublishAsync([new string('a', 1_000)]);
+        await PublishAsync([new string('a', length)]);
         using var request = new HttpRequestMessage(HttpMethod.Post, $"topic/{_topic}/consumer/c/take?wait=30");
         request.Headers.Add("X-Chorus-Bytes-Max", bytes);
 
@@ -405,7 +406,7 @@ public sealed class JobRouteTests(DoorServers servers)
 
         JsonNode job = JsonNode.Parse(await response.Content.ReadAsStringAsync())!["messages"]![0]!;
         response.Headers.TryGetValues("X-Chorus-Receipt", out IEnumerable<string>? receipts);
-        Assert.Equal(exceeds ? $"{job["receipt"]}" : null, receipts?.Single());
+        Assert.Equal(isLarge ? $"{job["receipt"]}" : null, receipts?.Single());
     }
 
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());

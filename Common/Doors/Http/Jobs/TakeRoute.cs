@@ -26,6 +26,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private const string BytesHeader = "X-Chorus-Bytes-Max";
     private const string ReceiptHeader = "X-Chorus-Receipt";
 
+    // This takes a second at 128 kbit/s.
+    private const int QuickBytesMax = 16_000;
+
     // How many takes may follow the end of the wait because those before have brought only dead letters.
     private const int LateTakesMax = 16;
 
@@ -204,7 +207,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             throw TopicProblems.Unavailable("this server is stopping");
         }
         // A take returns one job however large that is. With this, its worker can renew the lease during the download.
-        if (jobs is [var only] && body.Length > request.BytesMax)
+        // The limit may be from before the link has slowed down, so it does not matter whether the job exceeds it.
+        if (jobs is [var only] && body.Length > QuickBytesMax && request.BytesMax < long.MaxValue)
             context.Response.Headers[ReceiptHeader] = only.Receipt.Format(queue.Topic, queue.Consumer);
         context.Response.ContentType = "application/json; charset=utf-8";
         context.Response.ContentLength = body.Length;
