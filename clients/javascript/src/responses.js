@@ -1,6 +1,9 @@
 /** The property by which a response of this package's own fetch offers the pieces of its body, without a web stream. */
 export const PIECES = Symbol("pieces");
 
+// A body up to this length has no progress worth reporting, and a reader of its stream would slow a lone call down.
+const SHORT_BYTES = 1 << 10;
+
 const decoder = new TextDecoder();
 
 /**
@@ -10,6 +13,12 @@ const decoder = new TextDecoder();
  * @param {(bytes: number) => void} onPiece
  */
 export async function readJson(response, signal, onPiece) {
+  const length = Number(response.headers?.get("Content-Length"));
+  if (length > 0 && length <= SHORT_BYTES) {
+    const json = await response.json();
+    onPiece(length);
+    return json;
+  }
   const source = response[PIECES]?.() ?? (response.body?.getReader && piecesOf(response.body, signal));
   // A program's own fetch may have no stream.
   if (!source) return response.json();
