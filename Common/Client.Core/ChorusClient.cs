@@ -200,7 +200,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
     /// <summary>Closes the client synchronously; blocks for up to 200 ms.</summary>
     public void Dispose() => DisposeAsync().AsTask().Wait();
 
-    /// <summary>A second client, on which workers fetch messages and renew leases. It is closed with this one.</summary>
+    /// <summary>A second client, on which workers fetch messages and renew leases. It closes with this one.</summary>
     /// <remarks>
     /// A frame holds up all that follows it on its connection, and on a slow link one message can take longer than a
     /// lease. So takes must not return behind messages, and renewals must not leave behind effects. A renewal may be

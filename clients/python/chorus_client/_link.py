@@ -146,8 +146,8 @@ class Link:
     def is_too_fast_for(self, transfer: "Transfer") -> bool:
         """Whether an upload has the link to itself, and should have ended long ago at the measured rate.
 
-        A probe would prove little then: behind a load balancer, it may reach another server. If the link has become slow
-        instead, the attempt times out, the window collapses, and the repeat gets time for its size.
+        A probe would prove little then: behind a load balancer, it may reach another server. If the link has become
+        slow instead, the attempt times out, the window collapses, and the repeat gets time for its size.
         """
         is_quick = transfer.size <= QUICK_PART * self.window.size
         return is_quick and len(self._large_transfers) == 1 and transfer.has_time_for_repeat

@@ -30,29 +30,8 @@ internal sealed class StatusReport(
     /// <summary>The status as of now, serialized.</summary>
     public byte[] Make() => Describe(out _).ToByteArray();
 
-    /// <summary>Only what a client needs to find the leader. It asks for that often, also on a slow link.</summary>
-    public byte[] MakeBrief()
-    {
-        Status full = Describe(out _);
-        var brief = new Status
-        {
-            Id = full.Id,
-            ClusterId = full.ClusterId,
-            Role = full.Role,
-            Term = full.Term,
-            Leader = full.Leader,
-            Relays = full.Relays,
-            Shards = full.Shards,
-            DiskHangs = full.DiskHangs,
-            CommitsHang = full.CommitsHang,
-            SlowFlushMicros = full.SlowFlushMicros,
-        };
-        brief.Members.AddRange(full.Members.Select(one => new MemberStatus
-        {
-            Member = new() { Id = one.Member.Id, ClientAddress = one.Member.ClientAddress },
-        }));
-        return brief.ToByteArray();
-    }
+    /// <summary>The same in its brief form.</summary>
+    public byte[] MakeBrief() => BriefStatus.Of(Describe(out _)).ToByteArray();
 
     /// <summary>The status as of now, and the facts from which its findings were made.</summary>
     public Status Describe(out ReplicaFacts facts)
