@@ -134,7 +134,7 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
             rollout = rollout with { Plan = plan };
             // Until here, the former machines may have had the only sound copy of the data.
             if (former?.Retire() == true)
-                await target.PublishAsync(plan).ConfigureAwait(false);
+                await target.InstallAsync(rollout).ConfigureAwait(false);
         }
         // Stored before the first process starts, so that shutdown finds every one. The restore itself does not
         // depend on the machine of a shared Logger, and leaves it alone.

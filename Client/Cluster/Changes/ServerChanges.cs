@@ -110,12 +110,12 @@ internal sealed class ServerChanges(Launcher launcher)
         Array.ForEach(moving, RequireNoGuests);
         ClusterPlan plan = moving.Aggregate(Plan, (next, one) => ServerPlacement.With(next, one, host));
         ServerProcess[] moved = [.. plan.InService().Processes.Intersect(moving)];
-        var rollout = new Rollout(RolloutKind.Reconfigure, Plan, plan, moved);
-        await services.CheckAsync(rollout).ConfigureAwait(false);
-        await services.InstallAsync(rollout).ConfigureAwait(false);
         ClusterPlan staying = plan.InService().Where(one => !moving.Contains(one.Process));
         var move = new MachineMove(plan, moved, await services.ObserveAsync(staying).ConfigureAwait(false));
-        foreach (ServerProcess one in moved.Concat(move.StrandedLoggers))
+        var rollout = new Rollout(RolloutKind.Reconfigure, Plan, plan, [.. moved, .. move.StrandedLoggers]);
+        await services.CheckAsync(rollout).ConfigureAwait(false);
+        await services.InstallAsync(rollout).ConfigureAwait(false);
+        foreach (ServerProcess one in rollout.Servers)
         {
             Context.Report($"restarting {one.Name}");
             await services.StopAsync(plan, one, StopKind.ForRestart).ConfigureAwait(false);
@@ -126,7 +126,9 @@ internal sealed class ServerChanges(Launcher launcher)
         launcher.Store(plan);
         launcher.Unlock();
         static bool IsUp(Observation one) => one.Process.IsLogger ? !one.IsDown : one.Responds;
-        await launcher.WaitAsync(moved, IsUp, needsLeader: false).ConfigureAwait(false);
+        await launcher.WaitAsync(rollout.Servers, IsUp, needsLeader: false).ConfigureAwait(false);
+        foreach (ServerProcess one in move.IsOnlyContact ? staying.Loggers.Except(rollout.Servers) : [])
+            Context.Warn($"{one.Name} finds the cluster only after you give it its new address, or kill and launch it");
         foreach (GuestRecording one in move.IsOnlyContact ? plan.Attachments : [])
             Context.Warn($"{one.Name} records nothing until you run attach {one.Logger.Name} -of {one.OtherFolder}");
     }

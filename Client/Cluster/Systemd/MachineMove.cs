@@ -18,7 +18,7 @@ internal sealed record MachineMove(ClusterPlan Plan, ServerProcess[] Moved, IRea
 
     /// <summary>The Loggers that then need a restart. One that shares a machine with a node must have moved.</summary>
     public IEnumerable<ServerProcess> StrandedLoggers => Others
-        .Where(one => IsOnlyContact && one.State == ProcessState.Running).Select(one => one.Process)
+        .Where(one => IsOnlyContact && one.State != ProcessState.Unreachable).Select(one => one.Process)
         .Where(one => Plan.ProcessesOn(Plan.HostOf(one)!).All(other => other.IsLogger));
 
     private IEnumerable<ServerProcess> Responding => Others.Where(one => one.Responds).Select(one => one.Process);

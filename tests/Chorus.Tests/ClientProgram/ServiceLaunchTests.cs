@@ -275,7 +275,8 @@ public sealed class ServiceLaunchTests : IDisposable
         [
             new(ServerProcess.Node(0), ProcessState.Running) { Responds = responds },
             new(ServerProcess.Logger(0), ProcessState.Running),
-            new(ServerProcess.Logger(1), ProcessState.Running),
+            // An interrupted command may have stopped it.
+            new(ServerProcess.Logger(1), ProcessState.Stopped),
             new(ServerProcess.Logger(2), ProcessState.Unreachable),
         ];
 
