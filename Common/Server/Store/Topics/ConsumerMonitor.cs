@@ -104,7 +104,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWaitingJobs = unfinished > (isUnderWay ? 1u : 0);
-            ulong progress = isUnderWay || head?.Info.Attempts > 0 ? finished : allFinished;
+            ulong progress = head is null ? allFinished : finished;
             stalls[position.Partition].Note(progress, hasWaitingJobs && !queue.IsPaused, now);
         }
     }
