@@ -83,9 +83,13 @@ internal sealed class ArchiveMirror(
                 .. archive.Partitions.Where(partition => partition.Lag > 0 && stream?.Carries(partition) != true)
                     .Select(partition => new Backlog(partition, partition.TrimmedUntil, partition.SourceEnd)),
             ];
+            ArchivedPartition[] empty = [.. backlogs.Select(one => one.Partition).Where(one => one.Next == 0)];
             bool hasMore = false;
             foreach (Backlog[] group in backlogs.Chunk(GroupPartitionsMax))
                 hasMore |= Advance(group, near, [.. near, .. loggers]);
+            // A silent Logger may have what was skipped.
+            foreach (ArchivedPartition partition in loggers.Any(copier.IsSilent) ? empty : [])
+                refill.WantHistory(partition, partition.First);
             NoteProgress();
             bool awaitsStream = backlogs.Any(backlog => backlog.IsResumed && backlog.Partition.Next < backlog.End);
             if (!hasMore && !awaitsStream && heardAtMicros is { } catalogAtMicros)
@@ -314,8 +318,6 @@ internal sealed class ArchiveMirror(
         if (until <= from)
             return;
         archive.SkipTo(partition, until);
-        if (from == 0)
-            refill.WantHistory(partition, until);
         if (archive.IsCompanion(partition.Files))
             return;
         string topic = archive.NameOf(partition.Files);

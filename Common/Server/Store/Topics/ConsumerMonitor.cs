@@ -104,8 +104,8 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
             bool hasWaitingJobs = unfinished > (isUnderWay ? 1u : 0);
-            ulong progress = head is null ? allFinished : finished;
-            stalls[position.Partition].Note(progress, hasWaitingJobs && !queue.IsPaused, now);
+            stalls[position.Partition].Note(
+                head is null ? allFinished : finished, hasWaitingJobs && !queue.IsPaused, now, head?.Info.Offset);
         }
     }
 
@@ -227,13 +227,15 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
     private struct Stall
     {
         private ulong _finished;
+        private ulong? _job;
 
         /// <summary>Null while there is progress, or nothing to do.</summary>
         public long? SinceMicros { get; private set; }
 
-        public void Note(ulong finished, bool hasWork, long nowMicros)
+        public void Note(ulong finished, bool hasWork, long nowMicros, ulong? job = null)
         {
-            SinceMicros = hasWork && finished == _finished ? SinceMicros ?? nowMicros : null;
+            SinceMicros = hasWork && finished == _finished && job == _job ? SinceMicros ?? nowMicros : null;
+            _job = job;
             _finished = finished;
         }
     }
