@@ -44,9 +44,9 @@ internal static class CommandVersionCommand
     private const string ConsequencesOf9 =
         "Replicas then cannot go back to 0.10.0. Its Client backup, Client restore and Recovery refuse the data, and "
         + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Workers, "
-        + "change readers and other clients of 0.5.0 and later go on. Version 9 includes versions 5 to 8, so the same "
-        + "holds for the programs of earlier releases, change readers of 0.4.0 stop, and the limits of Kafka's "
-        + "transactions follow the free part of the memory quota.";
+        + "change readers and other clients of 0.5.0 and later go on. If the cluster lacks version 8, this also "
+        + "switches on versions 5 to 8: the same then holds for the programs of earlier releases, change readers of "
+        + "0.4.0 stop, and the limits of Kafka's transactions follow the free part of the memory quota.";
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
