@@ -292,7 +292,8 @@ public sealed class ServiceLaunchTests : IDisposable
         _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
         Assert.Equal(0, Run("push"));
         Keep("beta", ["keys/log0.key_secret", "keys/log0.key", "plan"]);
-        Assert.Equal(0, _program.Run(["access", "rotate", "log0", "-keyring", "prod/keys"]));
+        File.Delete(_keys.SecretOf("log0"));
+        _keys.Ensure("log0", KeyRole.Observer);
         Assert.Equal(0, Run("push"));
         Keep("alpha", ["keys/node0.key_secret", "plan"]);
         Directory.Delete(_folder.Path, recursive: true);

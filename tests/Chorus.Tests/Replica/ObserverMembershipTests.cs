@@ -124,7 +124,8 @@ public sealed class ObserverMembershipTests : IDisposable
     [InlineData(7, 7u)]
     [InlineData(0, 6u)]
     [InlineData(8, 8u)]
-    [InlineData(null, 8u)]
+    [InlineData(9, 9u)]
+    [InlineData(null, 9u)]
     public async Task A_new_cluster_switches_to_the_command_version_that_its_observer_supports(
         int? reported, uint expected)
     {
