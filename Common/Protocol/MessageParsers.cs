@@ -7,7 +7,10 @@ internal static class MessageParsers
 {
     /// <summary>Parses a message; null if the bytes are malformed.</summary>
     public static T? ParseOrNull<T>(this MessageParser<T> parser, ReadOnlySpan<byte> bytes)
-        where T : class, IMessage<T>
+        where T : class, IMessage<T> => (T?)ParseOrNull((MessageParser)parser, bytes);
+
+    /// <summary>The same for a message of any type.</summary>
+    public static IMessage? ParseOrNull(this MessageParser parser, ReadOnlySpan<byte> bytes)
     {
         try
         {

@@ -4,6 +4,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Store;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging.Abstractions;
 using Member = Chorus.Raft.Member;
@@ -98,7 +99,24 @@ internal sealed class LocalCluster : IClock, IClientTransport
         PeerPort peers = _ports[options.PeerAddress] = new PeerPort(_ports);
         return new Replica(
             options, log, new KvStateMachine(), new ReplicaPorts { Peers = peers, Clients = this, Clock = this },
-            new TopicPort { Storage = new PosixStorage($"{folder}/topics"), Executor = disk }, NullLogger.Instance);
+            new TopicPort { Storage = new PosixStorage($"{folder}/topics"), Executor = disk, Fetch = new NoSources() },
+            NullLogger.Instance);
+    }
+
+    private sealed class NoSources : ITransferClientTransport
+    {
+        public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body) => false;
+
+        public bool TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body)
+        {
+            address = "";
+            header = body = default;
+            return false;
+        }
+
+        public void Disconnect(string address)
+        {
+        }
     }
 
     private sealed class PeerPort(Dictionary<string, PeerPort> all) : IPeerTransport

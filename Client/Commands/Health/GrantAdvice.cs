@@ -1,5 +1,6 @@
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Messaging;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -105,9 +106,11 @@ internal static class GrantAdvice
         var clock = new SystemClock();
         using var context = new ZmqContext(keys);
         using var pump = new Pump(context, clock, stop);
-        byte[]? response = new TopicPeers(pump, clock, Guid.Empty).Exchange(
-            address, TransferMessageType.Describe, TransferSource.GrantsQuestion.ToArray(), TimeoutMicros);
-        return response is null ? null : GrantList.Parser.ParseOrNull(response);
+        var client = new TopicTransferClient(pump.Transport, Guid.Empty, clock) { TimeoutMicros = TimeoutMicros };
+        TopicExchange asked = client.Send(
+            address, TransferMessageType.Describe, TransferSource.GrantsQuestion.ToArray(), GrantList.Parser);
+        pump.WorkUntil(() => asked.IsOver, client.Work, () => client.NextWorkMicros);
+        return asked.Response as GrantList;
     }
 
     private sealed record GrantKind(

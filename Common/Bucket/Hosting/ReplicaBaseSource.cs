@@ -20,7 +20,7 @@ internal sealed class ReplicaBaseSource(
     // One replica at a time is asked to take a snapshot, so that no majority is slowed down.
     private const long TurnMicros = 300_000_000;
 
-    private readonly TopicPeers _peers = new(pump, clock, clusterId);
+    private readonly TopicTransferClient _client = new(pump.Transport, clusterId, clock);
     private (LogIndex Index, long SinceMicros) _demand;
 
     public IStorage Storage { get; private set; } = new MemoryStorage();
@@ -59,8 +59,10 @@ internal sealed class ReplicaBaseSource(
     {
         var memory = new MemoryStorage();
         using var writer = new ExtentWriter(memory);
-        return new ExtentCopier(writer, _peers.Call).Repair(extent, replicas()).IsWhole
-            ? memory.ReadAll(extent.Key.FileName).ToArray()
-            : null;
+        var copy = new ExtentCopy(writer, extent, replicas());
+        var fetch = new ExtentFetch(_client);
+        fetch.Begin(copy, copy.Verify, expected: [], done: _ => { });
+        pump.WorkUntil(() => !fetch.IsActive, fetch.Work, () => _client.NextWorkMicros);
+        return copy.IsWhole ? memory.ReadAll(extent.Key.FileName).ToArray() : null;
     }
 }

@@ -11,7 +11,8 @@ namespace Chorus.Common.Backup;
 internal sealed class MessageDownload
 {
     private readonly TopicFolder _folder;
-    private readonly TopicPeers _peers;
+    private readonly Pump _pump;
+    private readonly TopicTransferClient _client;
     private readonly IStorage _directory;
     private readonly SourceChoice _sources;
     private readonly Dictionary<ExtentKey, int> _held = [];
@@ -20,7 +21,8 @@ internal sealed class MessageDownload
     public MessageDownload(Pump pump, IClock clock, SourceChoice sources, IStorage directory)
     {
         (_directory, _sources, _folder) = (directory, sources, new TopicFolder(directory));
-        _peers = new TopicPeers(pump, clock, sources.ClusterId);
+        _pump = pump;
+        _client = new TopicTransferClient(pump.Transport, sources.ClusterId, clock);
     }
 
     /// <summary>Bytes received.</summary>
@@ -32,23 +34,26 @@ internal sealed class MessageDownload
     {
         List<(ExtentInfo, bool)> missing = [];
         using var writer = new ExtentWriter(_folder);
-        var copier = new ExtentCopier(writer, _peers.Call, _peers.Expect);
+        var fetch = new ExtentFetch(_client);
         // The oldest are the next to be trimmed.
         ExtentInfo[] ordered = [.. extents.OrderBy(extent => extent.LastMicros)];
-        copier.ExpectRepairs(ordered.Select(ExtentPrefix.Of));
-        foreach (ExtentInfo extent in ordered)
+        WantedFile[] files = [.. ordered.Select(extent => WantedFile.RestOf(ExtentPrefix.Of(extent), _folder))];
+        foreach ((int number, ExtentInfo extent) in ordered.Index())
         {
             // An earlier run may have ended before its sync.
             writer.Adopt(ExtentKey.Of(extent));
-            ExtentCopy copy = copier.Repair(ExtentPrefix.Of(extent), Addresses());
+            string[] order = [.. _sources.Sources.Select(source => source.Address).OrderBy(_client.IsSilent)];
+            var copy = new ExtentCopy(writer, ExtentPrefix.Of(extent), order);
+            IEnumerable<WantedFile> expected = files.Skip(number).Select(file => file with { Source = order[0] });
+            fetch.Begin(copy, copy.Verify, expected, done: _ => { });
+            _pump.WorkUntil(() => !fetch.IsActive, fetch.Work, () => _client.NextWorkMicros);
+            Bytes += copy.WrittenBytes;
             if (copy.IsWhole)
                 _held[ExtentKey.Of(extent)] = (int)extent.Bytes;
             else
                 missing.Add((extent, copy.WasTrimmed));
         }
-        copier.Expect([]);
         writer.Sync();
-        Bytes += copier.Bytes;
         return missing;
     }
 
@@ -77,9 +82,6 @@ internal sealed class MessageDownload
         if (_held.Count > 0)
             HeldFile.Save(_folder, HeldFile.Encode(_sources.ClusterId, _held));
     }
-
-    private string[] Addresses() =>
-        [.. _sources.Sources.Select(source => source.Address).OrderBy(source => !_peers.IsResponding(source))];
 }
 
 /// <summary>Names missing messages in an error.</summary>

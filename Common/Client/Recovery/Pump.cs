@@ -9,7 +9,7 @@ namespace Chorus.Common.Recovery;
 
 /// <summary>Runs a fetch on the calling thread, and installs on another one what it brings.</summary>
 [EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Pump : IPump, IDisposable
+public sealed class Pump : IDisposable
 {
     // A server notices a newly trusted key within this time.
     private const long KeyPatienceMicros = 2_000_000;
@@ -35,8 +35,6 @@ public sealed class Pump : IPump, IDisposable
 
     /// <summary>Connects to the sources.</summary>
     public ZmqTransferClient Transport { get; }
-
-    ITransferClientTransport IPump.Transport => Transport;
 
     /// <summary>Takes further sockets, whose messages then end its waits too.</summary>
     internal Poller Poller => _poller;

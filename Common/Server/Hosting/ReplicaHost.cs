@@ -333,8 +333,8 @@ public sealed class ReplicaHost(
         Faults = request => FaultControl.Take(faults, request),
     };
 
-    private TopicPort? Faulty(TopicPort? port) => _faults is { } faults && port is { Fetch: { } fetch }
-        ? port with { Fetch = new FaultyFetch(fetch, faults, _clock) }
+    private TopicPort? Faulty(TopicPort? port) => _faults is { } faults && port is not null
+        ? port with { Fetch = new FaultyFetch(port.Fetch, faults, _clock) }
         : port;
 
     private void Turn(

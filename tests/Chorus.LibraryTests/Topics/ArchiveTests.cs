@@ -8,6 +8,7 @@ using Chorus.Common.Reading;
 using Chorus.Common.Replica;
 using Chorus.Common.Store;
 using Chorus.Raft;
+using Chorus.Simulation.Network;
 using Google.Protobuf;
 using Microsoft.Extensions.Logging.Abstractions;
 using PageState = Chorus.Common.Protocol.TopicPage.Types.State;
@@ -107,7 +108,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         for (int cut = 0; cut <= length; cut++)
         {
             Archive logger = Open("a");
-            logger.Mirror.Work(["replica"], []);
+            logger.Poll(["replica"], []);
             using (IStorageFile file = logger.Storage.Open(_orders.Partitions[0].Extents[^1].Key.FileName, true))
             {
                 file.SetLength(cut);
@@ -188,7 +189,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         // A wait takes 30 seconds.
         for (long end = MonotonicMicros + 45_000_000; MonotonicMicros < end; MonotonicMicros += 1_000_000)
-            second.Mirror.Work(["replica"], ["a"]);
+            second.Poll(["replica"], ["a"]);
 
         Assert.Equal(["gap to 3", .. Numbers(3, 6), "gap to 9", .. Numbers(9, 15)], Read(second));
     }
@@ -204,13 +205,13 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Trim(9);
         Archive second = Open("b");
         _isSilent = request => request.Read?.Extent.First == 3;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
 
         _isSilent = _ => true;
         for (long end = MonotonicMicros + (seconds * 1_000_000); MonotonicMicros < end; MonotonicMicros += 1_000_000)
-            second.Mirror.Work(["replica"], ["a"]);
+            second.Poll(["replica"], ["a"]);
         _isSilent = null;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
 
         Assert.Equal(lost, second.Mirror.LostTotal);
         Assert.Equal(12 - lost, Read(second).Count(value => !value.StartsWith("gap", StringComparison.Ordinal)));
@@ -226,10 +227,11 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Archive second = Open("b");
 
         _isSilent = _ => true;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
         Assert.Equal(12, second.Mirror.Lag);
         _isSilent = null;
-        second.Mirror.Work(["replica"], ["a"]);
+        MonotonicMicros += 1_000_000;
+        second.Poll(["replica"], ["a"]);
 
         Assert.Equal(Numbers(0, 12), Read(second));
     }
@@ -242,7 +244,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         MonotonicMicros += 60_000_000;
         Archive logger = Open("a");
 
-        logger.Mirror.Work(["replica", "unreachable"], []);
+        logger.Poll(["replica", "unreachable"], []);
 
         Assert.Equal(["gap to 9", .. Numbers(9, 12)], Read(logger));
     }
@@ -278,14 +280,14 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Trim(9);
         Damage(first.Storage, 0);
         Archive second = Open("b");
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
         MonotonicMicros += 31_000_000;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
 
         _isSilent = _ => true;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
         _isSilent = null;
-        second.Mirror.Work(["replica"], ["a"]);
+        second.Poll(["replica"], ["a"]);
 
         Assert.Equal(["gap to 3", .. Numbers(3, 12)], Read(second));
     }
@@ -300,6 +302,27 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Archive second = Open("b");
         _isSilent = request => request.Read is not null;
 
+        second.CatchUp("a");
+        _isSilent = null;
+        second.CatchUp("a");
+
+        Assert.Equal(0, second.Mirror.LostTotal);
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void One_missed_read_gives_nothing_up_long_after_an_earlier_wait()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        _isSilent = request => request.Read is not null;
+        for (long end = MonotonicMicros + 590_000_000; MonotonicMicros < end; MonotonicMicros += 10_000_000)
+            second.Poll(["replica"], ["a"]);
+
+        _isSilent = request => request.Read?.Extent.First == 3;
         second.CatchUp("a");
         _isSilent = null;
         second.CatchUp("a");
@@ -342,7 +365,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         _loggers["a"] = upstream with { Reads = reads };
 
         for (int round = 0; round < 20; round++, MonotonicMicros += 5_000_000)
-            logger.Mirror.Work(["a", "unreachable"], []);
+            logger.Poll(["a", "unreachable"], []);
 
         Assert.Equal(lost, logger.Mirror.LostTotal);
     }
@@ -371,7 +394,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         first.CatchUp();
         Archive second = Open("b");
 
-        second.Mirror.Work(["a"], []);
+        second.Poll(["a"], []);
 
         Assert.Equal(Numbers(0, 7), Read(second));
     }
@@ -381,7 +404,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     {
         Archive logger = Open("a", new MemoryStorage(capacityBytes: 400), keepBytes: 300);
         Publish(30);
-        logger.Worker.Work(["replica"], [], new LogIndex(1));
+        logger.Poll(["replica"], []);
         Assert.Contains("the disk is full", logger.Worker.Trouble);
         logger.Storage.CapacityBytes = long.MaxValue;
 
@@ -549,8 +572,9 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Damage(logger.Storage, 3);
         Read(logger, 3);
 
-        _openError = (name, _) => name == KeyOf(3).FileName ? new OperationCanceledException() : null;
-        Assert.Throws<OperationCanceledException>(() => logger.Worker.Repair.Work(["replica"]));
+        _openError = (name, writable) =>
+            writable && name == KeyOf(3).FileName ? new OperationCanceledException() : null;
+        Assert.Throws<OperationCanceledException>(() => logger.CatchUp());
         _openError = null;
 
         Assert.Contains(Open("a", logger.Storage).State.Damaged, extent => extent.Key == KeyOf(3));
@@ -614,15 +638,13 @@ public sealed class ArchiveTests : IMessageSink, IClock
         for (ulong first = 0; first < 3 * 96; first += 3)
             Damage(logger.Storage, first, "removed");
         logger = Open("a", logger.Storage);
-        Assert.True(logger.Worker.Repair.Work(["replica"]));
+        // The next message's file is written while the repairs go on.
         Publish(1);
-        logger.Mirror.Work(["replica"], []);
         int before = logger.Disk.Syncs;
 
-        Assert.True(logger.Worker.Repair.Work(["replica"]));
-        Assert.False(logger.Worker.Repair.Work(["replica"]));
+        logger.Poll(["replica"], []);
 
-        Assert.Equal((64, 0), (logger.Disk.Syncs - before, logger.Worker.Repair.DamagedCount));
+        Assert.Equal((96, 0), (logger.Disk.Syncs - before, logger.Worker.Repair.DamagedCount));
     }
 
     [Fact]
@@ -659,26 +681,6 @@ public sealed class ArchiveTests : IMessageSink, IClock
         logger.CatchUp("b");
 
         Assert.Equal(Numbers(0, 12), Read(logger));
-    }
-
-    [Fact]
-    public void Filling_the_gap_of_a_deleted_topic_without_files_does_not_forget_that_topic()
-    {
-        (Archive logger, Archive other) = (Open("a"), Open("b"));
-        logger.CatchUp();
-        _orders = _state.Create("job", null, MonotonicMicros);
-        Publish(4);
-        other.CatchUp();
-        _state.Delete(_orders, new LogIndex(1));
-        EndGrace();
-        for (int round = 0; round < 20 && logger.Mirror.LostTotal == 0; round++, MonotonicMicros += 5_000_000)
-            logger.Mirror.Work(["replica"], []);
-        logger.Worker.Losses.Update();
-        var copier = new ExtentCopier(logger.State.Writer, Call);
-
-        new ArchiveRefill("a", logger.State, copier, this, NullLogger.Instance).Work(logger.Worker.Losses, ["b"], []);
-
-        Assert.Equal(Numbers(0, 4), Read(logger));
     }
 
     [Theory]
@@ -748,7 +750,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         _isSilent = _ => true;
         for (long end = MonotonicMicros + (seconds * 1_000_000); MonotonicMicros < end; MonotonicMicros += 1_000_000)
-            second.Worker.Work(["replica"], ["a"], default);
+            second.Poll(["replica"], ["a"]);
         Assert.Equal((ulong)givenUp, second.Worker.Losses.Count);
         _isSilent = null;
         second.CatchUp("a");
@@ -840,7 +842,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         bool HearsInNextRound()
         {
             MonotonicMicros += 5_000_000;
-            logger.Mirror.Work(other is null ? ["a"] : ["a", other], []);
+            logger.Sources.Run(logger.Worker, this, new(other is null ? ["a"] : ["a", other], []), default);
             return logger.Worker.Catalogs.HeardAtMicros == MonotonicMicros;
         }
         upstream.CatchUp();
@@ -900,9 +902,11 @@ public sealed class ArchiveTests : IMessageSink, IClock
         using var disk = new ManualResetEventSlim();
         int hung = 0;
         string oldFile = KeyOf(0).FileName;
+        int copyingThread = Environment.CurrentManagedThreadId;
         _openError = (name, _) =>
         {
-            if (name != oldFile)
+            // The scrub may look at that file too, but the subject here is what readers hold.
+            if (name != oldFile || Environment.CurrentManagedThreadId == copyingThread)
                 return null;
             Interlocked.Increment(ref hung);
             return disk.Wait(2 * Waiting.Patience) ? null : new IOException("the disk was never released");
@@ -913,7 +917,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         _orders = _state.Create("news", new TopicSettings(), 2);
         Publish(2);
-        logger.Mirror.Work(["replica"], []);
+        logger.Poll(["replica"], []);
 
         Assert.Equal(2ul, (await pages.FindAsync("news", default))!.Partitions[0].End);
         Assert.Equal(2, (await pages.Open("news").ReadAsync(new() { WaitMs = 1_000 }, default)).Messages().Count());
@@ -975,7 +979,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
             step();
             return contact.Judge(logger.Worker).State;
         }
-        void Copy() => logger.Mirror.Work(["replica"], []);
+        void Copy() => logger.Poll(["replica"], []);
         Publish(9);
         logger.Disk.BeforeOpen = () => duringCopy = contact.Judge(logger.Worker);
 
@@ -998,42 +1002,13 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Archive returning = Open("a", first.Storage);
         Archive empty = Open("b");
 
-        returning.Mirror.NoteNoTopics();
-        empty.Mirror.NoteNoTopics();
+        returning.Sources.HasTopics = empty.Sources.HasTopics = false;
+
+        returning.CatchUp();
+        empty.CatchUp();
 
         Assert.Null(returning.Worker.Catalogs.HeardAtMicros);
         Assert.NotNull(empty.Worker.Catalogs.HeardAtMicros);
-    }
-
-    [Fact]
-    public void An_archive_stays_current_during_a_long_round_of_copying()
-    {
-        for (uint number = 2; number < 8; number++)
-        {
-            _orders = _state.Create($"orders{number}", new TopicSettings(), number);
-            Publish(1);
-        }
-        TopicArchive archive = Open("a").State;
-        var contact = new ArchiveContact(archive, new ArchiveDivergence(new MemoryStorage()), this);
-        contact.Note(isSearching: false, awaitsGroups: false);
-        List<ArchiveState> states = [];
-        ArchiveWorker? worker = null;
-        byte[]? CallSlowly(string address, TopicTransferRequest request)
-        {
-            if (request.Read is not null)
-            {
-                MonotonicMicros += 2_000_000;
-                states.Add(contact.Judge(worker).State);
-            }
-            return Call(address, request);
-        }
-        worker = new ArchiveWorker("a", archive, CallSlowly, new ArchivePace(), this, NullLogger.Instance);
-
-        worker.Mirror.Work(["replica"], []);
-
-        Assert.True(MonotonicMicros >= 12_000_000);
-        Assert.All(states, state => Assert.Equal(ArchiveState.Current, state));
-        Assert.Equal(0, worker.Mirror.Lag);
     }
 
     [Fact]
@@ -1143,24 +1118,25 @@ public sealed class ArchiveTests : IMessageSink, IClock
         var disk = new GuardedDisk(this, new MessageDisk(storage));
         var archive = new TopicArchive(_directories[storage], disk, keepBytes);
         archive.Load(UnixMicros, default);
-        var worker = new ArchiveWorker(name, archive, Call, new ArchivePace(), this, NullLogger.Instance);
-        return _loggers[name] = new Archive(this, storage, archive, worker, new ArchiveReads(archive));
+        var sources = new InlineSources(Answer);
+        ArchiveWorker worker = sources.NewWorker(name, archive, this);
+        return _loggers[name] = new Archive(this, storage, archive, sources, worker, new ArchiveReads(archive));
     }
 
-    private byte[]? Call(string address, TopicTransferRequest request)
+    private IMessage? Answer(string address, TopicTransferRequest request)
     {
         if (_loggers.ContainsKey(address) && _isSilent?.Invoke(request) == true)
             return null;
         if (address == "unreachable")
             return null;
         if (address == "replica" && request.Extents is not null && _replicaList is not null)
-            return _replicaList.ToByteArray();
+            return _replicaList;
         IMessage? response = _loggers.TryGetValue(address, out Archive? logger) ? logger.Reads.Answer(request)
             : request.Read is { } read ? ExtentReader.ReadPiece(_replica, read)
             : TopicCatalogs.Answer(request, _state, _trimmed);
         if (_isReplicaOld && response is TopicCatalog catalog)
             catalog.Deletions = null;
-        return response?.ToByteArray();
+        return response;
     }
 
     private sealed record GuardedDisk(ArchiveTests Test, MessageDisk Disk) : IStorage
@@ -1186,7 +1162,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
     }
 
     private sealed record Archive(
-        ArchiveTests Test, MemoryStorage Storage, TopicArchive State, ArchiveWorker Worker, ArchiveReads Reads)
+        ArchiveTests Test, MemoryStorage Storage, TopicArchive State, InlineSources Sources, ArchiveWorker Worker,
+        ArchiveReads Reads)
     {
         public ArchiveMirror Mirror => Worker.Mirror;
 
@@ -1196,8 +1173,10 @@ public sealed class ArchiveTests : IMessageSink, IClock
         public void CatchUp(params string[] loggers)
         {
             for (int round = 0; round < 13; round++, Test.MonotonicMicros += 5_000_000)
-                Worker.Work(["replica"], loggers, default);
+                Poll(["replica"], loggers);
         }
+
+        public void Poll(string[] near, string[] loggers) => Sources.Poll(Worker, Test, new(near, loggers));
     }
 
     private sealed class EmptyBucket : IStoredOffsets

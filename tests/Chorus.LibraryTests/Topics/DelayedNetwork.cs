@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 
@@ -42,12 +43,19 @@ internal sealed class DelayedNetwork(IClock clock)
 
         public long ReceivedBytes { get; private set; }
 
+        public bool HasArrived => network.HasArrived(_inbox);
+
+        /// <summary>Hears of each request about topics.</summary>
+        public Action<TopicTransferRequest>? Sent { get; init; }
+
         public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
         {
             Assert.InRange(body.Length, 0, 64 << 10);
             if (!network._ports.TryGetValue(address, out Port? port))
                 return false;
             port.Clients[_connection] = this;
+            if (TransferHeader.TryDecode(header, out TransferHeader asked) && asked.Type == TransferMessageType.Topic)
+                Sent?.Invoke(TopicTransferRequest.Parser.ParseFrom(body));
             long atMicros = network.Now + (network.RoundTripMicros / 2);
             port.Inbox.Enqueue(new(atMicros, address, _connection, header.ToArray(), body.ToArray()));
             return true;

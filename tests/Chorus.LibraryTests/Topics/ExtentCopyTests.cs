@@ -1,6 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
+using Chorus.Simulation.Network;
 using Google.Protobuf;
 
 namespace Chorus.Tests.Topics;
@@ -74,10 +75,10 @@ public sealed class ExtentCopyTests : IDisposable
         BatchFrame.WriteHeader(large, Key, offset: 5, count: 1, timeMicros: 1, large[BatchFrame.HeaderBytes..]);
         using var source = new ExtentWriter(new MemoryStorage());
         source.Write(Key, 0, file);
-        var copier = new ExtentCopier(
-            _writer, (_, request) => ExtentReader.ReadPiece(source.Storage, request.Read).ToByteArray());
 
-        Assert.True(copier.Repair(ExtentPrefix.Empty(Key).Extend(file), ["source"]).IsWhole);
+        ExtentCopy copy = Fetch(file, ["source"], (_, request) => ExtentReader.ReadPiece(source.Storage, request.Read));
+
+        Assert.True(copy.IsWhole);
         Assert.True(file.AsSpan().SequenceEqual(Stored()));
     }
 
@@ -106,9 +107,17 @@ public sealed class ExtentCopyTests : IDisposable
     private ExtentCopy Repair(params byte[][] sources)
     {
         Dictionary<string, byte[]> files = sources.Index().ToDictionary(one => $"{one.Index}", one => one.Item);
-        byte[] Answer(string source, TopicTransferRequest request) =>
-            new ExtentPiece { Data = ByteString.CopyFrom(files[source], (int)request.Read.Position, BatchBytes) }
-                .ToByteArray();
-        return new ExtentCopier(_writer, Answer).Repair(ExtentPrefix.Empty(Key).Extend(Good), [.. files.Keys]);
+        return Fetch(Good, [.. files.Keys], (source, request) =>
+            new ExtentPiece { Data = ByteString.CopyFrom(files[source], (int)request.Read.Position, BatchBytes) });
+    }
+
+    private ExtentCopy Fetch(byte[] whole, string[] sources, Func<string, TopicTransferRequest, IMessage?> answer)
+    {
+        var fetch = new ExtentFetch(new TopicTransferClient(new InlineSources(answer), Guid.Empty, new StreamWorld()));
+        var copy = new ExtentCopy(_writer, ExtentPrefix.Empty(Key).Extend(whole), sources);
+        fetch.Begin(copy, copy.Verify, expected: [], done: _ => { });
+        while (fetch.IsActive)
+            fetch.Work();
+        return copy;
     }
 }

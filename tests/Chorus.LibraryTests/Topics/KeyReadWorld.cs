@@ -5,8 +5,8 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Store;
+using Chorus.Simulation.Network;
 using Google.Protobuf;
-using Microsoft.Extensions.Logging.Abstractions;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 using Node = Chorus.Tests.Replica.ResourceWorld.Node;
 
@@ -19,6 +19,7 @@ internal sealed class KeyReadWorld : IDisposable
     public const int ExtentBytes = 64 << 10;
 
     private readonly MessageDisk _archiveDisk = new(new MemoryStorage());
+    private readonly InlineSources _sources;
     private readonly ArchiveWorker _worker;
     private ArchiveReads _reads = null!;
 
@@ -29,9 +30,8 @@ internal sealed class KeyReadWorld : IDisposable
         Messages.LargeBatchBytes = leavesBatchesInLog ? 3_000 : int.MaxValue;
         Archive = new TopicArchive(new MemoryStorage(), _archiveDisk, keepBytes: null);
         Archive.Load(0, default);
-        _worker = new ArchiveWorker(
-            "logger", Archive, (_, request) => Node.Replica.Store.Topics!.Answer(request)?.ToByteArray(),
-            new ArchivePace(), Messages.Cluster.Clock, NullLogger.Instance);
+        _sources = new InlineSources((_, request) => Node.Replica.Store.Topics!.Answer(request));
+        _worker = _sources.NewWorker("logger", Archive, Messages.Cluster.Clock);
         Restart();
         var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) };
         Assert.Equal(Code.Ok, Messages.Cluster.Ask(enable).Code);
@@ -93,9 +93,7 @@ internal sealed class KeyReadWorld : IDisposable
     {
         Messages.Cluster.Clock.MonotonicMicros += leapSeconds * 1_000_000L;
         Messages.Cluster.Run(milliseconds);
-        while (_worker.Mirror.Work(["replica"], []))
-        {
-        }
+        _sources.Poll(_worker, Messages.Cluster.Clock, new(["replica"], []));
         LoggerKeeper.Work();
     }
 

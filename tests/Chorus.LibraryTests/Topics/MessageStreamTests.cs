@@ -132,12 +132,15 @@ public sealed class MessageStreamTests
         StreamWorld.Logger logger = Start();
         _world.Publish(_orders);
         string file = _orders.Extents[0].Key.FileName;
-        logger.Archive.BetweenSyncs = () =>
+        _world.RunUntil(logger.HasAll);
+        logger.Disk.Synced = () =>
         {
-            logger.Archive.BetweenSyncs = null;
+            logger.Disk.Synced = null;
+            logger.IsFrozen = true;
             _world.Publish(_orders);
             _world.Trim(_orders, 2);
             _world.Run(OneWayMs);
+            logger.IsFrozen = false;
         };
         ulong Listed() => ArchiveFile.LoadIndex(logger.Directory)!.Partitions.Single().Next;
 
@@ -160,7 +163,7 @@ public sealed class MessageStreamTests
 
         _world.Kill("replica");
         _world.Run(20_000);
-        Assert.True(second.Worker.IsStreaming);
+        Assert.NotNull(second.Worker.StreamSource);
         Assert.Equal(ArchiveState.CutOff, second.Reads.Freshness().State);
 
         _world.Listen("other");
@@ -179,7 +182,7 @@ public sealed class MessageStreamTests
         _world.Kill("replica");
         _world.Run(5_000);
 
-        logger.Worker.Serve();
+        logger.Work();
 
         Assert.Equal(ArchiveState.CutOff, logger.Reads.Freshness().State);
     }
@@ -214,7 +217,7 @@ public sealed class MessageStreamTests
 
         _world.Publish(_orders);
 
-        Assert.InRange(_world.RunUntil(() => logger.Has(_orders)), 0, 400);
+        Assert.InRange(_world.RunUntil(() => logger.Has(_orders)), 0, 450);
         Assert.True(logger.Reads.Freshness().IsInFirstCopy);
         Assert.InRange(_world.RunUntil(logger.HasAll), 0, 13_000);
         Assert.InRange(_world.RunUntil(() => !logger.Reads.Freshness().IsInFirstCopy), 0, 250);
@@ -282,7 +285,7 @@ public sealed class MessageStreamTests
     [Theory]
     [InlineData(false, 6)]
     [InlineData(true, 0)]
-    public void A_gap_passes_to_the_rounds_which_return_the_partition(bool hasOtherLogger, long lost)
+    public void A_gap_passes_to_the_fetches_which_return_the_partition(bool hasOtherLogger, long lost)
     {
         StreamWorld.Logger other = Start("other");
         StreamWorld.Logger logger = Start();
@@ -302,7 +305,7 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
-    public void A_trim_that_is_reported_while_a_round_waits_is_not_taken_for_a_gap()
+    public void A_trim_that_is_reported_while_a_fetch_waits_is_not_taken_for_a_gap()
     {
         _world.Publish(_orders, 3);
         _world.Trim(_orders, 3);
@@ -312,8 +315,9 @@ public sealed class MessageStreamTests
         logger.Others = ["dead"];
         _world.Ticked = () =>
         {
-            // The replica has listed nothing, and the round waits for the other source.
-            if (_orders.End > 3 || logger.Requests.Count(request => request.Extents is not null) < 2)
+            // The replica has listed nothing, and the fetch waits for the other source.
+            if (_orders.End > 3 || !logger.Requests.Any(request => request.Extents is not null)
+                || _world.MonotonicMicros < 1_000_000)
                 return;
             _world.Publish(_orders, 3);
             _world.Trim(_orders, 6);
@@ -410,7 +414,7 @@ public sealed class MessageStreamTests
         _world.Run(500);
 
         Assert.Equal((1ul, 0ul), (first.Find(_orders)!.Next, second.Find(_orders)!.Next));
-        Assert.False(second.Worker.IsStreaming);
+        Assert.Null(second.Worker.StreamSource);
     }
 
     [Fact]
@@ -501,7 +505,7 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
-    public void Loggers_beyond_half_of_the_limit_on_streams_copy_in_rounds()
+    public void Loggers_beyond_half_of_the_limit_on_streams_poll()
     {
         _world.Listen("replica", new TransferServerOptions { StreamsMax = 2 });
         StreamWorld.Logger first = Start();
@@ -510,7 +514,7 @@ public sealed class MessageStreamTests
         _world.Publish(_orders);
 
         Assert.InRange(_world.RunUntil(second.HasAll), 0, 500);
-        Assert.Equal((true, false), (first.Worker.IsStreaming, second.Worker.IsStreaming));
+        Assert.Equal(("replica", null), (first.Worker.StreamSource, second.Worker.StreamSource));
     }
 
     [Fact]

@@ -3,7 +3,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Store;
-using Chorus.Common.Transfer;
+using Chorus.Simulation.Network;
 using Chorus.Tests.Replica;
 using Google.Protobuf;
 using Node = Chorus.Tests.Replica.ResourceWorld.Node;
@@ -35,7 +35,7 @@ internal sealed class MessageWorld : IDisposable
                     Storage = disk,
                     Executor = disk,
                     Index = Index,
-                    Fetch = new Sources(this),
+                    Fetch = Sources(),
                     MakeState = _ => new KvStateMachine(),
                     Compaction = Compaction,
                     LargeBatchBytes = LargeBatchBytes,
@@ -108,33 +108,11 @@ internal sealed class MessageWorld : IDisposable
 
     public void Dispose() => Cluster.Dispose();
 
-    private sealed class Sources(MessageWorld world) : ITransferClientTransport
+    private InlineSources Sources() => new((address, request) =>
+        Cluster.Nodes.Single(node => address.StartsWith(node.Name)).Replica.Store.Topics!.Answer(request))
     {
-        private readonly Queue<(string Address, byte[] Header, byte[] Body)> _replies = new();
-
-        public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
-        {
-            if (world.Cluster.Nodes.Single(node => address.StartsWith(node.Name)) is not { IsUp: true } source)
-                return false;
-            Assert.True(TransferHeader.TryDecode(header, out TransferHeader asked));
-            byte[] reply = new byte[TransferHeader.SizeBytes];
-            (asked with { Type = TransferMessageType.TopicReply }).Encode(reply);
-            IMessage piece = source.Replica.Store.Topics!.Answer(TopicTransferRequest.Parser.ParseFrom(body))!;
-            _replies.Enqueue((address, reply, piece.ToByteArray()));
-            return true;
-        }
-
-        public bool TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body)
-        {
-            bool any = _replies.TryDequeue(out var reply);
-            address = reply.Address;
-            header = reply.Header;
-            body = reply.Body;
-            return any;
-        }
-
-        public void Disconnect(string address) => _replies.Clear();
-    }
+        IsUp = address => Cluster.Nodes.Single(node => address.StartsWith(node.Name)).IsUp,
+    };
 }
 
 /// <summary>The message files of a node, beside its log. Each sync keeps the disk busy for some rounds.</summary>
@@ -155,6 +133,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     /// <summary>The next sync or write-back of a message file throws it.</summary>
     public IOException? SyncError { get; set; }
 
+    /// <summary>Runs after each sync of a message file.</summary>
+    public Action? Synced { get; set; }
+
     /// <summary>Syncs of message files so far.</summary>
     public int Syncs { get; private set; }
 
@@ -162,6 +143,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
 
     /// <summary>Files of which every read fails.</summary>
     public HashSet<string> Unreadable { get; } = [];
+
+    /// <summary>Files that cannot be opened for writing.</summary>
+    public HashSet<string> Unwritable { get; } = [];
 
     public bool CanStartWriteBack { get; set; } = true;
 
@@ -226,7 +210,9 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
     public IStorageFile Open(string name, bool writable)
     {
         BeforeOpen?.Invoke();
-        return new MessageFile(this, storage.Open(name, writable));
+        return writable && Unwritable.Contains(name)
+            ? throw new UnauthorizedAccessException("denied")
+            : new MessageFile(this, storage.Open(name, writable));
     }
 
     public IStorageFile OpenCold(string name) =>
@@ -276,6 +262,7 @@ internal sealed class MessageDisk(MemoryStorage storage) : IStorage, IDiskExecut
             if (!ExtentKey.TryParse(Name, out _))
                 return;
             disk.Syncs++;
+            disk.Synced?.Invoke();
             disk._busyRounds += disk.RoundsPerSync;
             WriteBack();
         }

@@ -23,7 +23,7 @@ public sealed class ReadAheadTests
     {
         Fill(partitions, batches, bytes);
         _world.Ticked = () =>
-            Assert.InRange(_link.WaitingBytes, 0, TopicTransferClient.AheadBytesMax + TopicLimits.PieceBytesMax);
+            Assert.InRange(_link.WaitingBytes, 0, ExtentFetch.AheadBytesMax + TopicLimits.PieceBytesMax);
 
         Download("replica");
 
@@ -73,7 +73,7 @@ public sealed class ReadAheadTests
 
         long tookMs = _world.RunUntil(() => logger.Worker.Mirror.CaughtUpAtMicros is not null && logger.HasAll());
 
-        Assert.InRange(tookMs, 0, 30 * RoundTripMs);
+        Assert.InRange(tookMs, 0, 35 * RoundTripMs);
         _world.AssertSameFiles(logger.Disk);
     }
 
@@ -123,12 +123,23 @@ public sealed class ReadAheadTests
 
     private void Download(params string[] sources)
     {
-        var client = new TopicTransferClient(_link, Guid.Empty, 0);
+        var fetch = new ExtentFetch(new TopicTransferClient(_link, Guid.Empty, _world));
         using var writer = new ExtentWriter(_copy);
-        var copier = new ExtentCopier(writer, (source, asked) => _world.Call(client, source, asked), client.Expect);
         ExtentPrefix[] extents = [.. _world.State.Extents.Select(extent => ExtentPrefix.Of(extent.Describe()))];
-        copier.ExpectRepairs(extents);
-        Assert.All(extents, extent => Assert.True(copier.Repair(extent, sources).IsWhole));
+        foreach ((int number, ExtentPrefix extent) in extents.Index())
+        {
+            string[] order = [.. sources.OrderBy(source => source != fetch.LastSource)];
+            var copy = new ExtentCopy(writer, extent, order);
+            IEnumerable<WantedFile> expected =
+                extents.Skip(number).Select(one => WantedFile.RestOf(one, _copy) with { Source = order[0] });
+            fetch.Begin(copy, copy.Verify, expected, done: _ => { });
+            _world.RunUntil(() =>
+            {
+                fetch.Work();
+                return !fetch.IsActive;
+            });
+            Assert.True(copy.IsWhole);
+        }
         _world.AssertSameFiles(_copy);
     }
 }

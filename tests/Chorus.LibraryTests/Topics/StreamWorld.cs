@@ -100,33 +100,16 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
             Tick();
     }
 
-    /// <summary>Returns after how many milliseconds a condition has first held, even within a blocking round.</summary>
+    /// <summary>Returns after how many milliseconds a condition has first held.</summary>
     public long RunUntil(Func<bool> holds)
     {
         long startMicros = MonotonicMicros;
-        long? heldAtMicros = null;
-        void Look() => heldAtMicros ??= holds() ? MonotonicMicros : null;
-        Ticked += Look;
-        while (heldAtMicros is null)
+        while (!holds())
         {
             Assert.True(MonotonicMicros - startMicros < 120_000_000, "the condition does not hold in time");
             Tick();
         }
-        Ticked -= Look;
-        return (heldAtMicros.Value - startMicros) / 1_000;
-    }
-
-    /// <summary>A blocking request, during which the world goes on.</summary>
-    public byte[]? Call(TopicTransferClient client, string address, TopicTransferRequest request)
-    {
-        client.Send(address, request);
-        for (long began = MonotonicMicros; !client.HasTimedOut(MonotonicMicros - began, 3_000_000); Tick())
-        {
-            if (client.TryReceive(out ReadOnlySpan<byte> body, out bool isRefused))
-                return isRefused ? null : body.ToArray();
-        }
-        client.Close();
-        return null;
+        return (MonotonicMicros - startMicros) / 1_000;
     }
 
     public void AssertSameFiles(IStorage copy)
@@ -197,7 +180,8 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
     internal sealed class Logger
     {
         private readonly StreamWorld _world;
-        private long _roundAtMicros;
+        private readonly DelayedNetwork.Client _requests;
+        private long _dueMicros;
 
         public Logger(StreamWorld world, string name)
         {
@@ -205,19 +189,14 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
             Archive = new TopicArchive(Directory, Disk, keepBytes: null);
             Archive.Load(world.UnixMicros, default);
             Stream = new DelayedNetwork.Client(world.Network);
-            var client = new TopicTransferClient(new DelayedNetwork.Client(world.Network), ClusterId, 0);
-            byte[]? Call(string address, TopicTransferRequest request)
-            {
-                Requests.Add(request);
-                return world.Call(client, address, request);
-            }
-
-            var links = new ArchiveLinks(Stream, ClusterId, client.Expect) { Signal = () => Signal };
+            _requests = new DelayedNetwork.Client(world.Network) { Sent = Requests.Add };
+            var client = new TopicTransferClient(_requests, ClusterId, world, firstId: 0);
             var pace = new ArchivePace { CheckMicros = 1_000_000 };
-            Worker = new ArchiveWorker(name, Archive, Call, pace, world, NullLogger.Instance, links)
+            var parts = new ArchiveParts(name, Archive, client, pace, world, NullLogger.Instance)
             {
-                ShortageBytes = () => ShortageBytes,
+                Signal = () => Signal,
             };
+            Worker = new ArchiveWorker(parts, Stream, ClusterId) { ShortageBytes = () => ShortageBytes };
             var contact = new ArchiveContact(Archive, new ArchiveDivergence(Directory), world);
             contact.Note(isSearching: false, awaitsGroups: false);
             Reads = new ArchiveReads(Archive)
@@ -240,7 +219,7 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
 
         public DelayedNetwork.Client Stream { get; }
 
-        /// <summary>What its rounds have asked for.</summary>
+        /// <summary>What it has asked for beside the stream.</summary>
         public List<TopicTransferRequest> Requests { get; } = [];
 
         public string[] Near { get; set; } = [];
@@ -259,16 +238,13 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
 
         public bool HasAll() => _world.State.Topics.SelectMany(topic => topic.Partitions).All(Has);
 
+        // It works only when a message has come or it is due, so that a missing wake-up shows as a delay.
         public void Work()
         {
             // A subscriber waits all the time.
             _ = Signal.NextChange("");
-            Worker.Serve();
-            if (_world.MonotonicMicros < _roundAtMicros)
-                return;
-            _roundAtMicros = long.MaxValue;
-            bool hasMore = Worker.Work(Near, Others, new LogIndex(_world.Index));
-            _roundAtMicros = _world.MonotonicMicros + (hasMore ? 0 : 200_000);
+            if (_world.MonotonicMicros >= _dueMicros || _requests.HasArrived || Stream.HasArrived)
+                _dueMicros = Worker.Work(new ArchiveSources(Near, Others), new LogIndex(_world.Index));
         }
     }
 

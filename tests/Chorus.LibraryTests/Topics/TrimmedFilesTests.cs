@@ -25,6 +25,7 @@ public sealed class TrimmedFilesTests
         {
             Storage = new MemoryStorage(),
             Executor = new InlineDiskExecutor(),
+            Fetch = null!,
             ReserveBytes = 1_000,
         };
         var files = new TrimmedFiles(port, () => new Configuration([logger]), reports);
@@ -43,7 +44,7 @@ public sealed class TrimmedFilesTests
     public void Deletions_are_paced_but_keep_up_with_appends_and_hurry_when_room_is_short(
         int appendedBytesPerMs, long freeBytes, bool isShortOfSpace, int deletedInASecond, int roundMs = 1)
     {
-        var port = new TopicPort { Storage = new MemoryStorage(), Executor = new InlineDiskExecutor() };
+        var port = new TopicPort { Storage = new MemoryStorage(), Executor = new InlineDiskExecutor(), Fetch = null! };
         var files = new TrimmedFiles(port, () => new Configuration([]), reports: null);
         var index = new LogIndex(10);
         for (ulong first = 0; first < 1_000; first++)

@@ -59,10 +59,10 @@ internal sealed class ModelCluster
         Commit(record);
     }
 
-    /// <summary>See <see cref="TopicCall"/>.</summary>
-    public byte[]? Answer(TopicTransferRequest request) => request.Read is { } read
-        ? ExtentReader.ReadPiece(_messages, read).ToByteArray()
-        : TopicCatalogs.Answer(request, _store.Topics, [])?.ToByteArray();
+    /// <summary>Responds as a transfer port does.</summary>
+    public IMessage? Answer(TopicTransferRequest request) => request.Read is { } read
+        ? ExtentReader.ReadPiece(_messages, read)
+        : TopicCatalogs.Answer(request, _store.Topics, []);
 
     /// <summary>See <see cref="IBaseSource.FetchExtent"/>.</summary>
     public byte[]? ReadExtent(ExtentKey key) =>

@@ -6,8 +6,8 @@ using Chorus.Common.Snapshots;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Disk;
+using Chorus.Simulation.Network;
 using Chorus.Simulation.World;
-using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Simulation.Buckets;
 
@@ -69,8 +69,8 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         var archive = new TopicArchive(_archiveDisk.Index, _archiveDisk.Files, keepBytes) { WaitsForUpload = true };
         _archiveDisk.Files.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread;
         archive.Load(unixMicros: 0, default);
-        var worker = new ArchiveWorker(
-            "log", archive, (_, request) => run.Cluster.Answer(request), new ArchivePace(), run, NullLogger.Instance);
+        var sources = new InlineSources((_, request) => run.Cluster.Answer(request));
+        ArchiveWorker worker = sources.NewWorker("log", archive, run);
         var bucket = new CountingBucket(new FaultyBucket(run, () => _life?.View == view, random.Fork())
         {
             Deleting = path => run.Watch.Deleting(this, path),
@@ -83,7 +83,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
             IsShortOfSpace = () => IsShortOfSpace,
         };
         keeper.ReadBack.Found = (key, isReplaced) => run.Watch.DamageFound(this, key, isReplaced);
-        _life = new Life(view, archive, worker, uploader, keeper, stored);
+        _life = new Life(view, archive, sources, worker, uploader, keeper, stored);
         Storage = new MemoryStorage();
     }
 
@@ -137,7 +137,7 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
         if (_life is not { } life)
             return;
         ArchivedExtent[] before = [.. life.Archive.Partitions.SelectMany(partition => partition.Extents)];
-        life.Worker.Work(["cluster"], [], _log!.LastIndex);
+        life.Sources.Run(life.Worker, run, new ArchiveSources(["cluster"], []), _log!.LastIndex);
         _archiveDisk.Files.CheckNoCallUnderLock();
         foreach (ArchivedExtent removed in before.Where(extent => !life.Archive.Has(extent)))
             run.Watch.MessagesRemoved(removed.Content);
@@ -185,6 +185,6 @@ internal sealed class UploadingLogger(BucketRun run, long? keepBytes, SeededRand
     }
 
     private sealed record Life(
-        LogView View, TopicArchive Archive, ArchiveWorker Worker, LogUploader Uploader, FolderKeeper Keeper,
-        StoredMessages Stored);
+        LogView View, TopicArchive Archive, InlineSources Sources, ArchiveWorker Worker, LogUploader Uploader,
+        FolderKeeper Keeper, StoredMessages Stored);
 }

@@ -5,6 +5,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
+using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
 using Google.Protobuf;
@@ -15,7 +16,11 @@ namespace Chorus.Simulation.Site;
 internal sealed class SiteArchive : ITopicSource
 {
     private readonly ArchiveReads _reads;
-    private readonly SimulatedPump _pump;
+    private readonly SimulatedClock _clock;
+    private readonly SimulatedThread _thread;
+    private readonly TransferClientPort _requests;
+    private readonly TransferClientPort _stream;
+    private readonly ulong _firstId;
     private FollowingReport? _observed;
 
     public SiteArchive(
@@ -28,7 +33,13 @@ internal sealed class SiteArchive : ITopicSource
         Loop = new ArchiveLoop(
             machine.Name, Files, _reads, Divergence, contact, view, machine.Clock,
             new TraceLogger(context.Trace, machine.Name));
-        _pump = new SimulatedPump(context, machine, random, guard);
+        _clock = machine.Clock;
+        _thread = new SimulatedThread(context, machine, random, lagMicros: 100) { Work = () => guard(Work) };
+        TransferClientPort Connect() =>
+            new(context.Events, context.Network, random.Fork(), machine.Name, _thread.Wake) { Tap = (_, _) => { } };
+        _requests = Connect();
+        _stream = Connect();
+        _firstId = random.NextBits();
     }
 
     public TopicArchive Files { get; }
@@ -43,7 +54,8 @@ internal sealed class SiteArchive : ITopicSource
         Divergence.Load();
         // All topics are younger than this, so the archive owes all their messages.
         Files.Load(unixMicros: 0, default);
-        _pump.Start(() => Loop.Run(_pump, _pump.Stream, default));
+        Loop.Start(_requests, _stream, _firstId);
+        _thread.Wake();
     }
 
     /// <summary>The recorder has done a round.</summary>
@@ -55,7 +67,12 @@ internal sealed class SiteArchive : ITopicSource
         Loop.Observe(recorder, report, awaitsGroups: false);
     }
 
-    public void End() => _pump.End();
+    public void End()
+    {
+        _thread.End();
+        _requests.End();
+        _stream.End();
+    }
 
     public IMessage? Answer(TopicTransferRequest request) => _reads.Answer(request);
 
@@ -63,4 +80,13 @@ internal sealed class SiteArchive : ITopicSource
         new MessageServing(_reads.Messages, chunkBytes, clock, wake);
 
     public void Describe(LogDescription description) => description.HasTopics = Files.LastId != 0;
+
+    private void Work()
+    {
+        long nextMicros = Loop.Work();
+        // A real poller does not sleep while a socket has messages.
+        if (_requests.HasMessages || _stream.HasMessages)
+            nextMicros = Math.Min(nextMicros, _clock.MonotonicMicros + 1_000);
+        _thread.WakeAt(_clock.TrueTimeOf(nextMicros));
+    }
 }

@@ -92,7 +92,6 @@ internal sealed class ArchiveWorkload
     private void RemoveDuringReads(SimulatedArchive logger)
     {
         TopicArchive archive = logger.Archive!;
-        archive.BetweenSyncs = null;
         if (SteppedArchiveRead.Plan(logger, _random) is { } trimmed)
         {
             archive.Trim(shortageBytes: archive.Bytes);

@@ -1,7 +1,6 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Recovery;
-using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Simulation.Checks;
@@ -10,13 +9,11 @@ using Chorus.Simulation.Faults;
 using Chorus.Simulation.Network;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.World;
+using Google.Protobuf;
 
 namespace Chorus.Simulation.Topics;
 
-/// <summary>
-/// A Logger's production archive on simulated disks. Its thread blocks while it waits for a replica, so the rest of
-/// the world runs inside that call.
-/// </summary>
+/// <summary>A Logger's production archive on simulated disks.</summary>
 /// <param name="cluster">The replicas. The archive shares the network links of the operator's machine.</param>
 /// <param name="name">Names it.</param>
 /// <param name="keepBytes">Its size limit.</param>
@@ -25,13 +22,18 @@ namespace Chorus.Simulation.Topics;
 internal sealed class SimulatedArchive(
     Cluster cluster, string name, long? keepBytes, IReadOnlyList<SimulatedArchive> all, SeededRandom random)
 {
-    private static readonly ArchivePace Pace =
-        new() { CheckMicros = 300_000, ScrubPauseMicros = 1_500_000, StreamRetryMicros = 500_000 };
+    // A run lasts only seconds, so all intervals and waits are shorter.
+    private static readonly ArchivePace Pace = new()
+    {
+        RoundMicros = 20_000,
+        CheckMicros = 300_000,
+        ScrubPauseMicros = 1_500_000,
+        StreamRetryMicros = 500_000,
+    };
 
     private readonly SimulationContext _context = cluster.Context;
     private readonly SimulatedClock _clock = new(cluster.Context.Events, 1, 0);
     private Life? _life;
-    private bool _hasMetLiar;
     private (long Messages, long Topics) _missedEarlier;
 
     public string Name => name;
@@ -73,34 +75,29 @@ internal sealed class SimulatedArchive(
         var archive = new TopicArchive(Directory, Messages, keepBytes);
         Directory.IsSharedLockHeld = Messages.IsSharedLockHeld = () => archive.Lock.IsHeldByCurrentThread;
         archive.Load(unixMicros: 0, default);
-        var streaming = new ArchiveThread(_context.Events, _clock, random.Fork(), Guard);
-        TransferClientPort streamPort = Connect(streaming.Wake);
-        TransferClientPort port = Connect(NoteLiar);
-        var clock = new HurriedClock(_context.Events);
-        var pump = new NestedPump(port, clock, until => RunWorld(archive, until));
-        var peers = new TopicPeers(pump, clock, _context.ClusterId, firstId: random.NextBits());
-        // Some processes copy only in rounds, as they do beside a replica of 0.9.0.
-        ArchiveLinks? links = random.Chance(0.85) ? new(streamPort, _context.ClusterId, peers.Expect) : null;
-        var worker = new ArchiveWorker(
-            name, archive, (address, request) => Call(peers, address, request), Pace, _clock,
-            new TraceLogger(_context.Trace, name), links);
-        streaming.Work = () => Stream(archive, worker);
-        archive.BetweenSyncs = () =>
+        var thread = new ArchiveThread(_context.Events, _clock, random.Fork(), Guard);
+        TransferClientPort streamPort = Connect(thread.Wake);
+        TransferClientPort port = Connect(thread.Wake);
+        // Some processes only poll, as they do beside a replica of 0.9.0.
+        var requests = new FilteredRequests(port, _context.Network, hidesStreams: random.Chance(0.15));
+        var client = new TopicTransferClient(requests, _context.ClusterId, _clock, random.NextBits())
         {
-            for (long until = _context.Events.Now + random.Exponential(3_000); _context.Events.Now < until;)
-                RunWorld(archive, until);
+            TimeoutMicros = 100_000,
+            ReadTimeoutMicros = 300_000,
         };
+        var parts = new ArchiveParts(name, archive, client, Pace, _clock, new TraceLogger(_context.Trace, name));
+        var worker = new ArchiveWorker(parts, streamPort, _context.ClusterId);
+        thread.Work = () => Work(archive, worker, port, streamPort);
         var reads = new ArchiveReads(archive);
         var served = new ArchivePort(_context, Address, reads, _clock, random.Fork(), Guard);
-        Life life = _life = new Life(archive, worker, reads, () =>
+        _life = new Life(archive, worker, reads, () =>
         {
-            streaming.Work = null;
+            thread.Work = null;
             streamPort.End();
             port.End();
             served.End();
         });
-        streaming.Wake();
-        _context.Events.After(1_000, () => Work(life));
+        thread.Wake();
     }
 
     /// <summary>The process ends at once. Unless power fails, the page cache stays as it is.</summary>
@@ -122,56 +119,34 @@ internal sealed class SimulatedArchive(
         }
     }
 
-    private void Work(Life life)
+    private long Work(TopicArchive archive, ArchiveWorker worker, params TransferClientPort[] ports)
     {
-        if (life != _life)
-            return;
-        // That round runs the world, too, and must continue at its time.
-        if (_context.IsStoppedInRound)
-        {
-            _context.Events.After(50_000, () => Work(life));
-            return;
-        }
-        Guard(() =>
-        {
-            string[] replicas = [.. cluster.Nodes.Where(node => !node.IsRetired).Select(node => node.TransferAddress)];
-            ulong reported = life.Worker.DurableIndex;
-            _hasMetLiar = false;
-            bool hasMore = life.Worker.Work(
-                Upstream is null ? replicas : [Upstream.Address, .. replicas],
-                [.. all.Where(other => other != this && other != Upstream).Select(other => other.Address)],
-                new LogIndex(_context.Invariants.Committed.Last));
-            if (life.Worker.DurableIndex > reported)
-                Reported?.Invoke(life.Worker.DurableIndex);
-            // It may go on if that was the catalog's draft. Otherwise the check of its next index fails.
-            Messages.HasDroppedSync = false;
-            _context.Events.After(hasMore ? 1_000 : 50_000, () => Work(life));
-        });
-    }
-
-    // The real thread does this whenever it waits, which is when the world runs here.
-    private long Stream(TopicArchive archive, ArchiveWorker worker)
-    {
-        long bytes = archive.Bytes;
-        NoteLiar();
-        long nextMicros = worker.Serve();
-        _context.Invariants.Situations.NoteIf(archive.Bytes > bytes, Situation.MessagesStreamed);
-        return Math.Min(nextMicros, _clock.MonotonicMicros + 20_000);
+        string[] replicas = [.. cluster.Nodes.Where(node => !node.IsRetired).Select(node => node.TransferAddress)];
+        var sources = new ArchiveSources(
+            Upstream is null ? replicas : [Upstream.Address, .. replicas],
+            [.. all.Where(other => other != this && other != Upstream).Select(other => other.Address)]);
+        (ulong reported, long bytes) = (worker.DurableIndex, archive.Bytes);
+        long nextMicros = worker.Work(sources, new LogIndex(_context.Invariants.Committed.Last));
+        bool hasStreamed = worker.StreamSource is not null && archive.Bytes > bytes;
+        _context.Invariants.Situations.NoteIf(hasStreamed, Situation.MessagesStreamed);
+        if (worker.DurableIndex > reported)
+            Reported?.Invoke(worker.DurableIndex);
+        // It may go on if that was the catalog's draft. Otherwise the check of its next index fails.
+        Messages.HasDroppedSync = false;
+        // A step on the disk takes time, in which the stream brings more.
+        long stepEndMicros = _clock.MonotonicMicros + 1 + random.Exponential(3_000);
+        bool isBusy = nextMicros <= _clock.MonotonicMicros || ports.Any(port => port.HasMessages);
+        return isBusy ? stepEndMicros : nextMicros;
     }
 
     private TransferClientPort Connect(Action wake) =>
-        new(_context.Events, _context.Network, random.Fork(), Operator.Machine, wake) { Tap = (_, _) => NoteLiar() };
-
-    private void NoteLiar() => _hasMetLiar |= _context.Network.Feed.Distort is not null;
+        new(_context.Events, _context.Network, random.Fork(), Operator.Machine, wake) { Tap = (_, _) => { } };
 
     private void Guard(Action work)
     {
         try
         {
             work();
-        }
-        catch (OperationCanceledException)
-        {
         }
         catch (Exception error) when (error is CrashException || (error is IOException && HasFailedSync))
         {
@@ -180,38 +155,46 @@ internal sealed class SimulatedArchive(
         }
     }
 
-    // Only batches have checksums by which a liar's changes can be told from the truth.
-    private byte[]? Call(TopicPeers peers, string address, TopicTransferRequest request) =>
-        peers.Call(address, request) is { } response && (request.Read is not null || !_hasMetLiar) ? response : null;
-
-    private void RunWorld(TopicArchive caller, long deadline)
-    {
-        NoteLiar();
-        _context.Events.RunNext(deadline);
-        if (caller != Archive)
-            throw new OperationCanceledException();
-    }
-
     private sealed record Life(TopicArchive Archive, ArchiveWorker Worker, ArchiveReads Reads, Action End);
 
-    // A run lasts only seconds, so the waits for a source and its pauses must pass more quickly.
-    private sealed class HurriedClock(EventQueue events) : IClock
+    // Only batches have checksums by which a liar's changes can be told from the truth, so other responses are lost
+    // if one may have changed them.
+    private sealed class FilteredRequests(TransferClientPort port, SimulatedNetwork network, bool hidesStreams)
+        : ITransferClientTransport
     {
-        public const int Speed = 30;
+        private readonly Dictionary<ulong, TopicTransferRequest> _open = [];
 
-        public long MonotonicMicros => Speed * events.Now;
-
-        public long UnixMicros => MonotonicMicros;
-    }
-
-    private sealed class NestedPump(TransferClientPort port, HurriedClock clock, Action<long> runWorld) : IPump
-    {
-        public ITransferClientTransport Transport => port;
-
-        public void WorkUntil(Func<bool> isOver, Action work, Func<long> nextMicros)
+        public bool TrySend(string address, ReadOnlySpan<byte> header, ReadOnlySpan<byte> body)
         {
-            for (work(); !isOver(); work())
-                runWorld(1 + (Math.Max(nextMicros(), clock.MonotonicMicros) / HurriedClock.Speed));
+            TransferHeader.TryDecode(header, out TransferHeader asked);
+            _open[asked.Stream] = TopicTransferRequest.Parser.ParseFrom(body);
+            ForgetIfLiar();
+            return port.TrySend(address, header, body);
+        }
+
+        public bool TryReceive(out string address, out ReadOnlySpan<byte> header, out ReadOnlySpan<byte> body)
+        {
+            ForgetIfLiar();
+            while (port.TryReceive(out address, out header, out body))
+            {
+                if (!TransferHeader.TryDecode(header, out TransferHeader reply)
+                    || !_open.Remove(reply.Stream, out TopicTransferRequest? request))
+                    continue;
+                if (hidesStreams && request.Catalog is not null && reply.Type == TransferMessageType.TopicReply)
+                    body = new TopicCatalog(TopicCatalog.Parser.ParseFrom(body)) { Streams = false }.ToByteArray();
+                return true;
+            }
+            return false;
+        }
+
+        public void Disconnect(string address) => port.Disconnect(address);
+
+        private void ForgetIfLiar()
+        {
+            if (network.Feed.Distort is null)
+                return;
+            foreach (ulong id in _open.Where(one => one.Value.Read is null).Select(one => one.Key).ToArray())
+                _open.Remove(id);
         }
     }
 }

@@ -5,6 +5,7 @@ using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Chorus.Common.Replica;
 using Chorus.Kafka.Hosts;
+using Chorus.Simulation.Network;
 using Chorus.Tests.Log;
 using Chorus.Tests.Recovery;
 using Chorus.Tests.Shards;
@@ -135,15 +136,14 @@ public sealed class LoggerReadTableTests : IDisposable
         using var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), null);
         archive.Load(0, default);
         bool isHeldUp = false;
-        var worker = new ArchiveWorker(
-            "log0", archive,
-            (_, request) => isHeldUp && request.Read is not null ? null : record.Topics!.Answer(request)?.ToByteArray(),
-            new ArchivePace(), clock, NullLogger.Instance);
-        worker.Mirror.Work(["upstream"], []);
+        var sources = new InlineSources(
+            (_, request) => isHeldUp && request.Read is not null ? null : record.Topics!.Answer(request));
+        ArchiveWorker worker = sources.NewWorker("log0", archive, clock);
+        sources.Poll(worker, clock, new(["upstream"], []));
         await PublishLastAndCheckReplicaAsync();
         AwaitCopy(logger, 3);
         isHeldUp = true;
-        worker.Mirror.Work(["upstream"], []);
+        sources.Poll(worker, clock, new(["upstream"], []));
         var reads = new ArchiveReads(archive);
         var view = new LoggerView();
         view.Add(new RecordedLog("log0", record.Folder, record.Storage, record.View) { Topics = reads });

@@ -1,188 +1,174 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
-using Chorus.Common.Replica;
-using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Chooses the source of an archive's messages, and opens the stream there. Used by one thread; blocks.
-/// </summary>
+/// <summary>Chooses the source of an archive's messages, and opens the stream there. Used by one thread.</summary>
 /// <remarks>
-/// The first choice is the member that the log comes from. Another one is taken only while that does not respond or is
-/// of no use. A replica is of no use while it is cut off. A named upstream is also called cut off while it catches up
-/// after an outage, and leaving it then would jam the link, so an <see cref="UpstreamWatch"/> decides about that. See
-/// "Choosing a source" in docs/design/copying.md.
+/// A <em>search</em> asks one source after the other until one is of use, beginning with the member that the log comes
+/// from. Without a stream it asks for the catalog, which is also how a source before 0.10.0 is polled. With a stream it
+/// asks only for the status, and only sources that would be better than the present one. See "Choosing a source" in
+/// docs/design/copying.md.
 /// </remarks>
-internal sealed class ArchiveChoice
+internal sealed class ArchiveChoice(
+    ArchiveParts parts, ArchiveCatalogs catalogs, ArchiveStream stream, ArchiveMirror mirror, SourceFitness fitness)
 {
-    // A source also counts as cut off during an election. Asking the others then would only wait for the dead leader.
-    private const long ElectionMicrosMax = 3_000_000;
+    // Between searches while a stream is open, or while the cluster has no topics.
+    private const long SearchMicros = 1_000_000;
 
-    // A stream from another source than the preferred one, or from one that is cut off, is reconsidered this often.
-    private const long ChoiceMicros = 1_000_000;
+    // Sources are polled often for this long after the log has grown.
+    private const long ActiveMicros = 1_000_000;
 
-    // A long round asks for the catalog again after this time, or its readers would count the archive as cut off.
-    private const long RefreshMicros = 4_000_000;
+    // Otherwise they are polled rarely: a log that stands still may have a gap.
+    private const long IdleMicros = 5_000_000;
 
-    // An upstream's archive must know of the records that this Logger has had for so long. Each Logger of a chain
-    // passes that on within a second, or within seven if it is of 0.10.0.
-    private const long RecordedMicros = 10_000_000;
+    // Polls are so many times as far apart as one takes, which limits their load however many readers wait.
+    private const int PauseFactor = 5;
+    private const long PauseMicrosMin = 10_000;
+    private const long Never = long.MinValue / 2;
 
-    private readonly TopicArchive _archive;
-    private readonly ExtentCopier _copier;
-    private readonly ArchiveCatalogs _catalogs;
-    private readonly ArchiveStream? _stream;
-    private readonly IClock _clock;
-    private readonly UpstreamWatch _watch = new();
-    private long _askedAtMicros = long.MinValue / 2;
-    private (string Source, long SinceMicros)? _cutOff;
-    private (ulong Copied, ulong Lag) _own;
-    private string? _upstream;
-    private bool _hearsReplica;
-    private bool _hasLeftUpstream;
-    private bool _isUpstreamBehind;
-    private ulong _upstreamIndex;
+    private ArchiveSources _sources = ArchiveSources.None;
+    private Search? _search;
+    private string? _polled;
+    private long _searchedAtMicros = Never;
+    private long _pauseMicros = PauseMicrosMin;
+    private long _tookMicros;
 
-    // The end of the log at the last sample and at the one before it.
-    private (LogIndex Newer, LogIndex Older, long AtMicros) _recorded;
-
-    public ArchiveChoice(
-        TopicArchive archive, ExtentCopier copier, ArchiveCatalogs catalogs, ArchiveStream? stream, IClock clock)
-    {
-        _archive = archive;
-        _copier = copier;
-        _catalogs = catalogs;
-        _stream = stream;
-        _clock = clock;
-        catalogs.Taken = Note;
-    }
+    // The end of the log, and when it last grew.
+    private (LogIndex Index, long AtMicros) _grown;
 
     /// <summary>The transfer address of the last choice; null if no source has responded. Any thread.</summary>
-    public string? Source { get; private set; }
+    public string? Source => stream.Source ?? _polled;
 
-    /// <summary>Takes what the recorder knows.</summary>
-    /// <param name="upstream">The transfer address of the named upstream, if the log comes from that.</param>
-    /// <param name="hearsReplica">Whether there is anybody to turn to instead.</param>
+    /// <summary>Whether it may open the stream.</summary>
+    public bool MayStream { get; set; } = true;
+
+    /// <summary>Nothing wakes this thread for a new record, so it looks often while readers wait for a poll.</summary>
+    public long NextWorkMicros => IsAwaited ? NowMicros + PauseMicrosMin : long.MaxValue;
+
+    private bool IsAwaited => _polled is not null && MayStream && parts.Signal() is { IsAwaited: true };
+
+    private long NowMicros => parts.Clock.MonotonicMicros;
+
+    /// <summary>Continues the search, or begins one if that is due.</summary>
+    /// <param name="sources">What the recorder knows.</param>
     /// <param name="recorded">The last index of the Logger's log.</param>
-    public void Prefer(string? upstream, bool hearsReplica, LogIndex recorded)
+    /// <returns>Whether it has taken a catalog.</returns>
+    public bool Work(ArchiveSources sources, LogIndex recorded)
     {
-        long now = _clock.MonotonicMicros;
-        if (upstream != _upstream)
+        Observe(sources, recorded);
+        if (_search is null && sources.Near.Length > 0 && IsDue())
         {
-            _upstream = upstream;
-            _hasLeftUpstream = _isUpstreamBehind = false;
-            _upstreamIndex = 0;
-            _watch.Forget();
+            string? kept = IsStreamUsable() ? stream.Source : null;
+            BeginSearch(sources.Near.TakeWhile(source => source != kept), isStatusOnly: stream.Source is not null);
         }
-        _hearsReplica = hearsReplica;
-        if (now - _recorded.AtMicros >= RecordedMicros)
-            _recorded = (recorded, _recorded.Newer, now);
+        bool hasCatalog = false;
+        while (_search is { } search && search.Asked?.IsOver != false)
+        {
+            if (search.Asked?.Response is TopicCatalog catalog)
+                Weigh(search, catalog);
+            if (!search.Unasked.TryDequeue(out string? next))
+            {
+                hasCatalog = Conclude(search);
+                continue;
+            }
+            TopicCatalogRequest request = catalogs.RequestFor(next);
+            request.StatusOnly = search.IsStatusOnly;
+            search.Asked = parts.Client.AskForCatalog(next, request);
+            search.Source = next;
+            search.AskedAtMicros = NowMicros;
+        }
+        return hasCatalog;
     }
 
-    /// <summary>Whether a source is the upstream, and is waited for although it is behind.</summary>
-    public bool IsCatchingUp(string source) =>
-        source == _upstream && _isUpstreamBehind && _hearsReplica && !_hasLeftUpstream;
-
-    /// <summary>Returns the source whose catalog the archive has now; null if none responds.</summary>
-    /// <param name="sources">Transfer addresses, the preferred first.</param>
-    /// <param name="mayStream">Whether it may open the stream.</param>
-    /// <param name="copied">See <see cref="ArchiveMirror.Copied"/>.</param>
-    /// <param name="lag">See <see cref="ArchiveMirror.Lag"/>.</param>
-    public string? Choose(IReadOnlyList<string> sources, bool mayStream, ulong copied, ulong lag)
+    private void Observe(ArchiveSources sources, LogIndex recorded)
     {
-        _own = (copied, lag);
-        if (_stream?.Source is not { } current)
-            return Source = Take(Find(sources, statusOnly: false), mayStream);
-        Source = current;
-        bool isUsable = sources.Contains(current) && IsUsable(current, _catalogs.IsCutOff);
-        if (isUsable)
-            sources = [.. sources.TakeWhile(source => source != current)];
-        if (sources.Count == 0 || _clock.MonotonicMicros - _askedAtMicros < ChoiceMicros || _stream.IsInLongChunk)
-            return current;
-        // The stream runs during each request, and may end meanwhile.
-        if (Find(sources, statusOnly: true) is not var (better, status) || better == current
-            || (isUsable && !IsUsable(better, status.IsCutOff)))
-            return _stream.Source;
-        return Source = Take(Find([better], statusOnly: false), mayStream) ?? _stream.Source;
+        fitness.Observe(sources, recorded);
+        _sources = sources;
+        if (recorded != _grown.Index)
+            _grown = (recorded, NowMicros);
+        if (sources.Near.Length > 0)
+            return;
+        // Its readers count it as cut off until it has asked again.
+        _searchedAtMicros = Never;
+        _polled = null;
+        if (sources.IsOnlySilent)
+            return;
+        _search = null;
+        stream.Close();
     }
 
-    /// <summary>Asks a source for its catalog again, if a round without a stream takes long.</summary>
-    public void Refresh(string source)
+    private bool IsDue()
     {
-        if (_stream?.Source is null && _clock.MonotonicMicros - _askedAtMicros >= RefreshMicros)
-            Take(Find([source], statusOnly: false), mayStream: false);
+        long sinceMicros = NowMicros - _searchedAtMicros;
+        if (stream.Source is not null)
+            return sinceMicros >= SearchMicros && !stream.IsInLongChunk;
+        // The stream has ended.
+        if (_polled is null && stream.ClosedAtMicros >= _searchedAtMicros)
+            return true;
+        if (_searchedAtMicros - _grown.AtMicros >= ActiveMicros && mirror.Lag == 0)
+            return sinceMicros >= IdleMicros;
+        if (parts.Archive.LastId == 0)
+            return sinceMicros >= SearchMicros;
+        bool isHurried = IsAwaited && _grown.AtMicros > _searchedAtMicros;
+        return sinceMicros >= Math.Max(_pauseMicros, isHurried ? 0 : parts.Pace.RoundMicros);
     }
 
-    private bool IsUsable(string source, bool isCutOff)
+    private void BeginSearch(IEnumerable<string> sources, bool isStatusOnly)
     {
-        if (source == _upstream)
-            return !_hasLeftUpstream;
-        bool mayBeElecting =
-            _cutOff?.Source == source && _clock.MonotonicMicros - _cutOff.Value.SinceMicros < ElectionMicrosMax;
-        return !isCutOff || mayBeElecting;
+        _search = new Search(new(sources), isStatusOnly);
+        _searchedAtMicros = NowMicros;
     }
 
     // If no source that responds is of use, the first one still has what it has.
-    private (string Source, TopicCatalog Catalog)? Find(IReadOnlyList<string> sources, bool statusOnly)
+    private void Weigh(Search search, TopicCatalog catalog)
     {
-        (string Source, TopicCatalog Catalog)? found = null;
-        foreach (string source in sources)
+        fitness.Note(search.Source, catalog, isChosen: search.Source == Source);
+        // A single slow poll has probably waited for a flush.
+        long tookMicros = NowMicros - search.AskedAtMicros;
+        _pauseMicros = Math.Clamp(PauseFactor * Math.Min(tookMicros, _tookMicros), PauseMicrosMin, IdleMicros);
+        _tookMicros = tookMicros;
+        search.Found ??= (search.Source, catalog);
+        if (!fitness.IsUsable(search.Source, catalog.IsCutOff))
+            return;
+        search.Found = (search.Source, catalog);
+        search.Unasked.Clear();
+    }
+
+    private bool Conclude(Search search)
+    {
+        _search = null;
+        _polled = null;
+        if (search.Found is not var (source, catalog) || source == stream.Source)
+            return false;
+        if (search.IsStatusOnly)
         {
-            TopicCatalogRequest request = _catalogs.RequestFor(source);
-            request.StatusOnly = statusOnly;
-            if (_copier.AskForCatalog(source, request) is not { } catalog)
-                continue;
-            if (source == Source)
-                Note(source, catalog);
-            else if (source == _upstream)
-                JudgeUpstream(catalog);
-            found ??= (source, catalog);
-            if (!IsUsable(source, catalog.IsCutOff))
-                continue;
-            found = (source, catalog);
-            break;
+            if (!IsStreamUsable() || fitness.IsUsable(source, catalog.IsCutOff))
+                BeginSearch([source], isStatusOnly: false);
+            return false;
         }
-        _askedAtMicros = _clock.MonotonicMicros;
-        return found;
+        stream.Close();
+        catalogs.Take(source, catalog);
+        if (catalog.Streams && MayStream)
+            stream.Open(source);
+        _polled = stream.Source is null ? source : null;
+        return true;
     }
 
-    private string? Take((string Source, TopicCatalog Catalog)? found, bool mayStream)
-    {
-        if (found is not var (source, catalog))
-            return null;
-        _stream?.Close();
-        _catalogs.Take(source, catalog);
-        _archive.SaveTopics();
-        if (catalog.Streams && mayStream)
-            _stream?.Open(source);
-        return source;
-    }
+    private bool IsStreamUsable() => stream.Source is { } source && _sources.Near.Contains(source)
+        && fitness.IsUsable(source, catalogs.IsCutOff);
 
-    // The present source has sent a catalog, or its status.
-    private void Note(string source, TopicCatalog catalog)
+    private sealed record Search(Queue<string> Unasked, bool IsStatusOnly)
     {
-        if (!catalog.IsCutOff)
-            _cutOff = null;
-        else if (_cutOff?.Source != source)
-            _cutOff = (source, _clock.MonotonicMicros);
-        if (source == _upstream)
-            JudgeUpstream(catalog);
-    }
+        /// <summary>The last request, with its source and its time.</summary>
+        public TopicExchange? Asked { get; set; }
 
-    private void JudgeUpstream(TopicCatalog status)
-    {
-        // Two Loggers that copy from each other both believe that they are up to date. Only the index shows that.
-        _upstreamIndex = Math.Max(_upstreamIndex, status.Index);
-        _isUpstreamBehind = status.IsCutOff || _upstreamIndex < _recorded.Older.Value;
-        var progress = new UpstreamProgress
-        {
-            Position = status.Copied,
-            Lag = _isUpstreamBehind && _hearsReplica ? Math.Max(1, status.Uncopied) : 0,
-            OwnPosition = _own.Copied,
-            OwnLag = _own.Lag,
-        };
-        long now = _clock.MonotonicMicros;
-        _hasLeftUpstream = _hasLeftUpstream ? !_watch.ShouldReturn(progress, now) : _watch.ShouldLeave(progress, now);
+        public string Source { get; set; } = "";
+
+        public long AskedAtMicros { get; set; }
+
+        /// <summary>The best response so far.</summary>
+        public (string Source, TopicCatalog Catalog)? Found { get; set; }
     }
 }

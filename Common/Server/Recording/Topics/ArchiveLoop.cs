@@ -1,6 +1,6 @@
 using Chorus.Common.Feed;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
-using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -8,34 +8,50 @@ using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Hosting;
 
-/// <summary>Runs the rounds of an <see cref="ArchiveWorker"/>, and the waits between them.</summary>
+/// <summary>The members from which an archive may copy.</summary>
+/// <param name="Near">Transfer addresses of the replicas, the preferred first. That one may be a Logger's.</param>
+/// <param name="Loggers">Those of the other Loggers, which are asked for what the replicas lack.</param>
+internal sealed record ArchiveSources(string[] Near, string[] Loggers)
+{
+    public static readonly ArchiveSources None = new([], []);
+
+    public string[] All => [.. Near, .. Loggers];
+
+    /// <summary>The transfer address of the named upstream, if the log comes from that.</summary>
+    public string? Upstream { get; init; }
+
+    /// <summary>Whether a replica other than the upstream is heard.</summary>
+    public bool HearsReplica { get; init; }
+
+    /// <summary>Whether none is named only because the feeds are silent. An open stream then goes on.</summary>
+    /// <remarks>
+    /// The cluster may be set back meanwhile, but that would end the process at the other end of the stream. And on a
+    /// link that loses packets, feeds are silent so often that a large batch would never arrive.
+    /// </remarks>
+    public bool IsOnlySilent { get; init; }
+}
+
+/// <summary>Runs an <see cref="ArchiveWorker"/> with what the recorder of the same cluster has found out.</summary>
 /// <remarks>
 /// A Logger has two threads for each cluster: one records the log, and this one copies the messages. The recorder
 /// chooses the member to follow and compares the logs, and <see cref="Observe"/> hands both results over. The class has
-/// neither a thread nor a socket of its own, so that the simulator runs the same waits as a Logger. See
-/// docs/design/copying.md.
+/// neither a thread nor a socket of its own, so the simulator runs it as it is. See docs/design/copying.md.
 /// </remarks>
 internal sealed class ArchiveLoop(
     string name, TopicArchive archive, ArchiveReads reads, ArchiveDivergence divergence, ArchiveContact contact,
     LogView view, IClock clock, ILogger logger)
 {
-    private const int TickMs = 200;
-
-    // While readers wait and no stream is open, a round follows new records after this pause, or after a multiple of
-    // the last round's time. That limits what the Logger asks of its source, however many readers there are.
-    private const int HurriedPauseMs = 10;
-    private const int HurriedPauseFactor = 4;
-
     // The messages follow the log to another source within a few seconds, which is not worth a notice.
     private const long ApartMicros = 5_000_000;
 
-    private volatile Sources _sources = new([], []);
+    private volatile ArchiveSources _sources = ArchiveSources.None;
+    private TopicTransferClient _client = null!;
     private volatile ArchiveWorker? _worker;
     private volatile string _notice = "";
     private bool _wasDiverged;
     private long _togetherAtMicros;
 
-    /// <summary>Null until <see cref="Run"/> has begun. Any thread.</summary>
+    /// <summary>Null until <see cref="Start"/>. Any thread.</summary>
     public ArchiveWorker? Worker => _worker;
 
     /// <summary>See <see cref="ArchiveWorker.ShortageBytes"/>.</summary>
@@ -70,7 +86,7 @@ internal sealed class ArchiveLoop(
             .OrderBy(member => SourceOrder.RankOf(
                 SourcePurpose.Archive, new(member.IsLogger, IsPreferred: member.Id == report.Source)))
             .ToLookup(member => !member.IsLogger || member.Id == report.Source, member => member.TransferAddress);
-        _sources = new Sources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()])
+        _sources = new ArchiveSources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()])
         {
             Upstream = members.FirstOrDefault(one => one.IsPreferred && one.Id == report.Source)?.TransferAddress,
             HearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred),
@@ -83,35 +99,32 @@ internal sealed class ArchiveLoop(
     /// <summary>Nothing is copied until the next report. Any thread.</summary>
     public void DropSources()
     {
-        _sources = new([], []);
+        _sources = ArchiveSources.None;
         _notice = "";
     }
 
-    /// <summary>Copies until it is stopped, and then flushes. The archive and the log are open.</summary>
-    /// <param name="pump">Carries the requests, and does all waiting.</param>
-    /// <param name="stream">Carries the message stream. Its messages must end the waits of the pump.</param>
-    /// <param name="stop">Also ends the waits of the pump.</param>
-    /// <exception cref="IOException">A sync has failed.</exception>
-    public void Run(IPump pump, ITransferClientTransport stream, CancellationToken stop)
+    /// <summary>Prepares the copying. The archive and the log are open.</summary>
+    /// <param name="requests">Carries the requests.</param>
+    /// <param name="stream">Carries the message stream.</param>
+    /// <param name="firstId">See <see cref="TopicTransferClient"/>.</param>
+    public void Start(ITransferClientTransport requests, ITransferClientTransport stream, ulong? firstId = null)
     {
         Guid clusterId = view.Extent!.ClusterId;
-        var peers = new TopicPeers(pump, clock, clusterId);
-        var links = new ArchiveLinks(stream, clusterId, peers.Expect) { Signal = () => reads.Signal };
-        var worker = new ArchiveWorker(name, archive, peers.Call, new ArchivePace(), clock, logger, links)
+        _client = new TopicTransferClient(requests, clusterId, clock, firstId);
+        var parts = new ArchiveParts(name, archive, _client, new(), clock, logger) { Signal = () => reads.Signal };
+        _worker = new ArchiveWorker(parts, stream, clusterId)
         {
             ShortageBytes = ShortageBytes,
+            BeforeRound = BeforeRound,
         };
-        peers.Meanwhile = worker.Serve;
-        _worker = worker;
-        try
-        {
-            while (true)
-                RunRound(worker, peers, stop);
-        }
-        catch (OperationCanceledException)
-        {
-            worker.Finish();
-        }
+    }
+
+    /// <inheritdoc cref="ArchiveWorker.Work"/>
+    public long Work()
+    {
+        // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
+        _client.AsksEmptySources = archive.LastId == 0 && reads.Shards.Others.Count > 0;
+        return _worker!.Work(CheckDivergence() ? ArchiveSources.None : _sources, view.Extent!.Limit.Index);
     }
 
     private void CompareSources(IReadOnlyList<FollowSource> members, string followed)
@@ -126,30 +139,6 @@ internal sealed class ArchiveLoop(
             : $"it copies messages from {copied}, because {followed} does not deliver them";
     }
 
-    private void RunRound(ArchiveWorker worker, TopicPeers peers, CancellationToken stop)
-    {
-        Sources sources = CheckDivergence() ? new([], []) : _sources;
-        stop.ThrowIfCancellationRequested();
-        LogIndex recorded = view.Extent!.Limit.Index;
-        ulong version = archive.Version;
-        long startMicros = clock.MonotonicMicros;
-        // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
-        peers.AsksEmptySources = archive.LastId == 0 && reads.Shards.Others.Count > 0;
-        long noTopics = peers.NoTopicsTotal;
-        BeforeRound?.Invoke();
-        worker.Choice.Prefer(sources.Upstream, sources.HearsReplica, recorded);
-        worker.KeepsStream = sources.IsOnlySilent;
-        bool hasMore = worker.Work(sources.Near, sources.Loggers, recorded);
-        if (peers.NoTopicsTotal > noTopics)
-            worker.Mirror.NoteNoTopics();
-        if (archive.Version != version)
-            reads.Signal?.NoteChange();
-        if (hasMore)
-            worker.Serve();
-        else
-            AwaitNextRound(worker, peers, recorded, (clock.MonotonicMicros - startMicros) / 1_000);
-    }
-
     // Stores and logs a new verdict, and returns whether the archive has diverged.
     private bool CheckDivergence()
     {
@@ -161,30 +150,5 @@ internal sealed class ArchiveLoop(
             logger.ArchiveResumes(name);
         _wasDiverged = isDiverged;
         return isDiverged;
-    }
-
-    private void AwaitNextRound(ArchiveWorker worker, TopicPeers peers, LogIndex recorded, long lastRoundMs)
-    {
-        int pauseMs = reads.Signal is { IsAwaited: true } && worker is { IsStreaming: false, Trouble: "" }
-            ? (int)Math.Clamp(HurriedPauseFactor * lastRoundMs, HurriedPauseMs, TickMs)
-            : TickMs;
-        for (int waitedMs = 0; waitedMs < TickMs; waitedMs += pauseMs)
-        {
-            peers.Pause(pauseMs * 1_000L);
-            if (view.Extent!.Limit.Index != recorded || worker.Mirror.Lag > 0)
-                return;
-        }
-    }
-
-    private sealed record Sources(string[] Near, string[] Loggers)
-    {
-        /// <summary>The transfer address of the named upstream, if the log comes from that.</summary>
-        public string? Upstream { get; init; }
-
-        /// <summary>Whether a replica other than the upstream is heard.</summary>
-        public bool HearsReplica { get; init; }
-
-        /// <summary>Whether the recorder has no source at the moment, but no reason to doubt its log.</summary>
-        public bool IsOnlySilent { get; init; }
     }
 }

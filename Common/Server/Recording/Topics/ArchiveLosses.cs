@@ -74,18 +74,6 @@ internal sealed class ArchiveLosses(TopicArchive archive)
         Count = count;
     }
 
-    private static IEnumerable<OffsetGap> LocalGaps(ArchivedPartition partition, ulong next)
-    {
-        foreach (ArchivedExtent extent in partition.Extents)
-        {
-            if (next < extent.Key.First)
-                yield return new OffsetGap(extent.Key with { First = next }, extent.Key.First);
-            next = Math.Max(next, extent.IsUnread ? partition.FirstAfter(extent.Key.First) : extent.Content.End);
-        }
-        if (next < partition.Next)
-            yield return new OffsetGap(new ExtentKey(partition.Files, partition.Number, next), partition.Next);
-    }
-
     // The bucket remembers these gaps from now on. A count that stayed here would excuse the next loss.
     private void HandOver(ArchivedPartition partition, List<OffsetGap> accepted)
     {
@@ -108,7 +96,7 @@ internal sealed class ArchiveLosses(TopicArchive archive)
                 archive.NoteChange();
             partition.KeptFrom = from;
         }
-        IEnumerable<OffsetGap> local = LocalGaps(partition, from);
+        IEnumerable<OffsetGap> local = partition.GapsFrom(from);
         return [.. stored is null ? local : local.SelectMany(stored.GapsIn).Where(gap => !stored.IsAccepted(gap))];
     }
 

@@ -10,10 +10,10 @@ namespace Chorus.Common.Hosting;
 /// <summary>Writes what a <see cref="MessageServing"/> sends into an archive. Used by one thread.</summary>
 /// <remarks>
 /// It only appends batches that continue a partition. In every other case it leaves that partition, or all of them, to
-/// the rounds of <see cref="ArchiveMirror"/>, which know about gaps, damage and full disks.
+/// the fetches of <see cref="ArchiveMirror"/>, which know about gaps, damage and full disks.
 /// </remarks>
 internal sealed class ArchiveStream(
-    TopicArchive archive, ArchiveCatalogs catalogs, ArchiveLinks links, ArchivePace pace, IClock clock)
+    ArchiveParts parts, ArchiveCatalogs catalogs, ITransferClientTransport transport, Guid clusterId)
 {
     // Keeps a message below the 64 KiB that a transfer port takes.
     private const int PositionsPerFollow = 1_000;
@@ -23,7 +23,9 @@ internal sealed class ArchiveStream(
     // A source sends a status every second.
     private static readonly TransferStreamOptions Options = new() { WindowChunks = 64, SilenceMicros = 3_000_000 };
 
-    private readonly StreamLink _link = new(links.Stream, lane: 1, Options);
+    private readonly TopicArchive _archive = parts.Archive;
+    private readonly IClock _clock = parts.Clock;
+    private readonly StreamLink _link = new(transport, lane: 1, Options);
     private readonly List<FollowedPartition> _unsent = [];
     private readonly Dictionary<string, SourceHealth> _health = [];
     private StreamCatalog _catalog = new();
@@ -43,8 +45,8 @@ internal sealed class ArchiveStream(
     /// <summary>While this holds it returns no credit, so the source soon stops.</summary>
     public bool IsPaused { get; set; }
 
-    /// <summary>Whether anything has happened that the next round must look at. That round clears it.</summary>
-    public bool HasNews { get; set; }
+    /// <summary>When it last ended.</summary>
+    public long ClosedAtMicros { get; private set; } = long.MinValue;
 
     /// <summary>The batches that it has written since the start of the process.</summary>
     public long BytesTotal { get; private set; }
@@ -57,21 +59,21 @@ internal sealed class ArchiveStream(
 
     /// <summary>When <see cref="Serve"/> is due although nothing has arrived.</summary>
     public long NextWorkMicros =>
-        Source is not null && OwesFollow ? clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros;
+        Source is not null && OwesFollow ? _clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros;
 
     /// <summary>Whether a chunk has been arriving for a while, which closing the stream would throw away.</summary>
-    public bool IsInLongChunk => Source is not null && clock.MonotonicMicros - _chunkAtMicros > LongChunkMicros
-        && links.Stream.IsReceiving(Source);
+    public bool IsInLongChunk => Source is not null && _clock.MonotonicMicros - _chunkAtMicros > LongChunkMicros
+        && transport.IsReceiving(Source);
 
     private bool OwesFollow => _follows == 0 || _unsent.Count > 0;
 
-    /// <summary>Whether it writes a partition. Otherwise the rounds do.</summary>
+    /// <summary>Whether it writes a partition. Otherwise fetches do.</summary>
     public bool Carries(ArchivedPartition partition) => Source is not null && partition.LeftStreamAt is null;
 
     /// <summary>Opens it for all partitions, unless it has just failed at this source.</summary>
     public void Open(string source)
     {
-        long now = clock.MonotonicMicros;
+        long now = _clock.MonotonicMicros;
         if (_health.GetValueOrDefault(source)?.IsReady(now) == false)
             return;
         Source = source;
@@ -79,17 +81,19 @@ internal sealed class ArchiveStream(
         _catalog = new StreamCatalog();
         _follows = _chunks = 0;
         _uncredited = _staleChunks = 0;
-        foreach (ArchivedPartition partition in archive.Partitions.OrderBy(one => one is { IsDeleted: true, Lag: 0 }))
+        foreach (ArchivedPartition partition in _archive.Partitions.OrderBy(one => one is { IsDeleted: true, Lag: 0 }))
         {
-            partition.LeftStreamAt = _unsent.Count < MessageServing.PositionsMax ? null : partition.Next;
-            if (partition.LeftStreamAt is null)
+            // A partition has one writer, so one that is being fetched stays out until that has ended.
+            bool isNamed = _unsent.Count < MessageServing.PositionsMax;
+            partition.LeftStreamAt = isNamed ? partition.Backlog?.Attempt?.From : partition.Next;
+            if (isNamed)
                 _unsent.Add(PositionOf(partition));
         }
         var request = new TransferHeader
         {
             Type = TransferMessageType.Open,
             Content = TransferContent.Messages,
-            ClusterId = links.ClusterId,
+            ClusterId = clusterId,
         };
         _link.Open(source, request, now);
     }
@@ -99,28 +103,26 @@ internal sealed class ArchiveStream(
         if (Source is null)
             return;
         _link.Close();
-        links.Stream.Disconnect(Source);
+        transport.Disconnect(Source);
         _unsent.Clear();
         Source = null;
         DrainedAtMicros = null;
         _isDrained = false;
-        HasNews = true;
+        ClosedAtMicros = _clock.MonotonicMicros;
     }
 
-    /// <summary>Takes a partition back, if the rounds have brought it past the place at which it had stopped.</summary>
-    public bool TryResume(ArchivedPartition partition)
+    /// <summary>Takes a partition back, if a fetch has brought it past the place at which it had stopped.</summary>
+    public void Resume(ArchivedPartition partition)
     {
         if (Source is null || !(partition.Next > partition.LeftStreamAt))
-            return false;
+            return;
         partition.LeftStreamAt = null;
         _unsent.Add(PositionOf(partition));
         DrainedAtMicros = null;
         _isDrained = false;
-        return true;
     }
 
-    /// <summary>Leaves those partitions to the rounds that still lag although the source has sent all that it has.
-    /// </summary>
+    /// <summary>Lets those partitions go that still lag although the source has sent all that it has.</summary>
     /// <remarks>
     /// Another source may have named a later end. Or the archive has removed a deleted topic, and has learned of it
     /// again from a Logger, which takes it for sent. Such a lag would stay for as long as the stream does, and the
@@ -130,7 +132,7 @@ internal sealed class ArchiveStream(
     {
         if (!_isDrained)
             return;
-        foreach (ArchivedPartition partition in archive.Partitions.Where(one => one.Lag > 0 && Carries(one)))
+        foreach (ArchivedPartition partition in _archive.Partitions.Where(one => one.Lag > 0 && Carries(one)))
             partition.LeftStreamAt = partition.Next;
     }
 
@@ -140,16 +142,16 @@ internal sealed class ArchiveStream(
         if (Source is null)
             return;
         // After a pause of this process, the chunks that have queued up show the topics as they were long ago.
-        if (clock.MonotonicMicros - _servedAtMicros > Options.SilenceMicros)
+        if (_clock.MonotonicMicros - _servedAtMicros > Options.SilenceMicros)
             _staleChunks = Options.WindowChunks;
-        _servedAtMicros = clock.MonotonicMicros;
+        _servedAtMicros = _clock.MonotonicMicros;
         try
         {
             Receive();
         }
-        catch (Exception error) when (archive.MayRetry(error))
+        catch (Exception error) when (_archive.MayRetry(error))
         {
-            // The next round meets the same error, and reports it.
+            // A fetch then meets the same error, and reports it.
             Fail(isOwnFault: true);
             return;
         }
@@ -161,7 +163,7 @@ internal sealed class ArchiveStream(
         SendFollows();
         if (IsPaused)
             return;
-        _link.Release(_uncredited, clock.MonotonicMicros);
+        _link.Release(_uncredited, _clock.MonotonicMicros);
         _uncredited = 0;
     }
 
@@ -172,14 +174,16 @@ internal sealed class ArchiveStream(
         Extent = partition.Tail?.Key.First ?? partition.Next,
         Bytes = (uint)(partition.Tail?.Bytes ?? 0),
         Next = partition.Next,
+        Stopped = partition.LeftStreamAt is not null,
     };
 
-    // A stream that fails again and again must leave the rounds time to copy.
+    // A stream that fails again and again must leave the fetches time to copy.
     private void Fail(bool isOwnFault)
     {
-        long now = clock.MonotonicMicros;
-        _health.TryAdd(Source!, new SourceHealth(pace.StreamRetryMicros / 2, pace.StreamRetryMicros));
-        if (!isOwnFault && now - _openedAtMicros >= pace.StreamRetryMicros)
+        long now = _clock.MonotonicMicros;
+        long retryMicros = parts.Pace.StreamRetryMicros;
+        _health.TryAdd(Source!, new SourceHealth(retryMicros / 2, retryMicros));
+        if (!isOwnFault && now - _openedAtMicros >= retryMicros)
             _health[Source!].Succeed();
         else
             _health[Source!].Fail(now);
@@ -191,8 +195,8 @@ internal sealed class ArchiveStream(
         int bytes = 0;
         while (bytes < Options.ChunkBytes / 2)
         {
-            long now = clock.MonotonicMicros;
-            if (!links.Stream.TryReceive(out string from, out ReadOnlySpan<byte> frame, out ReadOnlySpan<byte> body))
+            long now = _clock.MonotonicMicros;
+            if (!transport.TryReceive(out string from, out ReadOnlySpan<byte> frame, out ReadOnlySpan<byte> body))
             {
                 _staleChunks = 0;
                 _link.Poll(now);
@@ -231,15 +235,13 @@ internal sealed class ArchiveStream(
 
     private void Take(MessageChunk chunk, ReadOnlySpan<byte> batches)
     {
-        HasNews |= chunk.Catalog.Index > catalogs.Index;
-        HasNews |= !chunk.Catalog.Unchanged || chunk.Catalog.IsCutOff || chunk.Ranges.Count + chunk.Pieces.Count > 0;
-        archive.TakeRanges(chunk.Ranges);
+        _archive.TakeRanges(chunk.Ranges);
         catalogs.Take(Source!, chunk.Catalog, isRecent: _staleChunks == 0 && !chunk.CatalogPending);
         _staleChunks = Math.Max(0, _staleChunks - 1);
         if (!chunk.Catalog.Unchanged)
         {
-            archive.SaveNames();
-            links.Signal()?.NoteChange();
+            _archive.SaveNames();
+            parts.Signal()?.NoteChange();
         }
         foreach (MessagePiece piece in chunk.Pieces)
         {
@@ -247,18 +249,15 @@ internal sealed class ArchiveStream(
             batches = batches[(int)piece.Bytes..];
         }
         foreach (ulong files in chunk.Pieces.Select(piece => piece.Files).Distinct())
-            links.Signal()?.NoteChange(archive.NameOf(files));
+            parts.Signal()?.NoteChange(_archive.NameOf(files));
         _isDrained = chunk.Drained && chunk.Follows == _follows && !OwesFollow;
         if (_isDrained)
-        {
-            HasNews |= DrainedAtMicros is null;
             DrainedAtMicros = catalogs.HeardAtMicros;
-        }
     }
 
     private void Write(MessagePiece piece, ReadOnlySpan<byte> batches)
     {
-        ArchivedPartition? partition = archive.Find(piece.Files, (int)piece.Partition);
+        ArchivedPartition? partition = _archive.Find(piece.Files, (int)piece.Partition);
         if (partition is not null && Carries(partition) && TryAppend(partition, piece, batches))
             return;
         partition?.LeftStreamAt ??= partition.Next;
@@ -268,28 +267,21 @@ internal sealed class ArchiveStream(
 
     private bool TryAppend(ArchivedPartition partition, MessagePiece piece, ReadOnlySpan<byte> batches)
     {
-        var key = new ExtentKey(partition.Files, partition.Number, piece.Extent);
-        ExtentPrefix before = partition.Find(key.First)?.Content ?? ExtentPrefix.Empty(key);
+        ExtentPrefix before = partition.ContentOf(piece.Extent);
         if (batches.IsEmpty || before.End != partition.Next || before.Bytes != piece.Position)
             return false;
         // Only a repair can tell where a damaged last file ends, and it moves the partition's end when it does.
         if (partition.Extents is [.., { IsUnread: true }])
             return false;
-        archive.PrepareAppend(partition, key.First, clock.MonotonicMicros);
+        _archive.PrepareAppend(partition, piece.Extent, _clock.MonotonicMicros);
         BytesTotal += batches.Length;
-        // The rounds would otherwise count this time as a wait for a file, and give the next one up at once.
-        if (partition.Next >= partition.TrimmedUntil)
-        {
-            partition.StalledSinceMicros = null;
-            partition.BacklogSource = null;
-        }
-        return archive.Append(partition, before, batches)?.Bytes == before.Bytes + batches.Length;
+        return _archive.Append(partition, before, batches)?.Bytes == before.Bytes + batches.Length;
     }
 
     private void SendFollows()
     {
         // A Logger that follows this one may have readers too.
-        bool isUrgent = links.Signal() is { IsAwaited: true } || archive.Marks.Count > 0;
+        bool isUrgent = parts.Signal() is { IsAwaited: true } || _archive.Marks.Count > 0;
         while (_link.IsAsked && (OwesFollow || isUrgent != _isUrgent))
         {
             var follow = new MessageFollow
@@ -297,7 +289,7 @@ internal sealed class ArchiveStream(
                 Number = _follows + 1,
                 Partitions = { _unsent.Take(PositionsPerFollow) },
                 More = _unsent.Count > PositionsPerFollow,
-                DeletedAfter = archive.DeletedAfter,
+                DeletedAfter = _archive.DeletedAfter,
                 Urgent = isUrgent,
                 TakesDifferences = true,
             };
@@ -308,15 +300,4 @@ internal sealed class ArchiveStream(
             _isUrgent = isUrgent;
         }
     }
-}
-
-/// <summary>What an archive needs to copy without a round trip for each file.</summary>
-/// <param name="Stream">Carries the message stream, and nothing else.</param>
-/// <param name="ClusterId">The cluster that the sources must belong to.</param>
-/// <param name="Expect">See <see cref="TopicTransferClient.Expect"/>.</param>
-internal sealed record ArchiveLinks(
-    ITransferClientTransport Stream, Guid ClusterId, Action<IEnumerable<TopicTransferRequest>> Expect)
-{
-    /// <summary>Finds what wakes the readers; null while no port serves them.</summary>
-    public Func<ArchiveSignal?> Signal { get; init; } = () => null;
 }

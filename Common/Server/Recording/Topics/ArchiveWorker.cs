@@ -2,6 +2,7 @@ using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Microsoft.Extensions.Logging;
 
@@ -10,7 +11,10 @@ namespace Chorus.Common.Hosting;
 /// <summary>The intervals of an archive's work.</summary>
 internal sealed record ArchivePace
 {
-    /// <summary>Between flushes, and between checks of the lengths of files.</summary>
+    /// <summary>Between rounds, in which it takes outcomes and begins new work.</summary>
+    public long RoundMicros { get; init; } = 200_000;
+
+    /// <summary>Between flushes, and before a file that could not be written is tried again.</summary>
     public long CheckMicros { get; init; } = 5_000_000;
 
     /// <summary>The pause after the scrub has read all files.</summary>
@@ -20,22 +24,28 @@ internal sealed record ArchivePace
     public long StreamRetryMicros { get; init; } = 10_000_000;
 }
 
+/// <summary>What the classes that fill one archive share.</summary>
+internal sealed record ArchiveParts(
+    string Name, TopicArchive Archive, TopicTransferClient Client, ArchivePace Pace, IClock Clock, ILogger Logger)
+{
+    public CopyQueue Queue { get; } = new(Archive, Client, Clock);
+
+    /// <summary>Finds what wakes the readers; null while no port serves them.</summary>
+    public Func<ArchiveSignal?> Signal { get; init; } = () => null;
+}
+
 /// <summary>
-/// Decides when an archive is filled, checked, repaired and flushed. Used by one thread; blocks. A full disk or an
-/// error of a file only delays it. It throws if a sync has failed, and must not be called again then.
+/// The one loop that fills, checks, repairs and flushes an archive. It never waits for a source. Used by one thread. A
+/// full disk or an error of a file only delays it. It throws if a sync has failed, and must not be called again then.
 /// </summary>
 /// <remarks>
-/// The stream must not wait for a round. So <see cref="Serve"/> also runs while a round waits for a source or flushes,
-/// and across such a call the archive may get new topics, ranges and batches. Only a round removes anything.
+/// Each call serves the stream, and then takes one step of other work. During a flush that is the next file, and
+/// nothing else happens: a flush covers the archive as it was at its beginning, and the stream only appends. At other
+/// times it continues the search for a source and the queue of fetches. A <em>round</em> takes their outcomes, and
+/// begins new work. Only a new gap, new damage and an erased topic make it flush all files in one step.
 /// </remarks>
 internal sealed class ArchiveWorker
 {
-    // Sources are asked in every round for this long after the record has grown, or at this interval without topics.
-    private const long ActiveMicros = 1_000_000;
-
-    // Otherwise they are asked rarely: a record that stands still may have a gap.
-    private const long IdleMicros = 5_000_000;
-
     // A large index is stored less often: it takes 100 kB a second, or a sixteenth of what is trimmed.
     private const long MicrosPerIndexByte = 10;
     private const long GarbagePerIndexByte = 16;
@@ -44,46 +54,48 @@ internal sealed class ArchiveWorker
     // On a disk that is short of space, copying pauses while this much awaits its upload. The replicas keep the rest.
     private const long BacklogBytesMax = 32 << 20;
 
-    private readonly string _name;
+    private readonly ArchiveParts _parts;
     private readonly TopicArchive _archive;
-    private readonly ArchivePace _pace;
-    private readonly IClock _clock;
-    private readonly ILogger _logger;
-    private readonly ArchiveScrub _scrub;
+    private readonly ExtentScrub _scrub;
     private readonly ArchiveRefill _refill;
-    private readonly ArchiveStream? _stream;
+    private readonly ArchiveStream _stream;
+    private readonly SourceFitness _fitness;
+    private IEnumerator<bool>? _flush;
+    private Exception? _flushError;
+    private long _flushBeganAtMicros;
+    private long _flushPauseEndMicros;
+    private bool _owesSignal;
     private long _congestionAtBytes;
-    private long _countAtMicros = long.MinValue;
-    private (LogIndex Index, long AtMicros) _recorded;
-    private long _askedAtMicros = long.MinValue / 2;
+    private long _noTopics;
+    private long _roundAtMicros;
+    private long _countAtMicros;
     private long _flushAtMicros;
     private long _saveAtMicros;
-    private bool _isDiskFull;
+    private long _rewriteAtMicros;
     private volatile string _trouble = "";
 
     /// <summary>Does nothing yet.</summary>
-    /// <param name="name">The name of the Logger.</param>
-    /// <param name="archive">Loaded.</param>
-    /// <param name="call">Reaches the sources.</param>
-    /// <param name="pace">Intervals.</param>
-    /// <param name="clock">Time.</param>
-    /// <param name="logger">Where lines go.</param>
-    /// <param name="links">Null: it makes one request at a time, and opens no stream.</param>
-    public ArchiveWorker(
-        string name, TopicArchive archive, TopicCall call, ArchivePace pace, IClock clock, ILogger logger,
-        ArchiveLinks? links = null)
+    /// <param name="parts">Its archive is loaded.</param>
+    /// <param name="stream">Carries the message stream, and nothing else.</param>
+    /// <param name="clusterId">The cluster that the sources must belong to.</param>
+    public ArchiveWorker(ArchiveParts parts, ITransferClientTransport stream, Guid clusterId)
     {
-        (_name, _archive, _pace, _clock, _logger) = (name, archive, pace, clock, logger);
-        var copier = new ExtentCopier(archive.Writer, call, links?.Expect);
-        Catalogs = new ArchiveCatalogs(name, archive, clock, logger);
-        _stream = links is null ? null : new ArchiveStream(archive, Catalogs, links, pace, clock);
-        archive.BetweenSyncs = () => Serve();
-        Choice = new ArchiveChoice(archive, copier, Catalogs, _stream, clock);
-        _refill = new ArchiveRefill(name, archive, copier, clock, logger);
-        Mirror = new ArchiveMirror(name, archive, copier, Catalogs, Choice, _refill, _stream, clock, logger);
-        Repair = new ArchiveRepair(name, archive, copier, clock, logger);
-        _scrub = new ArchiveScrub(archive, _refill, pace, clock);
-        Losses = new ArchiveLosses(archive);
+        _parts = parts;
+        _archive = parts.Archive;
+        Catalogs = new ArchiveCatalogs(parts.Name, _archive, parts.Clock, parts.Logger);
+        Losses = new ArchiveLosses(_archive);
+        _stream = new ArchiveStream(parts, Catalogs, stream, clusterId);
+        _refill = new ArchiveRefill(parts, Losses);
+        Mirror = new ArchiveMirror(parts, Catalogs, _stream);
+        _fitness = new SourceFitness(Mirror, parts.Clock);
+        Catalogs.Taken = (source, catalog) => _fitness.Note(source, catalog, isChosen: true);
+        Choice = new ArchiveChoice(parts, Catalogs, _stream, Mirror, _fitness);
+        Repair = new ArchiveRepair(parts);
+        _scrub = new ExtentScrub(
+            _archive, ExtentFetch.RunHere, parts.Clock, parts.Pace.RoundMicros, parts.Pace.ScrubPauseMicros)
+        {
+            FilesPerStep = 16,
+        };
     }
 
     /// <summary>Knows what the sources have said.</summary>
@@ -92,25 +104,17 @@ internal sealed class ArchiveWorker
     /// <summary>Chooses the source of the messages.</summary>
     public ArchiveChoice Choice { get; }
 
-    /// <summary>Whether an open stream goes on while no source is named.</summary>
-    /// <remarks>
-    /// The recorder names none while its feeds are silent, since the cluster may be set back meanwhile. But that would
-    /// end the process at the other end of the stream. And on a link that loses packets, feeds are silent so often that
-    /// a large batch would never arrive.
-    /// </remarks>
-    public bool KeepsStream { get; set; }
+    /// <summary>The transfer address from which the stream is open; null if it is closed. Any thread.</summary>
+    public string? StreamSource => _stream.Source;
 
-    /// <summary>Whether a source streams its messages to the archive. Any thread.</summary>
-    public bool IsStreaming => _stream?.Source is not null;
-
-    /// <summary>The transfer address of that source; null if there is none. Any thread.</summary>
-    public string? StreamSource => _stream?.Source;
-
-    /// <summary>Copies new messages.</summary>
+    /// <summary>Copies the messages that the stream does not bring.</summary>
     public ArchiveMirror Mirror { get; }
 
     /// <summary>Counts the missing messages.</summary>
     public ArchiveLosses Losses { get; }
+
+    /// <summary>Other work of the thread.</summary>
+    public Action? BeforeRound { get; init; }
 
     /// <summary>The space to free by removing the oldest files; with a bucket, only those that it has.</summary>
     public Func<long> ShortageBytes { get; init; } = () => 0;
@@ -123,6 +127,8 @@ internal sealed class ArchiveWorker
 
     /// <summary>Why nothing is archived, with the cure; empty if there is no reason. Any thread.</summary>
     public string Trouble => _trouble;
+
+    private long NowMicros => _parts.Clock.MonotonicMicros;
 
     /// <summary>The <see cref="Trouble"/> that an error of a file means.</summary>
     public static string TroubleOf(Exception error) => error switch
@@ -147,71 +153,42 @@ internal sealed class ArchiveWorker
             yield return "it may have missed messages of deleted topics since its start, as its log says";
     }
 
-    /// <summary>One round.</summary>
-    /// <param name="near">Transfer addresses of the replicas, the preferred first. That one may be a Logger's.</param>
-    /// <param name="loggers">Those of the other Loggers.</param>
-    /// <param name="recorded">The last index of the Logger's record.</param>
-    /// <returns>Whether another round should follow at once.</returns>
-    public bool Work(IReadOnlyList<string> near, IReadOnlyList<string> loggers, LogIndex recorded)
+    /// <summary>Does some of what is due.</summary>
+    /// <param name="sources">Whom it may ask.</param>
+    /// <param name="recorded">The last index of the Logger's log.</param>
+    /// <returns>When to call it again, unless a message arrives earlier.</returns>
+    public long Work(ArchiveSources sources, LogIndex recorded)
     {
-        string[] all = [.. near, .. loggers];
-        bool hasMore = false;
-        long lost = Mirror.LostTotal;
-        // Only rounds report the errors of files, so they do the copying until those are over.
-        bool mayStream = _trouble.Length == 0;
-        // Its readers count it as cut off until it has asked again.
-        if (near.Count == 0)
-            _askedAtMicros = long.MinValue / 2;
-        if (near.Count == 0 && !KeepsStream)
-            _stream?.Close();
-        // The limit comes first, since it may cover files that are missing.
-        _archive.Trim();
-        Exception?[] errors =
-        [
-            // Only with an index may a start cut off all that a power failure has torn.
-            _archive.IndexBytes == 0 ? Try(_archive.Save) : null,
-            Try(_archive.Erase),
-            Try(_scrub.Work),
-            Try(() => hasMore = Repair.Work(all)),
-            Try(() => _stream?.IsPaused = IsCongested()),
-            Try(() => hasMore |= near.Count > 0 && IsDue(recorded) && Mirror.Work(near, loggers, mayStream)),
-            Try(() => hasMore |= near.Count > 0 && !IsCongested() && _refill.Work(Losses, all, loggers)),
-            Try(Store),
-        ];
-        if (Mirror.LostTotal > lost || _clock.MonotonicMicros >= _countAtMicros)
-        {
-            Losses.Update();
-            _countAtMicros = _clock.MonotonicMicros + CountMicros;
-        }
-        _isDiskFull = errors.Any(error => error is DiskFullException);
-        Exception? first = errors.FirstOrDefault(error => error is not null);
-        (string before, _trouble) = (_trouble, (first ?? Repair.Error) is { } cause ? TroubleOf(cause) : "");
-        if (_trouble.Length > 0 && before.Length == 0)
-            _logger.ArchiveStops(_name, _trouble);
-        else if (_trouble.Length == 0 && before.Length > 0)
-            _logger.ArchiveResumes(_name);
-        return hasMore && first is null;
-    }
-
-    /// <summary>Takes some of what the stream has brought. The owner calls it whenever it waits.</summary>
-    /// <returns>When to call it again, unless a message waits or arrives earlier.</returns>
-    public long Serve()
-    {
-        if (_stream is null)
-            return long.MaxValue;
         if (_stream.BytesTotal >= _congestionAtBytes)
-        {
-            _congestionAtBytes = _stream.BytesTotal + (BacklogBytesMax / 4);
-            Try(() => _stream.IsPaused = IsCongested());
-        }
+            Try(CheckCongestion);
         _stream.Serve();
-        return _stream.NextWorkMicros;
+        if (_flush is not null)
+        {
+            ContinueFlush(_flush);
+            return NowMicros;
+        }
+        ulong version = _archive.Version;
+        bool wasFetching = !_parts.Queue.IsEmpty;
+        _parts.Queue.Work();
+        bool hasNews = Choice.Work(sources, recorded) || (wasFetching && _parts.Queue.IsEmpty);
+        bool runsRound = hasNews || NowMicros >= _roundAtMicros;
+        if (runsRound)
+            RunRound(sources);
+        // This wakes the readers of all topics, so it happens at most once a round.
+        _owesSignal |= _archive.Version != version;
+        if (runsRound && _owesSignal)
+            _parts.Signal()?.NoteChange();
+        _owesSignal &= !runsRound;
+        if (_flush is not null || _parts.Queue.HasWork)
+            return NowMicros;
+        long nextMicros = Math.Min(_stream.NextWorkMicros, _parts.Client.NextWorkMicros);
+        return Math.Min(nextMicros, Math.Min(_roundAtMicros, Choice.NextWorkMicros));
     }
 
     /// <summary>Makes everything durable, before the process ends.</summary>
     public void Finish()
     {
-        _stream?.Close();
+        _stream.Close();
         Mirror.NoteIfComplete();
         // The age of the copy alone never makes a round store the index.
         lock (_archive.Lock)
@@ -232,23 +209,97 @@ internal sealed class ArchiveWorker
         }
     }
 
-    private void Store()
+    private void RunRound(ArchiveSources sources)
     {
-        long now = _clock.MonotonicMicros;
-        ulong copiedIndex = _archive.CopiedIndex;
-        long shortage = ShortageBytes();
-        long garbageBytesMax = _isDiskFull || shortage > 0 ? 0 : GarbagePerIndexByte * _archive.IndexBytes;
-        if (_archive.Trim(shortage) > garbageBytesMax || now >= _saveAtMicros)
+        _roundAtMicros = NowMicros + _parts.Pace.RoundMicros;
+        BeforeRound?.Invoke();
+        // A source that has never had a topic sends no catalog. If the archive knows of one, that source is behind.
+        if (_parts.Client.NoTopicsTotal > _noTopics && _archive.LastId == 0)
+            Catalogs.NoteHeard();
+        _noTopics = _parts.Client.NoTopicsTotal;
+        long lost = Mirror.LostTotal;
+        Mirror.Review();
+        // The limit comes first, since it may cover files that are missing.
+        _archive.Trim();
+        if (Mirror.LostTotal > lost || NowMicros >= _countAtMicros)
         {
-            _archive.Save();
-            _saveAtMicros = now + Math.Max(_pace.CheckMicros, MicrosPerIndexByte * _archive.IndexBytes);
+            Losses.Update();
+            _countAtMicros = NowMicros + CountMicros;
         }
-        else if (now >= _flushAtMicros)
-            _archive.Flush();
-        else
+        Exception?[] errors =
+        [
+            // Only with an index may a start cut off all that a power failure has torn.
+            _archive.IndexBytes == 0 ? Try(_archive.Save) : null,
+            Try(_archive.Erase),
+            Try(_scrub.Work),
+            Try(() => Repair.Work(sources)),
+            Try(() => Fetch(sources)),
+            Mirror.Error, _flushError, Repair.Error,
+        ];
+        bool isDiskFull = errors.Any(error => error is DiskFullException);
+        Report(errors.Append(Try(() => BeginFlushIfDue(isDiskFull))).FirstOrDefault(error => error is not null));
+    }
+
+    private void Fetch(ArchiveSources sources)
+    {
+        _archive.SaveTopics();
+        CheckCongestion();
+        if (_stream.IsPaused || sources.Near.Length == 0)
             return;
-        _flushAtMicros = now + _pace.CheckMicros;
+        if (Choice.Source is { } source)
+            Mirror.Fetch(source, sources, _fitness.IsCatchingUp(source));
+        _refill.Work(sources);
+    }
+
+    private void Report(Exception? error)
+    {
+        (string before, _trouble) = (_trouble, error is null ? "" : TroubleOf(error));
+        if (error is not null && before.Length == 0)
+            _parts.Logger.ArchiveStops(_parts.Name, _trouble);
+        else if (error is null && before.Length > 0)
+            _parts.Logger.ArchiveResumes(_parts.Name);
+        // Only fetches report the errors of files, so they do the copying until those are over.
+        Choice.MayStream = error is null;
+    }
+
+    private void BeginFlushIfDue(bool isDiskFull)
+    {
+        long shortage = ShortageBytes();
+        long garbageBytesMax = isDiskFull || shortage > 0 ? 0 : GarbagePerIndexByte * _archive.IndexBytes;
+        bool savesIndex = _archive.Trim(shortage) > garbageBytesMax || NowMicros >= _saveAtMicros;
+        if (NowMicros < _flushPauseEndMicros || !(savesIndex || NowMicros >= _flushAtMicros))
+            return;
+        _flush = FlushInSteps(savesIndex).GetEnumerator();
+        _flushBeganAtMicros = NowMicros;
+    }
+
+    private void ContinueFlush(IEnumerator<bool> flush)
+    {
+        _flush = null;
+        _flushError = Try(() => _flush = flush.MoveNext() ? flush : null);
+        // At its limit, a busy archive always has trimmed files to delete. Fetches still get half of the time.
+        _flushPauseEndMicros = NowMicros + (NowMicros - _flushBeganAtMicros);
+    }
+
+    private IEnumerable<bool> FlushInSteps(bool savesIndex)
+    {
+        // Nothing reads the index and the catalog before the next start, so they are written again from time to time.
+        _archive.Refresh(onlyIfMissing: NowMicros < _rewriteAtMicros);
+        if (NowMicros >= _rewriteAtMicros)
+            _rewriteAtMicros = NowMicros + _parts.Pace.ScrubPauseMicros;
+        ulong copiedIndex = _archive.CopiedIndex;
+        foreach (bool step in _archive.FlushInSteps(savesIndex))
+            yield return step;
         DurableIndex = copiedIndex;
+        _flushAtMicros = NowMicros + _parts.Pace.CheckMicros;
+        if (savesIndex)
+            _saveAtMicros = NowMicros + Math.Max(_parts.Pace.CheckMicros, MicrosPerIndexByte * _archive.IndexBytes);
+    }
+
+    private void CheckCongestion()
+    {
+        _congestionAtBytes = _stream.BytesTotal + (BacklogBytesMax / 4);
+        _stream.IsPaused = IsCongested();
     }
 
     // Otherwise messages could take the space without which the log and the next base cannot be uploaded.
@@ -262,19 +313,5 @@ internal sealed class ArchiveWorker
                 .Where(extent => extent.UploadedBytes < extent.Bytes && !_archive.Damaged.Contains(extent))
                 .Sum(extent => (long)extent.Bytes) > BacklogBytesMax;
         }
-    }
-
-    private bool IsDue(LogIndex recorded)
-    {
-        long now = _clock.MonotonicMicros;
-        if (recorded != _recorded.Index)
-            _recorded = (recorded, now);
-        bool isActive = _askedAtMicros - _recorded.AtMicros < ActiveMicros || Mirror.Lag > 0 || _isDiskFull
-            || _stream is { HasNews: true };
-        if (now - _askedAtMicros < (!isActive ? IdleMicros : _archive.LastId == 0 ? ActiveMicros : 0) || IsCongested())
-            return false;
-        _askedAtMicros = now;
-        _stream?.HasNews = false;
-        return true;
     }
 }

@@ -33,7 +33,7 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The length of its files.</summary>
     public long Bytes { get; set; }
 
-    /// <summary>The offset at which the open stream has left it to the rounds; null if it has not.</summary>
+    /// <summary>The offset at which the open stream has left it to fetches; null if it has not.</summary>
     public ulong? LeftStreamAt { get; set; }
 
     /// <summary>The cluster has trimmed the extents that begin before this offset.</summary>
@@ -60,14 +60,8 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>Whether the cluster has deleted its topic.</summary>
     public bool IsDeleted { get; set; }
 
-    /// <summary>The source that has last listed messages which the replicas no longer have; null if none has.</summary>
-    public string? BacklogSource { get; set; }
-
-    /// <summary>Since when the <see cref="BacklogSource"/> has been waited for; null: it is not.</summary>
-    public long? SilentSinceMicros { get; set; }
-
-    /// <summary>Since when copying has been held up by a file that no source sends; null: it is not.</summary>
-    public long? StalledSinceMicros { get; set; }
+    /// <summary>Its fetches; null while it needs none.</summary>
+    public PartitionBacklog? Backlog { get; set; }
 
     /// <summary>The first offset that is here.</summary>
     public ulong First => Extents is [{ } oldest, ..] ? oldest.Key.First : Next;
@@ -81,6 +75,22 @@ internal sealed class ArchivedPartition(ulong files, int number)
     /// <summary>The extent that begins at an offset; null if none does.</summary>
     public ArchivedExtent? Find(ulong first) =>
         Extents.ElementAtOrDefault(IndexOf(first)) is { } extent && extent.Key.First == first ? extent : null;
+
+    /// <summary>What it has of the extent that begins at an offset, which may be nothing.</summary>
+    public ExtentPrefix ContentOf(ulong first) => Find(first)?.Content ?? ExtentPrefix.Empty(new(files, number, first));
+
+    /// <summary>The ranges between an offset and <see cref="Next"/> that no file covers.</summary>
+    public IEnumerable<OffsetGap> GapsFrom(ulong next)
+    {
+        foreach (ArchivedExtent extent in Extents)
+        {
+            if (next < extent.Key.First)
+                yield return new OffsetGap(extent.Key with { First = next }, extent.Key.First);
+            next = Math.Max(next, extent.IsUnread ? FirstAfter(extent.Key.First) : extent.Content.End);
+        }
+        if (next < Next)
+            yield return new OffsetGap(new ExtentKey(files, number, next), Next);
+    }
 
     /// <summary>Where the first extent after an offset begins, or will begin.</summary>
     public ulong FirstAfter(ulong offset) => Extents.ElementAtOrDefault(CountUpTo(offset))?.Key.First ?? Next;

@@ -134,7 +134,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         if (_divergence.IsDiverged)
             trouble = _divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
-        following.Counters["chorus_archive_streaming"] = worker is { IsStreaming: true } ? 1ul : 0;
+        following.Counters["chorus_archive_streaming"] = worker is { StreamSource: not null } ? 1ul : 0;
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
         following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Catalogs.MissedTopicsTotal ?? 0);
         following.Counters[LoggerStatus.MissingMessages] = worker?.Losses.Count ?? 0;
@@ -170,7 +170,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
                 Pause();
             using var pump = new Pump(context, _clock, _stop.Token);
             using var streamSocket = new ZmqTransferClient(context, pump.Poller);
-            _loop.Run(pump, streamSocket, _stop.Token);
+            _loop.Start(pump.Transport, streamSocket);
+            Copy(pump);
         }
         catch (OperationCanceledException)
         {
@@ -188,6 +189,19 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             // The record goes on, and what is archived is still served.
             _trouble = $"no longer archives messages: {error.Message}. Restart the Logger";
             _logger.ArchiveStops(_name, _trouble);
+        }
+    }
+
+    private void Copy(Pump pump)
+    {
+        try
+        {
+            long nextMicros = 0;
+            pump.WorkUntil(() => false, () => nextMicros = _loop.Work(), () => nextMicros);
+        }
+        catch (OperationCanceledException)
+        {
+            _loop.Worker!.Finish();
         }
     }
 

@@ -16,7 +16,8 @@ namespace Chorus.Common.Hosting;
 /// <param name="directory">The Logger's folder, which holds the index.</param>
 /// <param name="storage">The folder of message files.</param>
 /// <param name="keepBytes">The size limit; null: none.</param>
-internal sealed class TopicArchive(IStorage directory, IStorage storage, long? keepBytes) : IDisposable
+internal sealed class TopicArchive(IStorage directory, IStorage storage, long? keepBytes)
+    : IScrubbedFiles, IDisposable
 {
     private readonly Dictionary<ulong, TopicInfo> _topics = [];
     private readonly Dictionary<string, HashSet<ulong>> _filesByName = [];
@@ -34,7 +35,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     private List<ArchivedExtent> _newDamage = [];
     private bool _hasUnsavedTopics;
     private bool _hasUnsavedIndex;
-    private bool _hasUnflushed;
+    private ulong _gapVersion;
+    private ulong _savedVersion;
+
+    // Counts the writes to message files, and those of them that are durable.
+    private long _writes;
+    private long _flushedWrites;
 
     /// <summary>Guards everything here.</summary>
     public Lock Lock { get; } = new();
@@ -48,14 +54,14 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Tells the streams to other Loggers what has changed.</summary>
     public MarkSets Marks { get; } = new();
 
-    /// <summary>Runs after each file of a <see cref="Flush"/>. It may append, and take catalogs.</summary>
-    public Action? BetweenSyncs { get; set; }
-
     /// <summary>Where the index is, for people.</summary>
     public string IndexPath => Path.Combine(directory.Location, ArchiveFile.Index);
 
     /// <summary>The length of the index when it was last stored.</summary>
     public int IndexBytes { get; private set; }
+
+    /// <summary>Whether messages were given up after that index was put together.</summary>
+    public bool HasUnsavedGap => _gapVersion > _savedVersion;
 
     /// <summary>Whether old files are removed.</summary>
     public bool HasLimit => keepBytes is not null;
@@ -236,36 +242,35 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         _hasUnsavedTopics = false;
     }
 
-    /// <summary>Begins or continues a file, as far as the sources can.</summary>
-    /// <returns>Null if there still is no such file.</returns>
-    public ArchivedExtent? Copy(
-        ArchivedPartition partition, ExtentInfo wanted, ExtentCopier copier, IReadOnlyList<string> sources)
+    /// <summary>Lets a copy begin or continue its file.</summary>
+    /// <returns>False if the file has been removed or changed since the last step of the copy.</returns>
+    public bool TryExtend(ArchivedPartition partition, ExtentCopy copy, Action write)
     {
-        var key = new ExtentKey(partition.Files, partition.Number, wanted.First);
-        // The stream runs while the copier waits. It would settle this file, and cut off what is being copied.
-        if (_unsettled.ContainsKey(key))
+        ExtentPrefix before = copy.Prefix;
+        if (!IsWanted(partition) || partition.ContentOf(before.Key.First) != before)
+            return false;
+        // Otherwise that would later cut off what is being copied.
+        if (_unsettled.ContainsKey(before.Key))
             Settle();
-        ExtentPrefix before = partition.Find(key.First)?.Content ?? ExtentPrefix.Empty(key);
         try
         {
-            return NoteCopied(partition, before, copier.Continue(before, (int)wanted.Bytes, sources));
+            write();
         }
         catch (IOException)
         {
-            _unsettled.TryAdd(key, false);
+            _unsettled.TryAdd(before.Key, false);
             throw;
         }
+        NoteCopied(partition, before, copy);
+        return true;
     }
 
     /// <summary>Begins or continues a file that holds a prefix, as far as some batches are valid.</summary>
     /// <returns>Null if there still is no such file, or its topic is being erased.</returns>
     public ArchivedExtent? Append(ArchivedPartition partition, ExtentPrefix before, ReadOnlySpan<byte> batches)
     {
-        lock (Lock)
-        {
-            if (Erased.Contains(partition.Files))
-                return null;
-        }
+        if (!IsWanted(partition))
+            return null;
         var copy = new ExtentCopy(Writer, before, before.Bytes + batches.Length, sources: []);
         try
         {
@@ -294,20 +299,28 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         }
     }
 
+    /// <inheritdoc/>
+    /// <remarks>Unread files come first, because only their ends show whether files between them are lost.</remarks>
+    public IEnumerable<(ExtentKey Key, int Bytes)> ListExtents() => Partitions.SelectMany(one => one.Extents)
+        .OrderBy(extent => !extent.IsUnread).Select(extent => (extent.Key, extent.Bytes));
+
+    /// <inheritdoc/>
+    public ExtentPrefix ContentOf(ExtentKey key) => Find(key)?.Content ?? ExtentPrefix.Empty(key);
+
     /// <summary>An unread file holds this. It is synced before the index says so.</summary>
-    public void NoteRead(ArchivedExtent extent, ExtentPrefix content)
+    public void NoteRead(ExtentPrefix content)
     {
         try
         {
             // Without the index, a start cannot tell which file a killed process has just put into a gap.
-            Writer.Write(extent.Key, 0, []);
-            _hasUnflushed = true;
+            Writer.Write(content.Key, 0, []);
+            _writes++;
         }
         catch (UnauthorizedAccessException)
         {
             // Then no process of this Logger has written it.
         }
-        Describe(extent, content);
+        Describe(Find(content.Key)!, content);
     }
 
     /// <summary>Gives up the messages before an offset.</summary>
@@ -319,6 +332,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             partition.Next = offset;
             Mark(partition);
             NoteChange();
+            _gapVersion = Version;
         }
     }
 
@@ -340,23 +354,39 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     }
 
     /// <summary>Makes all that was written before this call durable, and closes its files.</summary>
-    public void Flush()
+    /// <param name="savesIndex">Whether to list it in the index, and then to delete the trimmed files.</param>
+    public void Flush(bool savesIndex)
     {
-        Settle();
-        if (!_hasUnflushed)
-            return;
-        _hasUnflushed = false;
-        Writer.Files.BeginSync();
-        try
+        using IEnumerator<bool> steps = FlushInSteps(savesIndex).GetEnumerator();
+        while (steps.MoveNext())
         {
+        }
+    }
+
+    /// <summary>The same, one file in each step. Between steps it may append and take catalogs, but no more.</summary>
+    public IEnumerable<bool> FlushInSteps(bool savesIndex)
+    {
+        WithRoom(Settle);
+        // The index must not describe bytes that a power failure could still take away, so it is put together first.
+        (ArchiveIndex? index, ulong version) = savesIndex && _hasUnsavedIndex ? DraftIndex() : default;
+        long writes = _writes;
+        if (writes > _flushedWrites)
+        {
+            Writer.Files.BeginSync();
             while (Writer.Files.ContinueSync())
-                BetweenSyncs?.Invoke();
+                yield return true;
+            _flushedWrites = writes;
         }
-        catch
+        if (index is not null)
         {
-            _hasUnflushed = true;
-            throw;
+            WithRoom(() => IndexBytes = ArchiveFile.Save(directory, ArchiveFile.Index, index));
+            _savedVersion = version;
+            // Messages may have come meanwhile, or an operator may have accepted a loss.
+            lock (Lock)
+                _hasUnsavedIndex = version != Version;
         }
+        if (savesIndex)
+            DeleteGarbage();
     }
 
     /// <summary>Makes the next <see cref="Save"/> write the index and the catalog, which may be damaged.</summary>
@@ -370,23 +400,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Makes everything durable and lists it in the index. Then deletes the trimmed files.</summary>
     public void Save()
     {
-        SaveFiles();
+        Flush(savesIndex: true);
         SaveTopics();
-    }
-
-    /// <summary>The same without forgetting deleted topics, for a caller that is about to copy a file of one.</summary>
-    public void SaveFiles()
-    {
-        try
-        {
-            SaveIndex();
-        }
-        catch (DiskFullException) when (_garbage.Count > 0)
-        {
-            DeleteGarbage();
-            SaveIndex();
-        }
-        DeleteGarbage();
     }
 
     /// <summary>
@@ -449,6 +464,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
                 _newDamage.Add(extent);
         }
     }
+
+    void IScrubbedFiles.NoteDamaged(ExtentKey key) => NoteDamaged(Find(key)!);
 
     /// <summary>The file of a damaged extent holds this now, durably.</summary>
     public void NoteRepaired(ArchivedExtent extent, ExtentPrefix content)
@@ -521,7 +538,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         if (copy.Prefix == before)
             return extent;
         _garbage.Remove(before.Key);
-        _hasUnflushed = true;
+        _writes++;
         lock (Lock)
         {
             if (extent is null)
@@ -551,7 +568,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         foreach ((ExtentKey key, bool isInDoubt) in _unsettled)
         {
-            _hasUnflushed = true;
+            _writes++;
             if (Find(key) is not { } extent)
                 Writer.Delete(key);
             else if (!isInDoubt)
@@ -562,14 +579,14 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         }
     }
 
-    private void SaveIndex()
+    private bool IsWanted(ArchivedPartition partition)
     {
-        if (!_hasUnsavedIndex)
-        {
-            Flush();
-            return;
-        }
-        Settle();
+        lock (Lock)
+            return !Erased.Contains(partition.Files) && Find(partition.Files, partition.Number) == partition;
+    }
+
+    private (ArchiveIndex Index, ulong Version) DraftIndex()
+    {
         var index = new ArchiveIndex
         {
             Version = ArchiveFile.IndexVersion,
@@ -579,20 +596,26 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             DeletedAfter = DeletedAfter,
             CompleteAtMicros = CompleteAtUnixMicros,
         };
-        ulong version;
         lock (Lock)
         {
-            version = Version;
             index.Partitions.Add(Partitions.Select(partition => ArchiveLoader.EntryOf(partition, Damaged)));
             index.Erased.Add(Erased);
+            return (index, Version);
         }
-        // The index must not describe bytes that a power failure could still take away. The stream goes on writing
-        // during the flush, so the index is put together before it.
-        Flush();
-        IndexBytes = ArchiveFile.Save(directory, ArchiveFile.Index, index);
-        // Messages may have come meanwhile, or an operator may have accepted a loss.
-        lock (Lock)
-            _hasUnsavedIndex = version != Version;
+    }
+
+    // On a full disk, trimmed files go although the stored index still lists them.
+    private void WithRoom(Action write)
+    {
+        try
+        {
+            write();
+        }
+        catch (DiskFullException) when (_garbage.Count > 0)
+        {
+            DeleteGarbage();
+            write();
+        }
     }
 
     private void DeleteGarbage()

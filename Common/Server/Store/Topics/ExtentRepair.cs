@@ -20,6 +20,9 @@ internal sealed class ExtentRepair(
     private const int ComplaintsMax = 16;
     private const int SnapshotAttemptsMax = 8;
 
+    // The same while a source is silent. It may have the file, and most attempts then fall into its pauses.
+    private const int SilentAttemptsMax = 64;
+
     private readonly Queue<ExtentKey> _missing = new();
     private readonly List<Extent> _failed = [];
     private SnapshotNeeds? _needs;
@@ -29,6 +32,7 @@ internal sealed class ExtentRepair(
     private long _completed;
     private long _flushing;
     private long _flushed;
+    private bool _isFetching;
 
     /// <summary>Files that were completed from other nodes since the start.</summary>
     public long FetchedTotal { get; private set; }
@@ -67,7 +71,7 @@ internal sealed class ExtentRepair(
         fetch.Work();
         if (_needs is { IsCancelled: true })
             _needs = null;
-        if (fetch.IsActive || clock.MonotonicMicros < _retryAtMicros)
+        if (_isFetching || clock.MonotonicMicros < _retryAtMicros)
             return;
         if (_needs is { } needs)
             Continue(needs);
@@ -87,18 +91,16 @@ internal sealed class ExtentRepair(
             store.AfterFlush(() => needs.IsReady = true);
             return;
         }
-        fetch.RetrySilentSources();
-        fetch.Begin(extent, needs.Extents.Skip(1), needs.Sources, outcome =>
+        Fetch(extent, needs.Extents.Skip(1), needs.Sources, (copy, hasRoom) =>
         {
-            Note(extent, outcome, (int)extent.Bytes);
-            if (outcome is not (FetchOutcome.Failed or FetchOutcome.NoRoom))
+            if (TryNoteWhole(copy, hasRoom, (int)extent.Bytes) || copy.WasTrimmed)
             {
                 needs.Extents.Dequeue();
                 needs.Attempts = 0;
                 return;
             }
             _retryAtMicros = clock.MonotonicMicros + RetryMicros;
-            if (++needs.Attempts == SnapshotAttemptsMax)
+            if (++needs.Attempts >= (copy.Silent.Count > 0 ? SilentAttemptsMax : SnapshotAttemptsMax))
                 (needs.Failure, needs.IsCancelled) = ($"no source has sent {store.PathOf(ExtentKey.Of(extent))}", true);
         });
     }
@@ -117,7 +119,6 @@ internal sealed class ExtentRepair(
             GiveUp(applied);
             return;
         }
-        fetch.RetrySilentSources();
         foreach (Extent lacked in Lacked)
             _missing.Enqueue(lacked.Key);
         store.MayLack = _missing.Count > 0;
@@ -147,41 +148,66 @@ internal sealed class ExtentRepair(
             IEnumerable<ExtentInfo> following =
                 _missing.Select(state.Find).OfType<Extent>().Select(next => next.Describe());
             // What is appended meanwhile goes to its place in the file, so the whole extent is held afterwards.
-            fetch.Begin(wanted, following, sources(), outcome =>
+            Fetch(wanted, following, sources(), (copy, hasRoom) =>
             {
-                Note(wanted, outcome, extent.Bytes);
-                if (outcome == FetchOutcome.Failed)
-                    NoteFailed(extent);
-                else if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched)
+                if (TryNoteWhole(copy, hasRoom, extent.Bytes))
                 {
-                    _repaired += replay?.NoteWhole(key) == true || outcome == FetchOutcome.Fetched ? 1 : 0;
+                    _repaired += replay?.NoteWhole(key) == true || copy.WrittenBytes > 0 ? 1 : 0;
                     _completed++;
                 }
-                else if (outcome == FetchOutcome.NoRoom || _missing.Count == 0)
+                else if (hasRoom && !copy.WasTrimmed)
+                    NoteFailed(extent, copy);
+                else if (!hasRoom || _missing.Count == 0)
                     _retryAtMicros = clock.MonotonicMicros + RetryMicros;
             });
             return;
         }
     }
 
-    private void NoteFailed(Extent extent)
+    // The callback gets false if the disk was full.
+    private void Fetch(
+        ExtentInfo extent, IEnumerable<ExtentInfo> following, IEnumerable<string> from, Action<ExtentCopy, bool> done)
+    {
+        string[] order = [.. from.Distinct().OrderBy(source => source != fetch.LastSource)];
+        var whole = ExtentPrefix.Of(extent);
+        var copy = new ExtentCopy(store.Writer, whole, order) { ReadsBack = true, EndsIfTrimmed = true };
+        IEnumerable<WantedFile> expected = following.Prepend(extent).Select(ExtentPrefix.Of)
+            .Select(file => new WantedFile(order[0], file.Key, store.HeldOf(file.Key), file.Bytes));
+        void Verify()
+        {
+            store.Writer.Adopt(whole.Key);
+            store.Writer.Places.PreferFile(whole);
+            copy.Verify();
+        }
+
+        _isFetching = true;
+        store.AfterWrite(() => fetch.Begin(copy, Verify, expected, hasRoom =>
+        {
+            _isFetching = false;
+            done(copy, hasRoom);
+        }));
+    }
+
+    private void NoteFailed(Extent extent, ExtentCopy copy)
     {
         _failed.Add(extent);
-        if (fetch.ValidBytes is not null && !extent.IsRemoved)
+        if (!copy.WasForeign && !extent.IsRemoved)
             store.Incomplete.Add(extent.Key);
         else
             store.Incomplete.Remove(extent.Key);
-        replay?.NoteValid(extent.Key, fetch.ValidBytes ?? 0);
+        replay?.NoteValid(extent.Key, copy.WasForeign ? 0 : copy.Prefix.Bytes);
     }
 
-    private void Note(ExtentInfo extent, FetchOutcome outcome, int bytes)
+    private bool TryNoteWhole(ExtentCopy copy, bool hasRoom, int bytes)
     {
-        FetchedTotal += outcome == FetchOutcome.Fetched ? 1 : 0;
-        var key = ExtentKey.Of(extent);
-        if (outcome is FetchOutcome.Verified or FetchOutcome.Fetched)
-            store.NoteHeld(key, bytes);
-        else
-            store.NoteWritten(key);
+        if (!hasRoom || !copy.IsWhole)
+        {
+            store.NoteWritten(copy.Prefix.Key);
+            return false;
+        }
+        FetchedTotal += copy.WrittenBytes > 0 ? 1 : 0;
+        store.NoteHeld(copy.Prefix.Key, bytes);
+        return true;
     }
 
     private void Complain(Extent[] lost)

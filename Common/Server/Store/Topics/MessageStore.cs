@@ -10,7 +10,7 @@ namespace Chorus.Common.Store;
 /// The message files of a replica: writes what is applied, deletes what is trimmed, and knows which extents it holds.
 /// Every call needs the lock of the state.
 /// </summary>
-internal sealed class MessageStore : IMessageSink
+internal sealed class MessageStore : IMessageSink, IScrubbedFiles
 {
     private const long LookMicros = 250_000;
 
@@ -200,6 +200,20 @@ internal sealed class MessageStore : IMessageSink
     /// <summary>How much of an extent must be in its file.</summary>
     public int WrittenOf(Extent extent) =>
         Math.Min(Math.Min(extent.Bytes, HeldOf(extent.Key)), Cache.UnwrittenFrom(extent.Key) ?? int.MaxValue);
+
+    /// <inheritdoc/>
+    public IEnumerable<(ExtentKey Key, int Bytes)> ListExtents() => _state.Extents.Select(one => (one.Key, one.Bytes));
+
+    /// <inheritdoc/>
+    public ExtentPrefix ContentOf(ExtentKey key)
+    {
+        // What is not written yet is in the log, and what is known to be damaged is being repaired.
+        Extent? extent = _state.Find(key);
+        int bytes = extent is null ? 0 : WrittenOf(extent);
+        return bytes == extent?.Bytes
+            ? ExtentPrefix.Of(extent.Describe())
+            : ExtentPrefix.Empty(key) with { Bytes = bytes };
+    }
 
     /// <summary>The file of an extent was verified up to a length.</summary>
     public void NoteHeld(ExtentKey key, int bytes)

@@ -23,8 +23,8 @@ internal sealed record TopicPort
     /// <summary>Begins a round of the loop, from any thread. Null: that waits for its time.</summary>
     public Action? WakeLoop { get; init; }
 
-    /// <summary>Fetches extents from other nodes; used by nothing else. Null: none can be asked.</summary>
-    public ITransferClientTransport? Fetch { get; init; }
+    /// <summary>Fetches extents from other nodes; used by nothing else.</summary>
+    public required ITransferClientTransport Fetch { get; init; }
 
     /// <summary>
     /// Makes a second state to replay the log into: as before the first entry if the argument is true, else to be
@@ -95,6 +95,6 @@ internal sealed record TopicPort
     /// <summary>The pause after the scrub has verified all extents.</summary>
     public long ScrubPauseMicros { get; init; } = 3_600_000_000;
 
-    /// <summary>How long a source may take to respond at first; it doubles while none does.</summary>
+    /// <summary>How long a source may take to respond; for a piece it doubles whenever it runs out.</summary>
     public long FetchTimeoutMicros { get; init; } = 2_000_000;
 }

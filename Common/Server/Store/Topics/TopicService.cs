@@ -79,16 +79,20 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             && snapshot.Header.Maker != options.Incarnation)
             _trimmed.NoteLacking(snapshot.Index);
         state.Sink = _store = new MessageStore(replica, port, state, _disk, _trimmed);
-        TopicTransferClient? client = port.Fetch is { } fetch ? new(fetch, options.ClusterId, options.Seed) : null;
+        var client = new TopicTransferClient(port.Fetch, options.ClusterId, clock, options.Seed)
+        {
+            TimeoutMicros = port.FetchTimeoutMicros,
+            ReadTimeoutMicros = port.FetchTimeoutMicros,
+        };
         if (replica.Ports.Snapshots is { } snapshots && port.MakeState is { } make)
         {
             var source = new ReplaySource(_log, snapshots, _size, make);
             _replay = new ExtentReplay(options, source, _store, _disk, clock, logger);
         }
         _repair = new ExtentRepair(
-            options, state, _store, new ExtentFetch(port, _store, _disk, client, clock), _replay,
+            options, state, _store, new ExtentFetch(client, _disk.Run), _replay,
             () => SourcesIn(node.Configuration), clock, logger);
-        _scrub = new ExtentScrub(port, state, _store, _disk, clock);
+        _scrub = new ExtentScrub(_store, _disk.Run, clock, port.ScrubStepMicros, port.ScrubPauseMicros);
         _freshness = new Freshness(node, clock, port.Compaction.FreshMicros);
         KeyIndex? index = port.Index is { Storage: var folder } ? new KeyIndex(folder) : null;
         var extents = new ReplicaExtents(state, _store, port.Storage, index, clock);

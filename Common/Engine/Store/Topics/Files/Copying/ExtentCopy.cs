@@ -9,8 +9,8 @@ namespace Chorus.Common.KeyValue;
 /// writes only valid batches. So copies that are damaged in different places add up to a whole one.
 /// </summary>
 /// <remarks>
-/// The caller carries the requests: <see cref="ExtentCopier"/> waits for each, and a replica's loop does not.
-/// <see cref="Verify"/> and <see cref="Take"/> use the disk. Nothing is durable before the writer's next sync.
+/// An <see cref="ExtentFetch"/> carries the requests. <see cref="Verify"/> and <see cref="Take"/> use the disk. Nothing
+/// is durable before the writer's next sync.
 /// </remarks>
 /// <param name="writer">Writes the file.</param>
 /// <param name="prefix">What the file is known to hold.</param>
@@ -34,6 +34,9 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     /// <summary>Whether a repair verifies the file after each piece, even if nothing follows that piece.</summary>
     public bool ReadsBack { get; init; }
 
+    /// <summary>Whether it ends when a source says that the extent is trimmed.</summary>
+    public bool EndsIfTrimmed { get; init; }
+
     /// <summary>What the file holds.</summary>
     public ExtentPrefix Prefix { get; private set; } = prefix;
 
@@ -55,19 +58,22 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     /// <summary>Whether a write has found that the file ended before <see cref="Prefix"/>.</summary>
     public bool WasCut { get; private set; }
 
+    /// <summary>The sources that have left a request without a response.</summary>
+    public List<string> Silent { get; } = [];
+
     private ExtentPrefix? Whole { get; }
 
     private IStorage Storage => writer.Storage;
 
     /// <summary>The requests by which a sound source brings a file from one length to another.</summary>
-    public static IEnumerable<TopicTransferRequest> RequestsFor(ExtentKey key, long fromBytes, long untilBytes)
+    public static IEnumerable<ExtentRead> ReadsFor(ExtentKey key, int fromBytes, int untilBytes)
     {
         for (long position = fromBytes; position < untilBytes; position += TopicLimits.UsualPieceBytes)
-            yield return RequestAt(key, (int)position, (int)untilBytes);
+            yield return ReadAt(key, (int)position, untilBytes);
     }
 
     /// <summary>What to ask of <see cref="Source"/>.</summary>
-    public TopicTransferRequest NextRequest() => RequestAt(Prefix.Key, Prefix.Bytes + _partial.Length, bytes);
+    public ExtentRead NextRead() => ReadAt(Prefix.Key, Prefix.Bytes + _partial.Length, bytes);
 
     /// <summary>Begins a repair: finds out how far the file is valid.</summary>
     public void Verify()
@@ -87,7 +93,12 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
     public void Take(ExtentPiece piece)
     {
         WasTrimmed |= piece.Trimmed;
-        int wantedBytes = (int)NextRequest().Read.BytesMax;
+        if (WasTrimmed && EndsIfTrimmed)
+        {
+            _failures = sources.Count;
+            return;
+        }
+        int wantedBytes = (int)NextRead().BytesMax;
         ReadOnlySpan<byte> data = piece.Data.Span[..Math.Min(piece.Data.Length, wantedBytes)];
         int length = _partial.Length + data.Length;
         bool goesOn = data.Length == wantedBytes && Prefix.Bytes + length < bytes;
@@ -124,23 +135,26 @@ internal sealed class ExtentCopy(ExtentWriter writer, ExtentPrefix prefix, int b
         RestartIfForeign();
     }
 
-    /// <summary>Turns to the next source, because this one has sent nothing.</summary>
-    public void Skip()
+    /// <summary>Turns to the next source, because this one has not responded.</summary>
+    public void NoteSilence()
+    {
+        Silent.Add(Source!);
+        Skip();
+    }
+
+    private static ExtentRead ReadAt(ExtentKey key, int position, int bytes) => new()
+    {
+        Extent = key.Describe(),
+        Position = (uint)position,
+        BytesMax = (uint)Math.Min(bytes - position, TopicLimits.UsualPieceBytes),
+    };
+
+    private void Skip()
     {
         _turn++;
         _failures++;
         _partial = [];
     }
-
-    private static TopicTransferRequest RequestAt(ExtentKey key, int position, int bytes) => new()
-    {
-        Read = new ExtentRead
-        {
-            Extent = key.Describe(),
-            Position = (uint)position,
-            BytesMax = (uint)Math.Min(bytes - position, TopicLimits.UsualPieceBytes),
-        },
-    };
 
     // One bad sector fails a whole read, so what was written is also tried without the rest.
     private ExtentPrefix VerifyFrom(ExtentPrefix written) =>
