@@ -34,6 +34,7 @@ var run = new Run(
     HasTimers = args[6] == "timers",
     HasSubscriptions = args[6] == "subscriptions",
     HasFarLoggers = args[6] == "distance",
+    OldPrograms = args.FirstOrDefault(one => one.StartsWith("old=", StringComparison.Ordinal))?["old=".Length..],
     HasClients = args[6] == "languages",
     HasQueues = args[6] == "queues",
     HasBucket = args[6] is "bucket" or "unattended",

@@ -71,6 +71,10 @@ internal sealed class Run(string root, string folder, int seed, TimeSpan time, s
     /// <summary>Whether <see cref="DistanceScenario"/> runs.</summary>
     public bool HasFarLoggers { get; init; }
 
+    /// <summary>The folder with the programs of an earlier release, which some of its servers run; null: none do.
+    /// </summary>
+    public string? OldPrograms { get; init; }
+
     /// <summary>Whether <see cref="ClientScenario"/> runs.</summary>
     public bool HasClients { get; init; }
 

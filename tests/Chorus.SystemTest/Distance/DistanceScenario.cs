@@ -7,6 +7,10 @@ namespace Chorus.SystemTest;
 /// A Logger behind a slow link feeds a second one, and both have subscribers. The link is cut, the first Logger stalls
 /// and is killed, and so are its sources. Publishes must go on, and both archives must end with the replicas' messages.
 /// </summary>
+/// <remarks>
+/// With an earlier release, the replicas are mixed, and so is a chain of three Loggers. The seed decides which release
+/// begins the chain, and the kills move the first Logger between the replicas.
+/// </remarks>
 internal sealed class DistanceScenario(Run run, Programs programs, Cluster cluster)
 {
     private readonly List<InboxReader> _readers = [];
@@ -24,6 +28,8 @@ internal sealed class DistanceScenario(Run run, Programs programs, Cluster clust
         await store.Topic(Inbox.Topic).CreateAsync(new TopicOptions { Partitions = 64 });
         AddLogger(region, "far0");
         AddLogger(region, "far1", "-upstream", "far0");
+        if (run.OldPrograms is not null)
+            AddLogger(region, "far2", "-upstream", "far1");
         await run.AllAsync(PlayFaultsAsync(region, new Inbox(run, store)));
         List<string> expected = await ReadAllAsync(cluster.Nodes[0].Http);
         foreach (FarLogger logger in _loggers)
@@ -32,15 +38,17 @@ internal sealed class DistanceScenario(Run run, Programs programs, Cluster clust
             Run.Expect(archived.SequenceEqual(expected), $"the archive of {logger.Server.Name} differs");
             await programs.RunAsync("Logger", "verify", Path.Combine(run.Folder, logger.Server.Name));
         }
-        run.Say($"both archives have the {expected.Count} messages of the replicas");
+        run.Say($"all archives have the {expected.Count} messages of the replicas");
     }
 
     private void AddLogger(FarRegion region, string name, params string[] flags)
     {
         string http = programs.NewAddress();
+        bool isOld = (_loggers.Count + run.Seed) % 2 == 0;
+        string program = isOld ? programs.OldPathOf("Logger") : programs.PathOf("Logger");
         var logger = new FarLogger(new Server(run, programs, name, "/usr/bin/env", Node.HeapBytes), http,
         [
-            .. region.Enter, programs.PathOf("Logger"), "-id", name, "-raft", programs.NewAddress(),
+            .. region.Enter, program, "-id", name, "-raft", programs.NewAddress(),
             "-hrecov", programs.NewAddress(), "-feed", programs.NewAddress(), "-join", cluster.Nodes[0].Join,
             "-logfolder", run.Folder, "-http", http, .. PortAccess.Flags, .. flags,
             .. programs.Keys is null ? [] : (string[])["-as", "log"],
@@ -87,7 +95,7 @@ internal sealed class DistanceScenario(Run run, Programs programs, Cluster clust
         region.IsCut = true;
         await PublishBacklogAsync(inbox);
         await run.UntilAsync(
-            "both Loggers tell their subscribers that they are cut off",
+            "all Loggers tell their subscribers that they are cut off",
             () => _readers.Zip(outages).All(one => one.First.Outages > one.Second));
         region.IsCut = false;
     }

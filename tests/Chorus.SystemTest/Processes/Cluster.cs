@@ -19,7 +19,10 @@ internal sealed class Cluster : IDisposable
         KeyFolder = programs.KeyFolderOf(name);
         flags = [.. flags, .. KeyFlags];
         int count = run.Soak is { ChangesMembers: true } ? 2 * replicas : replicas;
-        Node[] all = [.. Enumerable.Range(0, count).Select(i => new Node(run, programs, $"{name}{i}", program, flags))];
+        // A founder of the earlier release chooses a command version that both know.
+        Node Create(int number) =>
+            new(run, programs, $"{name}{number}", number % 2 == 0 ? programs.OldPathOf(program) : program, flags);
+        Node[] all = [.. Enumerable.Range(0, count).Select(Create)];
         (Nodes, _spares, Servers) = (all[..replicas], new(all[replicas..]), string.Join(',', all.Select(n => n.Port)));
         _probe = new ChorusClient(Options with { Timeout = TimeSpan.FromSeconds(1) });
     }

@@ -31,7 +31,7 @@ internal sealed class Node
             "-keep", run.IsSharded || run.HasFarLoggers || (run.HasBucket && !run.IsUnattended) ? "2G" : "1M",
             "-keepfor", "0",
         ];
-        string[] doors = program != "Kvstore" ? []
+        string[] doors = Path.GetFileName(program) != "Kvstore" ? []
             : run.HasKafka ? ["-kafka", Kafka, "-kafka-group-session", "20000"]
             : run.HasBucket ? ["-kafka", Kafka, "-kafka-group-delay", "0", "-history"]
             : run.Soak is null ? ["-memcached", Memcached]

@@ -38,6 +38,9 @@ internal sealed class Programs(Run run) : IDisposable
 
     public string PathOf(string program) => Path.Combine(run.Root, "bin", program);
 
+    /// <summary>The program of the earlier release, if the run has one.</summary>
+    public string OldPathOf(string program) => PathOf(Path.Combine(run.OldPrograms ?? "", program));
+
     public string NewAddress() => NewAddresses(1);
 
     /// <summary>The first of some consecutive ports.</summary>
