@@ -99,6 +99,7 @@ internal sealed class BucketRun : IClock
         _isCalm = true;
         DelayedPuts.Clear();
         Settle();
+        AwaitAudits();
         AwaitReadBack();
         Array.ForEach(_loggers, Watch.CheckRecovered);
         Watch.DeleteDamaged();
@@ -332,6 +333,16 @@ internal sealed class BucketRun : IClock
             Settle();
         }
         // The last find may have been a moment ago.
+        Settle();
+    }
+
+    // The pause between audits grows with the requests that the last one has needed.
+    private void AwaitAudits()
+    {
+        if (_loggers.All(Watch.HasAuditedLosses))
+            return;
+        for (int settles = 0; settles < SearchSettlesMax && !_loggers.All(Watch.HasAuditedLosses); settles++)
+            Settle();
         Settle();
     }
 

@@ -124,6 +124,9 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
             Lose(path);
     }
 
+    /// <summary>Whether a Logger has audited since the last loss.</summary>
+    public bool HasAuditedLosses(UploadingLogger logger) => logger.Keeper?.AuditedMicros > _lostAtMicros;
+
     /// <summary>Whether a Logger has found all damage, and has audited since then and since the last loss.</summary>
     public bool KnowsAllHarm(UploadingLogger logger) => logger.Keeper is { } keeper
         && keeper.AuditedMicros > Math.Max(_lostAtMicros, keeper.ReadBack.MarkedMicros) && FindUnseen(logger) is null;
@@ -180,7 +183,7 @@ internal sealed class BucketWatch(BucketRun run, ModelCluster history)
     public void CheckRecovered(UploadingLogger logger)
     {
         FolderKeeper keeper = logger.Keeper!;
-        if (keeper.Claim.Point?.Index != history.Last.Index.Value || keeper.AuditedMicros <= _lostAtMicros)
+        if (keeper.Claim.Point?.Index != history.Last.Index.Value || !HasAuditedLosses(logger))
             throw new Violation("a Logger mends its bucket", $"it claims {keeper.Claim.Point} of {history.Last.Index}");
         CheckClaim(logger);
         foreach (OffsetGap gap in logger.Losses!.Gaps.Where(gap => _storedBytes.ContainsKey(gap.Place)))

@@ -30,9 +30,9 @@ internal sealed class RestoreDrill
     private readonly Func<bool> _isOver;
     private readonly SeededRandom _random;
 
-    // What the present process has served. A power failure may take that from the folder.
-    private readonly HashSet<Message> _served = [];
-    private TopicArchive? _server;
+    // What was served, and from where. A power failure may take that from the folder. So may the limit, even if the
+    // archive then learns of the same deleted topic again from another source.
+    private readonly Dictionary<Message, ArchivedPartition?> _served = [];
 
     public RestoreDrill(SimulationContext context, ArchiveWatch watch, Func<bool> isOver)
     {
@@ -56,11 +56,9 @@ internal sealed class RestoreDrill
 
     private void NoteServed(ModelTopic topic, TopicFetch fetch, TopicPage page)
     {
-        if (_server != Logger.Archive)
-            _served.Clear();
-        _server = Logger.Archive;
+        ArchivedPartition? partition = Logger.Archive!.Find(topic.Files, (int)fetch.Partition);
         for (ulong offset = fetch.Offset; page.State == PageState.Ok && offset < page.Next; offset++)
-            _served.Add(new Message(topic, (int)fetch.Partition, offset));
+            _served[new Message(topic, (int)fetch.Partition, offset)] = partition;
     }
 
     private void Run()
@@ -73,7 +71,7 @@ internal sealed class RestoreDrill
         KvStateMachine store = Replay(count, null, 0);
         TopicState state = store.Topics;
         Dictionary<Message, Fate> served =
-            _served.Where(IsStillInFolder).ToDictionary(one => one, one => FateOf(one, state));
+            _served.Keys.Where(IsStillInFolder).ToDictionary(one => one, one => FateOf(one, state));
         var archive = new FolderArchive(Logger.Directory.Copy(_random), Logger.Messages.Copy(_random), default);
         var offsets = new RestoredOffsets(state);
         UnrestoredMessages unrestored = UnrestoredMessages.Of(archive, offsets);
@@ -107,8 +105,9 @@ internal sealed class RestoreDrill
         return store;
     }
 
-    private bool IsStillInFolder(Message message) => _server == Logger.Archive
-        && message.Offset >= _server!.Find(message.Topic.Files, message.Partition)?.First
+    private bool IsStillInFolder(Message message) =>
+        _served[message] == Logger.Archive!.Find(message.Topic.Files, message.Partition)
+        && message.Offset >= _served[message]?.First
         && !_watch.HasStruck(message.Topic.Files, message.Partition);
 
     private static Fate FateOf(Message message, TopicState state)
