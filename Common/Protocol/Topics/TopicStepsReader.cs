@@ -302,6 +302,21 @@ internal readonly ref struct StepMessages(ReadOnlySpan<byte> inPlace, ReadOnlySp
     private readonly ReadOnlySpan<byte> _inPlace = inPlace;
     private readonly ReadOnlySpan<byte> _command = command;
 
+    /// <summary>Whether they were found by <see cref="Locate"/>.</summary>
+    public bool IsOneOfSeveral { get; private init; }
+
+    /// <summary>Finds the messages of a step in the command, unless they are in place already.</summary>
+    /// <param name="step">Has a copy of them.</param>
+    /// <param name="encoded">The step within the command. In an unusual command it may be any other field.</param>
+    /// <param name="whole">The command.</param>
+    public StepMessages Locate(TopicStep step, ReadOnlySpan<byte> encoded, ReadOnlySpan<byte> whole)
+    {
+        if (!_command.IsEmpty)
+            return this;
+        ReadOnlySpan<byte> found = TopicCommand.FieldOf(encoded, TopicStep.MessagesFieldNumber);
+        return found.SequenceEqual(step.Messages.Span) ? new(found, whole) { IsOneOfSeveral = true } : this;
+    }
+
     /// <summary>How far before the end of the command a batch begins; 0 unless it lies in the command.</summary>
     public int BytesToEnd(ReadOnlySpan<byte> batch) =>
         _command.Overlaps(batch, out int offset) ? _command.Length - offset : 0;

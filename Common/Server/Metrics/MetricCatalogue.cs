@@ -310,6 +310,12 @@ public static class MetricCatalogue
         new("chorus_archive_streaming", MetricKind.Gauge, "observer",
             "1 while its source streams messages to it. Otherwise it polls, which adds delay."),
         new(
+            "chorus_archive_referenced_bytes_total", MetricKind.Counter, "observer",
+            "Bytes of messages that it has taken from its own log, so that they crossed the link only once."),
+        new(
+            "chorus_archive_reference_failures_total", MetricKind.Counter, "observer",
+            "Times that its log could not supply messages, so that they crossed the link twice for a while."),
+        new(
             "chorus_archive_lost_messages_total", MetricKind.Counter, "observer",
             "Messages that were trimmed before it could copy them."),
         new(

@@ -79,6 +79,16 @@ public sealed class ArchiveLagTests : IDisposable
     }
 
     [Fact]
+    public void Messages_that_wait_while_the_log_catches_up_are_not_stalled()
+    {
+        Hear(end: 0);
+        Report();
+        Hear(end: 5);
+
+        Assert.Empty(LoggerFindings.Of(Pass(300, hearsSource: true, "catching up")));
+    }
+
+    [Fact]
     public void What_was_published_during_an_outage_gets_no_tolerance()
     {
         Hear(end: 0);

@@ -55,6 +55,8 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
 
     public MarkSets Marks { get; } = new();
 
+    public BatchOrigins Origins { get; } = new();
+
     public Topic Create(string name, uint partitions = 1, ulong bytes = 0) =>
         State.Create(name, new TopicSettings { Partitions = partitions, Bytes = bytes }, UnixMicros + 1);
 

@@ -90,7 +90,7 @@ internal sealed class LoggerProcess : IMachineProcess
     {
         FollowingPlan plan = _context.Plan.Following;
         LogOptions log = _context.Plan.Log;
-        if (_machine.KeepBytes is not null)
+        if (_machine.KeepBytes is not null && _context.Plan.Site is null)
             log = log with { SegmentSizeBytes = FollowingPlan.SegmentBytes };
         SnapshotStore snapshots = RecordBase.Open(_machine.Storage, _context.ClusterId, SetAside);
         _log = RecordLog.TryOpen(

@@ -178,10 +178,12 @@ internal sealed class Plan
         CatchUpBytesPerRound = 512 << 10;
         State = new StatePlan(random, mayBeOnDisk: false);
         Workload = new Workload { IsRunning = false, Clients = 1 };
-        Following = new FollowingPlan(site.Loggers);
+        Following = new FollowingPlan(site.Loggers, keepBytes: site.HasFailingLogs ? Log.SegmentSizeBytes : null);
         Reads = ReadMode.Index;
         Sessions = new SessionLimits();
         Snapshots = new SnapshotPlan(random, isFollowed: true, everyBytesMin: 1 << 20);
+        if (site.HasFailingLogs)
+            Snapshots.KeepOnly(Log.SegmentSizeBytes);
         Topics = new TopicPlan(random) { HasUsualLimits = true };
     }
 
@@ -416,7 +418,7 @@ internal sealed class SnapshotPlan
         };
     }
 
-    public SnapshotOptions Options { get; }
+    public SnapshotOptions Options { get; private set; }
 
     /// <summary>Whether logs are soon cut behind snapshots.</summary>
     public bool CutsLog => Options is { EveryBytes: <= 40_000, KeepBytes: <= 20_000 };
@@ -426,6 +428,10 @@ internal sealed class SnapshotPlan
 
     /// <summary>How fast a snapshot is fetched.</summary>
     public long FetchBytesPerSecond { get; }
+
+    /// <summary>Takes a snapshot after so many bytes of log, and keeps as many.</summary>
+    public void KeepOnly(long bytes) =>
+        Options = Options with { EveryBytes = bytes, KeepBytes = bytes, KeepMicros = 0, BytesPerSecond = 1 << 30 };
 
     public override string ToString() =>
         $"a snapshot every {Options.EveryBytes} bytes, {Options.KeepBytes} bytes of log kept";
@@ -489,9 +495,10 @@ internal sealed class FollowingPlan
     public const long SegmentBytes = 16 << 10;
 
     /// <summary>Observers with the default limits.</summary>
-    public FollowingPlan(int loggers, int subscribers = 0)
+    public FollowingPlan(int loggers, int subscribers = 0, long? keepBytes = null)
     {
         Loggers = loggers;
+        KeepBytes = keepBytes;
         Subscribers = subscribers;
         HeldBytesMax = 8 << 20;
         Fetch = new TransferStreamOptions();

@@ -158,6 +158,9 @@ internal sealed class Process : IMachineProcess
     /// <summary>What it has durably stored about its own starts and those of its peers.</summary>
     public StartRecord? DurableStarts => _log?.DurableStarts;
 
+    /// <summary>The first index that its log keeps.</summary>
+    public ulong FirstIndex => _log!.FirstIndex.Value;
+
     /// <summary>Whether the process came as far as its loop.</summary>
     public bool IsUp => _watch is not null;
 

@@ -148,7 +148,8 @@ internal enum RunKind
     /// Up to three Loggers, some of them chained, record and copy over one thin link that they share, with the
     /// product's own waits. The link has a queue, losses and outages, the load has bursts and large records, all voters
     /// restart, and an upstream fails. Every lag must end, and no Logger may call itself diverged, give a message up,
-    /// or leave an upstream that delivers.
+    /// or leave an upstream that delivers. In other runs the link stays wide, and a Logger's log lags, hangs, has a gap
+    /// or is cut, or references are wrong. Its messages must keep up, and cross the link only once again afterwards.
     /// </summary>
     Site,
 }

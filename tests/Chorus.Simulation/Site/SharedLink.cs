@@ -35,11 +35,15 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
     /// <summary>All that it has carried, with headers.</summary>
     public long BytesTotal { get; private set; }
 
+    public MessageTap Tap { get; } = new();
+
     public void Carry(Pipe pipe, byte[][] frames)
     {
+        if (Tap.Pass(frames) is not { } passed)
+            return;
         if (!_flows.TryGetValue(pipe, out Flow? flow))
             _flows[pipe] = flow = new Flow(pipe);
-        flow.Unsent.Enqueue(frames);
+        flow.Unsent.Enqueue(passed);
         if (flow.Unsent.Count == 1)
             _turns.Enqueue(flow);
         if (_isBusy)
@@ -47,6 +51,9 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
         _queuedMicros = Math.Max(0, _queuedMicros - (events.Now - _idleAtMicros));
         SendNext();
     }
+
+    public override string ToString() =>
+        $"the link has carried {BytesTotal / 1_000} kB, and was given {Tap.BatchBytesTotal / 1_000} kB of batches";
 
     private void SendNext()
     {

@@ -63,7 +63,8 @@ internal sealed class SiteLoad
         _caller.Later(PeriodMicros, Run);
         string topic = (++_periods % 4) switch { 0 => Table, 1 => Jobs, _ => Events };
         int bytes = (int)(_plan.LoadBytesPerSecond * PeriodMicros / 1_000_000);
-        _caller.Write(Publish(topic, bytes), _ => { });
+        bool isTransaction = _periods % 4 == 2;
+        _caller.Write(isTransaction ? Transact(topic, bytes) : Publish(topic, bytes), _ => { });
         if (topic != Jobs)
             return;
         _caller.Later(PeriodMicros / 2, TrimJobs);
@@ -116,7 +117,16 @@ internal sealed class SiteLoad
         });
     }
 
-    private byte[] Publish(string name, int bytes)
+    private byte[] Publish(string name, int bytes) => TopicCommand.Write(StepOf(name, bytes));
+
+    // Two batches in one record, beside a key.
+    private byte[] Transact(string name, int bytes)
+    {
+        var edit = new KvCommand { Operation = KvCommand.Types.Operation.Edit, Key = ByteString.CopyFromUtf8("sent") };
+        return TopicCommand.Write(edit, [StepOf(name, MessageBytes), StepOf(name, bytes - MessageBytes)]);
+    }
+
+    private TopicStep StepOf(string name, int bytes)
     {
         Topic topic = _state.Find(name)!;
         var messages = new TopicMessages();
@@ -129,13 +139,13 @@ internal sealed class SiteLoad
             ByteString key = ByteString.CopyFromUtf8($"k{number % 4}");
             messages.Messages.Add(new TopicMessage { Key = key, Value = UnsafeByteOperations.UnsafeWrap(value) });
         }
-        return TopicCommand.Write(new TopicStep
+        return new TopicStep
         {
             Kind = Kind.Publish,
             Topic = name,
             TopicId = topic.Id,
             Partition = (uint)_caller.Random.Next(topic.Partitions.Length),
             Messages = messages.ToByteString(),
-        });
+        };
     }
 }

@@ -45,7 +45,8 @@ internal sealed class SitePlan
         Headroom = run.Pick("headroom", [1.3, 1.3, 1.6, 3]);
         LoadBytesPerSecond = run.Pick("load", [6_000, 12_000]);
         IdleTopics = run.Has("many topics", 0.15) ? 200 : 0;
-        LargestBytes = run.Pick("largest batch", [100_000, 100_000, 300_000, 1_000_000]);
+        HasFailingLogs = run.Has("failing logs", 0.25);
+        LargestBytes = HasFailingLogs ? 100_000 : run.Pick("largest batch", [100_000, 100_000, 300_000, 1_000_000]);
     }
 
     public SiteLayout Layout { get; }
@@ -71,6 +72,9 @@ internal sealed class SitePlan
     /// <summary>The length of a large batch, and of a large value.</summary>
     public int LargestBytes { get; }
 
+    /// <summary>Whether the link stays wide, all logs are soon cut, and the run has <see cref="LogFaults"/>.</summary>
+    public bool HasFailingLogs { get; }
+
     /// <summary>How many Loggers must copy over the link.</summary>
     public int DirectLoggers => Layout switch
     {
@@ -90,5 +94,6 @@ internal sealed class SitePlan
 
     public override string ToString() =>
         $"site {Layout}, {LoadBytesPerSecond} bytes a second, largest {LargestBytes}, {IdleTopics} idle topics; link "
-        + $"{Headroom} times the need, delay {DelayMicros} us, queue {QueueMicros} us, loss {Loss}";
+        + $"{Headroom} times the need, delay {DelayMicros} us, queue {QueueMicros} us, loss {Loss}"
+        + (HasFailingLogs ? "; failing logs" : "");
 }

@@ -28,8 +28,8 @@ internal sealed class SiteScenario
     // For back-offs, and for trying a source that turns out not to help.
     private const long SlackMicros = 60 * Second;
 
-    // Each message crosses the link in the log and in the stream. The manual says to plan for this much.
-    private const double CrossingsMax = 2.5;
+    // Each message crosses the link once, and compaction writes some of them again.
+    private const double CrossingsMax = 1.4;
     private const long HeartbeatBytesPerSecond = 1_500;
 
     private readonly Cluster _cluster;
@@ -69,18 +69,10 @@ internal sealed class SiteScenario
     {
         Found();
         Measure();
-        if (_plan.Layout is SiteLayout.Chain or SiteLayout.Star && _context.Run.Has("failing upstream", 0.3))
-            FailUpstream();
-        LimitLink();
-        if (_plan is { Loss: 0, Layout: SiteLayout.Separate } && _context.Run.Has("only a burst", 0.5))
-            KeepSourcesInBurst();
-        for (int count = 1 + _random.Next(3); count > 0; count--)
-        {
-            Disturb();
-            Pass(_random.Pick([0, Second, 10 * Second]));
-        }
-        long spareBytesPerSecond = (long)(_link.BytesPerSecond * (1 - _plan.Loss)) - _needBytesPerSecond;
-        AwaitNoLag("every lag ends", _watches, SlackMicros + (2 * _debtBytes * Second / spareBytesPerSecond));
+        if (_plan.HasFailingLogs)
+            FailLogs();
+        else
+            StrainLink();
         _load.IsRunning = false;
         _link.BytesPerSecond *= 100;
         _link.Loss = 0;
@@ -133,6 +125,30 @@ internal sealed class SiteScenario
         if (measured > planned)
             Fail("cost follows change", $"the link carries {measured} bytes a second, and {planned} are planned");
         _needBytesPerSecond = measured;
+    }
+
+    private void FailLogs()
+    {
+        SiteWatch[] behindLink = [.. _watches.Where(watch => BehindLink.Contains(watch.Logger))];
+        var faults = new LogFaults(_cluster, _load, _link.Tap, behindLink, Pass);
+        for (int count = 1 + _random.Next(2); count > 0; count--)
+            faults.Cause();
+    }
+
+    private void StrainLink()
+    {
+        if (_plan.Layout is SiteLayout.Chain or SiteLayout.Star && _context.Run.Has("failing upstream", 0.3))
+            FailUpstream();
+        LimitLink();
+        if (_plan is { Loss: 0, Layout: SiteLayout.Separate } && _context.Run.Has("only a burst", 0.5))
+            KeepSourcesInBurst();
+        for (int count = 1 + _random.Next(3); count > 0; count--)
+        {
+            Disturb();
+            Pass(_random.Pick([0, Second, 10 * Second]));
+        }
+        long spareBytesPerSecond = (long)(_link.BytesPerSecond * (1 - _plan.Loss)) - _needBytesPerSecond;
+        AwaitNoLag("every lag ends", _watches, SlackMicros + (2 * _debtBytes * Second / spareBytesPerSecond));
     }
 
     private void LimitLink()
@@ -197,23 +213,23 @@ internal sealed class SiteScenario
     {
         int bytes = _random.Pick([100_000, 400_000]);
         _load.Burst(bytes, isTrimmed: _random.Chance(0.5));
-        Owe(2 * bytes);
+        Owe(bytes);
     }
 
     private void PublishLargeBatch()
     {
         _load.PublishLargeBatch();
-        OweLargeRecord(crossings: 2);
+        OweLargeRecord();
     }
 
     private void SetLargeValue()
     {
         _load.SetLargeValue();
-        OweLargeRecord(crossings: 1);
+        OweLargeRecord();
     }
 
     // An upstream delivers nothing while it receives a long record, so the other Loggers may fetch that one themselves.
-    private void OweLargeRecord(int crossings) => _debtBytes += crossings * _plan.LargestBytes * BehindLink.Count();
+    private void OweLargeRecord() => _debtBytes += _plan.LargestBytes * BehindLink.Count();
 
     private void Owe(long bytes) => _debtBytes += bytes * _plan.DirectLoggers;
 
@@ -349,7 +365,7 @@ internal sealed class SiteScenario
             foreach (SiteWatch watch in _watches)
                 watch.Check();
             if (_context.Trace.IsVerbose && Now / (5 * Second) != (Now - StepMicros) / (5 * Second))
-                _context.Trace.Show(string.Join<SiteWatch>("; ", _watches));
+                _context.Trace.Show($"{_link}; {string.Join<SiteWatch>("; ", _watches)}");
         }
     }
 

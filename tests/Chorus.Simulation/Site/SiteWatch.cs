@@ -29,6 +29,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     /// <summary>Whether it has lost its disk, so that it cannot have the messages that were deleted before.</summary>
     public bool WasWiped { get; set; }
 
+    /// <summary>How often references have failed in its present process.</summary>
+    public long ReferenceFailures => logger.Process?.Archive!.Loop.Waiting.Policy.FailuresTotal ?? 0;
+
     /// <summary>The present end of the log and of each partition.</summary>
     public static Position EndOf(SimulationContext context) => new(
         context.Invariants.Committed.Last,
@@ -36,7 +39,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
             .Select(partition => new ExtentKey(partition.Topic.Files, partition.Number, partition.End))]);
 
     /// <summary>Whether its log and its archive have come so far.</summary>
-    public bool HasReached(Position position) => logger.Reached >= position.Index && Lacks(position) == 0;
+    public bool HasReached(Position position) => logger.Reached >= position.Index && HasMessages(position);
+
+    public bool HasMessages(Position position) => Lacks(position) == 0;
 
     /// <summary>Called many times a second.</summary>
     public void Check()
@@ -74,7 +79,8 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     {
         Position end = EndOf(_context);
         return $"{logger.Name} lacks {end.Index - logger.Reached} records and {Lacks(end)} messages, is "
-            + $"{logger.Standing}, streams from {_archive?.Loop.Worker?.StreamSource ?? "nobody"}";
+            + $"{logger.Standing}, streams from {_archive?.Loop.Worker?.StreamSource ?? "nobody"}, "
+            + $"{ReferenceFailures} failures of references";
     }
 
     private long Lacks(Position position) => position.Ends.Sum(end =>

@@ -31,6 +31,32 @@ public sealed class TopicCopyTests : IDisposable
     public void Dispose() => _folder.Dispose();
 
     [Fact]
+    public async Task A_logger_takes_publishes_and_transactions_from_its_own_log()
+    {
+        using var replica = new RunningReplica("a", Folder("a"));
+        await using ChorusClient client = ClientOf(replica);
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), replica.Join));
+        ulong referencedBytes = 0;
+
+        // Messages come as bytes until the stream is open. Only both kinds together reach this sum.
+        for (ulong before = 0; referencedBytes - before < 400_000;)
+        {
+            Assert.True(_published < 1_000, "the messages do not come by reference");
+            before = referencedBytes;
+            await PublishAsync(client, 10);
+            var both = new KeyValueTransaction().Publish("orders", new string('a', 150_000));
+            await new KeyValueStore(client).TryCommitAsync(both.Publish("orders", new string('b', 150_000)));
+            _published += 2;
+            WaitForArchive(logger);
+            referencedBytes = logger.View.Statuses[0].Following!.Counters["chorus_archive_referenced_bytes_total"];
+        }
+
+        Waiting.Poll(
+            () => MessageFiles("a").Select(HashOf).SequenceEqual(MessageFiles("log0").Select(HashOf)),
+            "the files are equal");
+    }
+
+    [Fact]
     public async Task A_logger_serves_what_the_replica_has_trimmed_also_after_a_restart()
     {
         using var replica = new RunningReplica("a", Folder("a"));

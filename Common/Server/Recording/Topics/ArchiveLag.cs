@@ -42,7 +42,7 @@ internal sealed class ArchiveLag(TopicArchive archive)
 
     /// <summary>Measures it. The Logger does so twice a second, for its report to the replicas.</summary>
     /// <param name="freshness">What the archive has heard.</param>
-    /// <param name="canCopy">Whether progress can be expected, because the Logger follows a source.</param>
+    /// <param name="canCopy">Whether progress can be expected, because the Logger's log is up to date.</param>
     public MessageLag Measure(ArchiveFreshness freshness, bool canCopy)
     {
         lock (archive.Lock)

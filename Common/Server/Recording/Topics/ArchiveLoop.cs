@@ -54,6 +54,9 @@ internal sealed class ArchiveLoop(
     /// <summary>Null until <see cref="Start"/>. Any thread.</summary>
     public ArchiveWorker? Worker => _worker;
 
+    /// <summary>Resolves the references of the stream.</summary>
+    public WaitingChunks Waiting { get; } = new(archive, view, clock);
+
     /// <summary>See <see cref="ArchiveWorker.ShortageBytes"/>.</summary>
     public Func<long> ShortageBytes { get; init; } = () => 0;
 
@@ -78,6 +81,7 @@ internal sealed class ArchiveLoop(
             && divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros) is { } leader)
             follower.Ask(leader);
         contact.Note(report.State == "searching", awaitsGroups);
+        Waiting.Policy.Observe(recorder);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = follower.IsLogConfirmed || follower.State == FollowerState.Gap;
@@ -111,7 +115,11 @@ internal sealed class ArchiveLoop(
     {
         Guid clusterId = view.Extent!.ClusterId;
         _client = new TopicTransferClient(requests, clusterId, clock, firstId);
-        var parts = new ArchiveParts(name, archive, _client, new(), clock, logger) { Signal = () => reads.Signal };
+        var parts = new ArchiveParts(name, archive, _client, new(), clock, logger)
+        {
+            Signal = () => reads.Signal,
+            Waiting = Waiting,
+        };
         _worker = new ArchiveWorker(parts, stream, clusterId)
         {
             ShortageBytes = ShortageBytes,

@@ -11,6 +11,8 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
 
     public MarkSets Marks => archive.Marks;
 
+    public BatchOrigins Origins => archive.Origins;
+
     // Another Logger would take the abandoned messages of a diverged archive for history.
     public TopicCatalog? Status()
     {

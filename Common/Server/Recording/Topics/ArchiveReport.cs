@@ -15,7 +15,8 @@ internal sealed class ArchiveReport(TopicArchive archive)
     /// <returns>A notice about the lag; empty if there is none.</returns>
     public string AddTo(Following following, ArchiveFreshness freshness)
     {
-        MessageLag lag = _lag.Measure(freshness, archive.IsLoaded && following.State is "live" or "catching up");
+        // While the log catches up, the messages may all wait for one of its records.
+        MessageLag lag = _lag.Measure(freshness, canCopy: archive.IsLoaded && following.State == "live");
         following.Counters[LoggerStatus.FirstCopy] = lag.IsInFirstCopy ? 1ul : 0;
         following.Counters[LoggerStatus.LagMessages] = lag.Messages;
         following.Counters[LoggerStatus.LagSeconds] = (ulong)Math.Ceiling(lag.Micros / 1e6);

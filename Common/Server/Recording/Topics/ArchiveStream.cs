@@ -32,6 +32,7 @@ internal sealed class ArchiveStream(
     private long _openedAtMicros;
     private long _servedAtMicros;
     private long _chunkAtMicros;
+    private ulong _referencesFrom;
     private ulong _follows;
     private ulong _chunks;
     private int _uncredited;
@@ -58,8 +59,9 @@ internal sealed class ArchiveStream(
     public long? DrainedAtMicros { get; private set; }
 
     /// <summary>When <see cref="Serve"/> is due although nothing has arrived.</summary>
-    public long NextWorkMicros =>
-        Source is not null && OwesFollow ? _clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros;
+    public long NextWorkMicros => Math.Min(
+        Source is not null && OwesFollow ? _clock.MonotonicMicros + Options.RetryMicros : _link.NextWorkMicros,
+        IsPaused ? long.MaxValue : parts.Waiting?.NextWorkMicros ?? long.MaxValue);
 
     /// <summary>Whether a chunk has been arriving for a while, which closing the stream would throw away.</summary>
     public bool IsInLongChunk => Source is not null && _clock.MonotonicMicros - _chunkAtMicros > LongChunkMicros
@@ -105,6 +107,7 @@ internal sealed class ArchiveStream(
         _link.Close();
         transport.Disconnect(Source);
         _unsent.Clear();
+        parts.Waiting?.Clear();
         Source = null;
         DrainedAtMicros = null;
         _isDrained = false;
@@ -130,7 +133,8 @@ internal sealed class ArchiveStream(
     /// </remarks>
     public void LeaveStuckPartitions()
     {
-        if (!_isDrained)
+        // A fetch would bring bytes that are about to cross the link in the log.
+        if (!_isDrained || parts.Waiting is { AwaitsLog: true })
             return;
         foreach (ArchivedPartition partition in _archive.Partitions.Where(one => one.Lag > 0 && Carries(one)))
             partition.LeftStreamAt = partition.Next;
@@ -148,6 +152,7 @@ internal sealed class ArchiveStream(
         try
         {
             Receive();
+            WriteWaiting();
         }
         catch (Exception error) when (_archive.MayRetry(error))
         {
@@ -161,7 +166,7 @@ internal sealed class ArchiveStream(
             return;
         }
         SendFollows();
-        if (IsPaused)
+        if (IsPaused || parts.Waiting is { IsFull: true })
             return;
         _link.Release(_uncredited, _clock.MonotonicMicros);
         _uncredited = 0;
@@ -215,7 +220,7 @@ internal sealed class ArchiveStream(
             _chunkAtMicros = now;
             _chunks++;
             _uncredited++;
-            Take(chunk, body);
+            Take(chunk, body[..(int)header.Position]);
         }
     }
 
@@ -229,7 +234,7 @@ internal sealed class ArchiveStream(
             || MessageChunk.Parser.ParseOrNull(description) is not { Catalog: not null } chunk)
             return null;
         bool isSound = chunk.Number == _chunks + 1 && chunk.Ranges.All(changed => changed.Range is not null)
-            && chunk.Pieces.Sum(piece => (long)piece.Bytes) == header.Position;
+            && ReferenceReader.Fits(chunk, header.Position);
         return isSound ? chunk : null;
     }
 
@@ -243,6 +248,20 @@ internal sealed class ArchiveStream(
             _archive.SaveNames();
             parts.Signal()?.NoteChange();
         }
+        if (parts.Waiting?.TryAdd(chunk, batches, catalogs.HeardAtMicros) != true)
+            WritePieces(chunk, batches, catalogs.HeardAtMicros);
+    }
+
+    private void WriteWaiting()
+    {
+        if (IsPaused || parts.Waiting is null)
+            return;
+        foreach (WaitingChunk ready in parts.Waiting.TakeReady(catalogs.Index))
+            WritePieces(ready.Chunk, ready.Batches, ready.HeardAtMicros);
+    }
+
+    private void WritePieces(MessageChunk chunk, ReadOnlySpan<byte> batches, long? heardAtMicros)
+    {
         foreach (MessagePiece piece in chunk.Pieces)
         {
             Write(piece, batches[..(int)piece.Bytes]);
@@ -252,7 +271,10 @@ internal sealed class ArchiveStream(
             parts.Signal()?.NoteChange(_archive.NameOf(files));
         _isDrained = chunk.Drained && chunk.Follows == _follows && !OwesFollow;
         if (_isDrained)
-            DrainedAtMicros = catalogs.HeardAtMicros;
+        {
+            // A source that is cut off may lack what the last one had when it was heard.
+            DrainedAtMicros = heardAtMicros >= _openedAtMicros ? heardAtMicros : null;
+        }
     }
 
     private void Write(MessagePiece piece, ReadOnlySpan<byte> batches)
@@ -275,14 +297,18 @@ internal sealed class ArchiveStream(
             return false;
         _archive.PrepareAppend(partition, piece.Extent, _clock.MonotonicMicros);
         BytesTotal += batches.Length;
-        return _archive.Append(partition, before, batches)?.Bytes == before.Bytes + batches.Length;
+        bool isTaken = _archive.Append(partition, before, batches)?.Bytes == before.Bytes + batches.Length;
+        if (piece.References.Count > 0)
+            parts.Waiting?.Policy.NoteOutcome(piece, isTaken);
+        return isTaken;
     }
 
     private void SendFollows()
     {
         // A Logger that follows this one may have readers too.
         bool isUrgent = parts.Signal() is { IsAwaited: true } || _archive.Marks.Count > 0;
-        while (_link.IsAsked && (OwesFollow || isUrgent != _isUrgent))
+        ulong referencesFrom = parts.Waiting?.Policy.FirstIndex ?? 0;
+        while (_link.IsAsked && (OwesFollow || isUrgent != _isUrgent || referencesFrom != _referencesFrom))
         {
             var follow = new MessageFollow
             {
@@ -292,12 +318,14 @@ internal sealed class ArchiveStream(
                 DeletedAfter = _archive.DeletedAfter,
                 Urgent = isUrgent,
                 TakesDifferences = true,
+                ReferencesFrom = referencesFrom,
             };
             if (!_link.TryFollow(follow.ToByteArray()))
                 return;
             _unsent.RemoveRange(0, follow.Partitions.Count);
             _follows++;
             _isUrgent = isUrgent;
+            _referencesFrom = referencesFrom;
         }
     }
 }

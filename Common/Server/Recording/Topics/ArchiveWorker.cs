@@ -32,6 +32,9 @@ internal sealed record ArchiveParts(
 
     /// <summary>Finds what wakes the readers; null while no port serves them.</summary>
     public Func<ArchiveSignal?> Signal { get; init; } = () => null;
+
+    /// <summary>Resolves references; null if there is no log, so that all batches must come as bytes.</summary>
+    public WaitingChunks? Waiting { get; init; }
 }
 
 /// <summary>

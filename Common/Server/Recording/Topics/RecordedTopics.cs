@@ -135,6 +135,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             trouble = _divergence.Trouble;
         following.Counters["chorus_archive_bytes"] = (ulong)_archive.Bytes;
         following.Counters["chorus_archive_streaming"] = worker is { StreamSource: not null } ? 1ul : 0;
+        following.Counters["chorus_archive_referenced_bytes_total"] = (ulong)_loop.Waiting.Policy.ReferencedBytesTotal;
+        following.Counters["chorus_archive_reference_failures_total"] = (ulong)_loop.Waiting.Policy.FailuresTotal;
         following.Counters["chorus_archive_lost_messages_total"] = (ulong)(worker?.Mirror.LostTotal ?? 0);
         following.Counters["chorus_archive_missed_topics_total"] = (ulong)(worker?.Catalogs.MissedTopicsTotal ?? 0);
         following.Counters[LoggerStatus.MissingMessages] = worker?.Losses.Count ?? 0;

@@ -54,6 +54,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Tells the streams to other Loggers what has changed.</summary>
     public MarkSets Marks { get; } = new();
 
+    /// <summary>Lets those streams pass on the references that this Logger has got.</summary>
+    public BatchOrigins Origins { get; } = new();
+
+    /// <summary>The Logger's folder, which also holds its log.</summary>
+    public IStorage Directory => directory;
+
     /// <summary>Where the index is, for people.</summary>
     public string IndexPath => Path.Combine(directory.Location, ArchiveFile.Index);
 

@@ -100,6 +100,9 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
     /// <summary>Tells the streams to Loggers what has changed.</summary>
     public MarkSets Marks { get; } = new();
 
+    /// <summary>Lets those streams refer to records. It stays empty while the cluster has no Logger.</summary>
+    public BatchOrigins Origins { get; } = new();
+
     /// <summary>Called for each batch that is appended, with its length.</summary>
     public Action<ExtentKey, int>? Appended { get; set; }
 
@@ -256,6 +259,8 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
         BatchSource source = _large.IsLarge(messages.Length) ? copies.InLog : default;
         Appended?.Invoke(key, end - position);
         Marks.MarkPartition(key.Files, key.Partition);
+        if (_state.IsArchived && copies.Origin.IsKnown)
+            Origins.Add(key, position, copies.Origin);
         if (end <= held)
             return;
         if (position == held)

@@ -18,6 +18,8 @@ internal sealed class ReplicaMessages(
 
     public MarkSets Marks => store.Marks;
 
+    public BatchOrigins Origins => store.Origins;
+
     public TopicCatalog Status() => addStatus(new TopicCatalog { Unchanged = true });
 
     public TopicCatalog Catalog(TopicCatalogRequest request) =>

@@ -29,9 +29,13 @@ internal interface IMessageSink
 }
 
 /// <summary>Existing copies of a batch's messages, which a sink may refer to instead of making its own.</summary>
-/// <param name="InLog">Their place in the log, if it is known and may be used.</param>
+/// <param name="InLog">Their place in the log, if it is known and they may stay there.</param>
 /// <param name="InMemory">The messages in memory that never changes; empty if there is no such copy.</param>
-internal readonly record struct BatchCopies(BatchSource InLog, ReadOnlyMemory<byte> InMemory);
+internal readonly record struct BatchCopies(BatchSource InLog, ReadOnlyMemory<byte> InMemory)
+{
+    /// <summary>Their place in the log, if it is known.</summary>
+    public BatchSource Origin { get; init; }
+}
 
 /// <summary>Where a record has the messages of a batch, byte for byte. It is no part of the replicated state.</summary>
 /// <param name="Index">The record.</param>
@@ -40,4 +44,7 @@ internal readonly record struct BatchSource(LogIndex Index, int BytesToEnd)
 {
     /// <summary>Whether it names a place.</summary>
     public bool IsKnown => BytesToEnd > 0;
+
+    /// <summary>Whether the batch is written to its file however large it is, so that only streams use this.</summary>
+    public bool IsAlwaysCopied { get; init; }
 }

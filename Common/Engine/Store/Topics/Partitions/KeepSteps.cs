@@ -26,11 +26,13 @@ internal static class KeepSteps
     /// <param name="partition">The partition.</param>
     /// <param name="step">The step.</param>
     /// <param name="batch">Sums up its message, if it has a block.</param>
-    /// <param name="index">The index of its command.</param>
+    /// <param name="source">The index of its command, and where that has the block.</param>
     /// <param name="timeMicros">The time of its command.</param>
     public static void Apply(
-        TopicState state, Partition partition, TopicStep step, in BatchSummary batch, LogIndex index, long timeMicros)
+        TopicState state, Partition partition, TopicStep step, in BatchSummary batch, BatchSource source,
+        long timeMicros)
     {
+        LogIndex index = source.Index;
         KeepStep keep = step.Keep;
         CompactionProgress progress = partition.Compaction ??= new CompactionProgress();
         if (keep.Horizon > 0)
@@ -47,7 +49,7 @@ internal static class KeepSteps
         {
             state.AddBlock(partition, newCount, Describe(keep.Block, companion, batch));
             // Each pass begins a file, so that those of the one before go completely.
-            state.Append(companion, step.Messages.Span, batch, timeMicros, beginsExtent: newCount == 0);
+            state.Append(companion, step.Messages.Span, batch, timeMicros, source, beginsExtent: newCount == 0);
         }
         progress.LastIndex = index.Value;
         progress.Cursor = keep.Until;

@@ -49,7 +49,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 break;
             case Kind.Keep:
                 batches.TryDequeue(out BatchSummary block);
-                KeepSteps.Apply(state, topic.Partitions[step.Partition], step, block, index, timeMicros);
+                BatchSource source = SourceOf(messages.Of(step), messages) with { IsAlwaysCopied = true };
+                KeepSteps.Apply(state, topic.Partitions[step.Partition], step, block, source, timeMicros);
                 break;
             case Kind.Schedule:
                 new TimerSteps(state, topic, timeMicros).Set(step, result);
@@ -134,6 +135,9 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         return marked;
     }
 
+    private BatchSource SourceOf(ReadOnlySpan<byte> batch, StepMessages all) =>
+        new(index, all.BytesToEnd(batch)) { IsAlwaysCopied = all.IsOneOfSeveral };
+
     private void Configure(Topic topic, TopicSettings settings)
     {
         state.Configure(topic, settings);
@@ -162,7 +166,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 messages = Skip(messages, (int)result.Skipped, out batch);
         }
         result.Offset = partition.End;
-        state.Append(partition, messages, batch, timeMicros, new(index, all.BytesToEnd(messages)));
+        state.Append(partition, messages, batch, timeMicros, SourceOf(messages, all));
         if (step.Producer.Length > 0)
             state.Producers.Note(partition, step, timeMicros);
     }
@@ -179,7 +183,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             {
                 BatchSummary part = batches.Dequeue();
                 if (outcome.Verdict == KafkaBatchResult.Types.Verdict.Appended)
-                    state.Append(partition, rest[..part.Length], part, timeMicros, new(index, all.BytesToEnd(rest)));
+                    state.Append(partition, rest[..part.Length], part, timeMicros, SourceOf(rest, all));
                 rest = rest[part.Length..];
                 left -= part.Count;
             }

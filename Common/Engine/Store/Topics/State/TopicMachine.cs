@@ -126,8 +126,16 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 return code;
             var changes = new TopicChanges(_state, index, timeMicros, _appliedBatches);
             var reply = new TopicReply();
+            var encoded = new WireReader(command.TopicBody);
             for (int i = 0; i < steps!.Steps.Count; i++)
-                reply.Results.Add(changes.Apply(steps.Steps[i], messages));
+            {
+                TopicStep step = steps.Steps[i];
+                // The bytes are the same either way. Only the streams to Loggers need their place.
+                StepMessages own = _state.IsArchived && encoded.Read()
+                    ? messages.Locate(step, encoded.Bytes, command.Bytes)
+                    : messages;
+                reply.Results.Add(changes.Apply(step, own));
+            }
             if (code == Code.Ok)
                 reply.WriteTo(response);
             return code;

@@ -372,8 +372,9 @@ internal sealed class TopicState
         uint checksum = BatchFrame.WriteHeader(
             header, extent.Key, partition.End, batch.Count, timeMicros, messages, messagesChecksum);
         // Compaction needs the space of a partition back at once, and soon rewrites its batches anyway.
-        BatchSource inLog = partition.Topic.IsCompacted ? default : source;
-        Sink?.Append(extent.Key, extent.Bytes, header, messages, new BatchCopies(inLog, immutableMessages));
+        BatchSource inLog = partition.Topic.IsCompacted || source.IsAlwaysCopied ? default : source;
+        var copies = new BatchCopies(inLog, immutableMessages) { Origin = source };
+        Sink?.Append(extent.Key, extent.Bytes, header, messages, copies);
         if (KeepsOldestExtents)
             extent.NoteTimes(batch, timeMicros);
         if (partition.Topic.Queues.Count > 0)

@@ -22,6 +22,16 @@ internal static class CopyMutants
         UnappliedListsProveGaps = false,
         // Each new topic sends all topics.
         CatalogsSentWhole = false,
+        // Whatever a reference points at is stored, with a checksum that fits it.
+        ReferencesTrusted = false,
+        // A Logger goes on asking for references however often they fail.
+        FailedReferencesRepeated = false,
+        // References may name records that the Logger has cut, or has never had.
+        MissingRecordsReferredTo = false,
+        // Messages wait for a log that stands still.
+        StoppedLogAwaited = false,
+        // Lagging partitions are fetched as bytes although the log is about to bring them.
+        LaggingLogOvertaken = false,
         // The replicas hear that messages are copied before those are flushed.
         CopyReportedBeforeFlush = false,
         // A source that has failed once is not tried again.

@@ -11,6 +11,9 @@ internal interface IMessageSource
     /// <summary>Hears of every change to what the catalog shows.</summary>
     MarkSets Marks { get; }
 
+    /// <summary>The records of its newest batches.</summary>
+    BatchOrigins Origins { get; }
+
     /// <summary>The fields that even an unchanged catalog has; null if the node must not serve messages.</summary>
     TopicCatalog? Status();
 

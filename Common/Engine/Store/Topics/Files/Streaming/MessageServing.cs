@@ -36,6 +36,7 @@ internal sealed class MessageServing : PacedServing
     private readonly IClock _clock;
     private readonly MarkSet _marks;
     private readonly StreamPositions _positions;
+    private readonly ReferenceWriter _references;
     private readonly StreamWindow _window = new();
     private ArrayBufferWriter<byte> _body = new();
     private StreamCatalog? _catalog;
@@ -56,6 +57,7 @@ internal sealed class MessageServing : PacedServing
         _clock = clock;
         _marks = new MarkSet(wake);
         _positions = new StreamPositions(source);
+        _references = new ReferenceWriter(source);
         lock (source.Lock)
             source.Marks.Add(_marks);
     }
@@ -96,6 +98,7 @@ internal sealed class MessageServing : PacedServing
         }
         _hasBegun |= !follow.More;
         _isUrgent = follow.Urgent;
+        _references.FirstIndex = follow.ReferencesFrom;
         return null;
     }
 
@@ -118,6 +121,7 @@ internal sealed class MessageServing : PacedServing
             TakeCatalog(chunk.Catalog, now);
         else if (hasRoom)
             _positions.Fill(chunk, _body, Math.Min(_chunkBytes, _window.Bytes / 4));
+        _references.Shorten(chunk, _body);
         chunk.Drained = !_positions.HasMore;
         _catalog?.Shorten(chunk);
         int batchBytes = _body.WrittenCount;
