@@ -55,12 +55,12 @@ def connect(port: int, timeout_s: float = 3) -> socket.socket:
     return socket.create_connection(("127.0.0.1", port), timeout_s)
 
 
-def make_certificate(folder: str) -> str:
-    """Writes a self-signed certificate for loopback and its key. Returns their path without .crt and .key."""
+def make_certificate(folder: str, address: str = "127.0.0.1") -> str:
+    """Writes a self-signed certificate for an address, and its key. Returns their path without .crt and .key."""
     path = f"{folder}/tls"
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-         "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", f"{path}.key", "-out", f"{path}.crt"],
+         "-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{address}", "-keyout", f"{path}.key", "-out", f"{path}.crt"],
         check=True, capture_output=True, timeout=TIMEOUT_S)
     return path
 
