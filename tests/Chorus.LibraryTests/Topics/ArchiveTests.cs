@@ -280,14 +280,16 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Trim(9);
         Damage(first.Storage, 0);
         Archive second = Open("b");
-        second.Poll(["replica"], ["a"]);
-        MonotonicMicros += 31_000_000;
-        second.Poll(["replica"], ["a"]);
+        // The Logger falls silent as soon as its first file is given up.
+        _isSilent = _ => second.State.Partitions.Single().Next > 0;
+        for (int round = 0; round < 4; round++, MonotonicMicros += 10_000_000)
+            second.Poll(["replica"], ["a"]);
+        Assert.Equal(3ul, second.State.Partitions.Single().Next);
 
         _isSilent = _ => true;
         second.Poll(["replica"], ["a"]);
         _isSilent = null;
-        second.Poll(["replica"], ["a"]);
+        second.CatchUp("a");
 
         Assert.Equal(["gap to 3", .. Numbers(3, 12)], Read(second));
     }
@@ -324,6 +326,26 @@ public sealed class ArchiveTests : IMessageSink, IClock
 
         _isSilent = request => request.Read?.Extent.First == 3;
         second.CatchUp("a");
+        _isSilent = null;
+        second.CatchUp("a");
+
+        Assert.Equal(0, second.Mirror.LostTotal);
+        Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void No_wait_for_a_source_runs_out_during_an_outage()
+    {
+        Archive first = Open("a");
+        Publish(12);
+        first.CatchUp();
+        Trim(9);
+        Archive second = Open("b");
+        _isSilent = request => request.Read is not null;
+        second.Poll(["replica"], ["a"]);
+
+        MonotonicMicros += 3_600_000_000;
+        second.Poll(["replica"], ["a"]);
         _isSilent = null;
         second.CatchUp("a");
 

@@ -27,8 +27,8 @@ internal sealed class ArchiveRefill(ArchiveParts parts, ArchiveLosses losses)
     // Loggers do not list where a file ends. These have turned out to end before a gap.
     private readonly HashSet<(ExtentKey Key, int Bytes)> _useless = [];
 
-    // The pause before all gaps are tried doubles, since a Logger may come and go all the time.
-    private readonly SourceHealth _returns = new(PauseMicrosMin, PauseMicrosMax);
+    // The pause before all gaps are tried again doubles, since an error may last, or a Logger may come and go.
+    private readonly SourceHealth _retries = new(PauseMicrosMin, PauseMicrosMax);
     private string[] _silent = [];
     private long _allAtMicros = parts.Clock.MonotonicMicros + parts.Pace.CheckMicros;
     private long _lossesAtMicros;
@@ -49,7 +49,10 @@ internal sealed class ArchiveRefill(ArchiveParts parts, ArchiveLosses losses)
         Exception? error = _attempts.Find(attempt => attempt.Error is not null)?.Error;
         _attempts.Clear();
         if (error is not null)
+        {
+            TryAllSoon();
             ExceptionDispatchInfo.Throw(error);
+        }
         if (_untried.Count == 0)
             BeginPass();
         int count = Math.Min(_untried.Count, GapsAtOnceMax);
@@ -63,12 +66,14 @@ internal sealed class ArchiveRefill(ArchiveParts parts, ArchiveLosses losses)
         _attempts.ForEach(parts.Queue.Add);
     }
 
+    private void TryAllSoon() => _allAtMicros = Math.Min(_allAtMicros, NowMicros + _retries.Fail(NowMicros));
+
     private void WatchLoggers(string[] loggers)
     {
         string[] silent = [.. loggers.Where(parts.Client.IsSilent)];
         // One that is no longer named may have returned at another address.
         if (_silent.Except(silent).Any())
-            _allAtMicros = Math.Min(_allAtMicros, NowMicros + _returns.Fail(NowMicros));
+            TryAllSoon();
         _silent = silent;
         if (NowMicros < _probeAtMicros)
             return;

@@ -280,8 +280,8 @@ internal sealed class ArchiveWorker
     {
         _flush = null;
         _flushError = Try(() => _flush = flush.MoveNext() ? flush : null);
-        // At its limit, a busy archive always has trimmed files to delete. Fetches still get half of the time.
-        _flushPauseEndMicros = NowMicros + (NowMicros - _flushBeganAtMicros);
+        // At its limit, a busy archive always has trimmed files to delete. Fetches must still get their time.
+        _flushPauseEndMicros = NowMicros + Math.Min(NowMicros - _flushBeganAtMicros, _parts.Pace.CheckMicros);
     }
 
     private IEnumerable<bool> FlushInSteps(bool savesIndex)

@@ -52,9 +52,16 @@ internal sealed class PartitionBacklog(IClock clock)
     // The same for a source that lists a file, and whose responses with that file do not arrive.
     private const long SlowListerMicros = 600_000_000;
 
+    // An attempt counts for at most this long, so that no wait runs out during an outage, in which none is made.
+    private const long AttemptMicrosMax = 10_000_000;
+
     private readonly Dictionary<string, long> _silentSinceMicros = [];
     private long? _stalledSinceMicros;
     private long? _slowSinceMicros;
+    private long _concludedAtMicros = clock.MonotonicMicros;
+
+    // The time by which all waits are measured.
+    private long _triedMicros;
 
     /// <summary>The attempt that is under way; null while the partition waits for the next.</summary>
     public BacklogCopy? Attempt { get; set; }
@@ -65,7 +72,7 @@ internal sealed class PartitionBacklog(IClock clock)
     public long RetryAtMicros { get; set; }
 
     /// <summary>For how long copying has been held up by a file that is listed, and that no source sends.</summary>
-    public long StalledMicros => clock.MonotonicMicros - _stalledSinceMicros ?? 0;
+    public long StalledMicros => _triedMicros - _stalledSinceMicros ?? 0;
 
     /// <summary>Takes the outcome of the attempt.</summary>
     /// <param name="isCutOff">Whether the source of the last catalog is cut off from its cluster.</param>
@@ -74,6 +81,8 @@ internal sealed class PartitionBacklog(IClock clock)
     {
         BacklogCopy attempt = Last = Attempt!;
         Attempt = null;
+        _triedMicros += Math.Min(clock.MonotonicMicros - _concludedAtMicros, AttemptMicrosMax);
+        _concludedAtMicros = clock.MonotonicMicros;
         foreach ((string source, _) in attempt.Sources.Zip(attempt.Lists).Where(one => attempt.IsCoveredBy(one.Second)))
             _silentSinceMicros.Remove(source);
         if (attempt.Partition.Next > attempt.From)
@@ -95,7 +104,7 @@ internal sealed class PartitionBacklog(IClock clock)
         // A repair may yet find the next messages in a last file that is unread.
         bool isStalled = attempt.IsContinued || attempt.Partition.Extents is [.., { IsUnread: true }];
         if (isStalled)
-            _stalledSinceMicros ??= clock.MonotonicMicros;
+            _stalledSinceMicros ??= _triedMicros;
         // Only other Loggers keep what was trimmed before this one came.
         bool owesNothing = attempt.Partition is { Next: 0, OwedFrom: > 0 };
         bool hasReplica =
@@ -111,16 +120,16 @@ internal sealed class PartitionBacklog(IClock clock)
         // A source that has not responded may have the file, and be only slow or out of reach.
         if (attempt.IsContinued && attempt.Silent.Contains(attempt.Lister!))
         {
-            _slowSinceMicros ??= clock.MonotonicMicros;
-            isProven = clock.MonotonicMicros - _slowSinceMicros >= SlowListerMicros;
+            _slowSinceMicros ??= _triedMicros;
+            isProven = _triedMicros - _slowSinceMicros >= SlowListerMicros;
         }
         foreach ((int rank, string source) in attempt.Sources.Index().Skip(owesNothing ? attempt.NearCount : 0))
         {
             bool wasAskedForList = rank < attempt.Lists.Count;
             if (wasAskedForList ? attempt.IsCoveredBy(attempt.Lists[rank]) : !attempt.Silent.Contains(source))
                 continue;
-            _silentSinceMicros.TryAdd(source, clock.MonotonicMicros);
-            isProven &= clock.MonotonicMicros - _silentSinceMicros[source] >= PatienceMicros;
+            _silentSinceMicros.TryAdd(source, _triedMicros);
+            isProven &= _triedMicros - _silentSinceMicros[source] >= PatienceMicros;
         }
         return isProven;
     }
