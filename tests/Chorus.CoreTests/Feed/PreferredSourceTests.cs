@@ -51,6 +51,20 @@ public sealed class PreferredSourceTests
         Assert.Empty(world.Disconnected);
     }
 
+    [Fact]
+    public void A_source_is_not_blamed_for_the_time_in_which_the_one_before_it_has_sent_nothing()
+    {
+        (SubscriberWorld world, FakeSource preferred, FakeSource other) = Start(isLogger: false, commit: 100);
+        preferred.Serves = other.Serves = false;
+        long stallMicros = new LogFollowerOptions { ClusterId = FakeSource.Cluster, Name = "log0" }.StallMicros;
+        world.Pass(stallMicros - (Second / 2));
+
+        world.Follower.Use([other.Who]);
+        world.Pass(Second);
+
+        Assert.Equal("other", world.Follower.Source);
+    }
+
     private static (SubscriberWorld World, FakeSource Preferred, FakeSource Other) Start(bool isLogger, ulong commit)
     {
         var options = new LogFollowerOptions
