@@ -32,7 +32,8 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
     /// <summary>Causes one fault and ends it. Afterwards, messages cross the link once again.</summary>
     public void Cause()
     {
-        Action cause = _random.Pick<Action>([SlowLog, HangLog, LeaveGap, CutLog, SpoilReferences, SpoilReferences]);
+        Action cause = _random.Pick<Action>([
+            SlowLog, HangLog, SilenceFeeds, LeaveGap, CutLog, SpoilReferences, SpoilReferences, SpoilOneReference]);
         _context.Trace.Add("", cause.Method.Name);
         cause();
         AwaitMessages("messages follow a log that has failed", 2 * StandstillMicros);
@@ -59,6 +60,35 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
         pass(3 * Second);
         AwaitMessages("messages do not wait for a log that stands still", StandstillMicros);
         pass(endMicros - _context.Events.Now);
+    }
+
+    private void SilenceFeeds()
+    {
+        // Otherwise it would follow one of them.
+        SimulatedLogger[] others = [.. cluster.Loggers.Where(logger => logger != First)];
+        Array.ForEach(others, logger => logger.Kill());
+        tap.DropsFeeds = true;
+        pass(15 * Second);
+        SiteWatch.Position end = SiteWatch.EndOf(_context);
+        Await("an open stream goes on without the feeds", StandstillMicros, () => watches[0].HasMessages(end));
+        tap.DropsFeeds = false;
+        Array.ForEach(others, logger => logger.Start());
+    }
+
+    // Later pieces of the same partition wait behind the one that fails.
+    private void SpoilOneReference()
+    {
+        First.Pace.SyncMicros = Second;
+        pass(5 * Second);
+        tap.Spoil = reference =>
+        {
+            reference.BytesToEnd++;
+            tap.Spoil = null;
+        };
+        pass(30 * Second);
+        if (!CrossOnce() || !CrossOnce() || !CrossOnce())
+            Fail("one failed reference costs only a few bytes", "messages still cross the link twice");
+        First.Pace.SyncMicros = new DiskPace().SyncMicros;
     }
 
     // The replicas still know the records of the batches, but neither they nor the Logger have those any more.

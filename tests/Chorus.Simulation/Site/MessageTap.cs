@@ -14,6 +14,9 @@ internal sealed class MessageTap
     /// <summary>Whether the link carries only the log.</summary>
     public bool DropsMessages { get; set; }
 
+    /// <summary>Whether it carries all but the feeds.</summary>
+    public bool DropsFeeds { get; set; }
+
     public long ReferencesTotal { get; private set; }
 
     /// <summary>The batches that have crossed as bytes, in a stream or as parts of files.</summary>
@@ -23,7 +26,7 @@ internal sealed class MessageTap
     public byte[][]? Pass(byte[][] frames)
     {
         if (frames is not [.., { } frame, { } body] || !TransferHeader.TryDecode(frame, out TransferHeader header))
-            return frames;
+            return DropsFeeds ? null : frames;
         bool isChunk = header is { Type: TransferMessageType.Chunk, Content: TransferContent.Messages, Count: 1 };
         if (!isChunk && header.Type != TransferMessageType.TopicReply)
             return frames;

@@ -81,7 +81,7 @@ internal sealed class ArchiveLoop(
             && divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros) is { } leader)
             follower.Ask(leader);
         contact.Note(report.State == "searching", awaitsGroups);
-        Waiting.Policy.Observe(recorder);
+        Waiting.Policy.Observe(recorder, report.IsDiskFull);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = follower.IsLogConfirmed || follower.State == FollowerState.Gap;

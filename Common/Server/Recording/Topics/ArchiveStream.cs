@@ -28,6 +28,12 @@ internal sealed class ArchiveStream(
     private readonly StreamLink _link = new(transport, lane: 1, Options);
     private readonly List<FollowedPartition> _unsent = [];
     private readonly Dictionary<string, SourceHealth> _health = [];
+
+    // The partitions that it has given a new position, and the number of the follow that carries that position.
+    private readonly Dictionary<ArchivedPartition, (ulong Next, ulong Follow)> _moved = [];
+
+    // The ends of the partitions that lagged after a chunk, and the index that it knew of then.
+    private (ulong Chunk, ulong Index, (ArchivedPartition Partition, ulong End)[] Ends) _lagging;
     private StreamCatalog _catalog = new();
     private long _openedAtMicros;
     private long _servedAtMicros;
@@ -35,6 +41,7 @@ internal sealed class ArchiveStream(
     private ulong _referencesFrom;
     private ulong _follows;
     private ulong _chunks;
+    private ulong _writtenChunks;
     private int _uncredited;
     private int _staleChunks;
     private bool _isUrgent;
@@ -81,7 +88,8 @@ internal sealed class ArchiveStream(
         Source = source;
         _openedAtMicros = _servedAtMicros = _chunkAtMicros = now;
         _catalog = new StreamCatalog();
-        _follows = _chunks = 0;
+        _follows = _chunks = _writtenChunks = 0;
+        _lagging = (0, 0, []);
         _uncredited = _staleChunks = 0;
         foreach (ArchivedPartition partition in _archive.Partitions.OrderBy(one => one is { IsDeleted: true, Lag: 0 }))
         {
@@ -107,6 +115,7 @@ internal sealed class ArchiveStream(
         _link.Close();
         transport.Disconnect(Source);
         _unsent.Clear();
+        _moved.Clear();
         parts.Waiting?.Clear();
         Source = null;
         DrainedAtMicros = null;
@@ -120,9 +129,7 @@ internal sealed class ArchiveStream(
         if (Source is null || !(partition.Next > partition.LeftStreamAt))
             return;
         partition.LeftStreamAt = null;
-        _unsent.Add(PositionOf(partition));
-        DrainedAtMicros = null;
-        _isDrained = false;
+        Move(partition);
     }
 
     /// <summary>Lets those partitions go that still lag although the source has sent all that it has.</summary>
@@ -133,11 +140,13 @@ internal sealed class ArchiveStream(
     /// </remarks>
     public void LeaveStuckPartitions()
     {
-        // A fetch would bring bytes that are about to cross the link in the log.
-        if (!_isDrained || parts.Waiting is { AwaitsLog: true })
+        // While the log lacks that index, a fetch would bring bytes that are about to cross the link in the log.
+        if (!_isDrained || _writtenChunks <= _lagging.Chunk || parts.Waiting?.Policy.IsAwaited(_lagging.Index) == true)
             return;
-        foreach (ArchivedPartition partition in _archive.Partitions.Where(one => one.Lag > 0 && Carries(one)))
-            partition.LeftStreamAt = partition.Next;
+        foreach ((ArchivedPartition partition, _) in _lagging.Ends.Where(one => one.Partition.Next < one.End))
+            partition.LeftStreamAt ??= partition.Next;
+        IEnumerable<ArchivedPartition> lagging = _archive.Partitions.Where(one => one.Lag > 0 && Carries(one));
+        _lagging = (_chunks, catalogs.Index, [.. lagging.Select(partition => (partition, partition.SourceEnd))]);
     }
 
     /// <summary>Takes what has arrived, up to about one full chunk, and sends what is due.</summary>
@@ -181,6 +190,14 @@ internal sealed class ArchiveStream(
         Next = partition.Next,
         Stopped = partition.LeftStreamAt is not null,
     };
+
+    private void Move(ArchivedPartition partition)
+    {
+        _unsent.Add(PositionOf(partition));
+        _moved[partition] = (partition.Next, Follow: ulong.MaxValue);
+        DrainedAtMicros = null;
+        _isDrained = false;
+    }
 
     // A stream that fails again and again must leave the fetches time to copy.
     private void Fail(bool isOwnFault)
@@ -264,11 +281,12 @@ internal sealed class ArchiveStream(
     {
         foreach (MessagePiece piece in chunk.Pieces)
         {
-            Write(piece, batches[..(int)piece.Bytes]);
+            Write(piece, batches[..(int)piece.Bytes], chunk.Follows);
             batches = batches[(int)piece.Bytes..];
         }
         foreach (ulong files in chunk.Pieces.Select(piece => piece.Files).Distinct())
             parts.Signal()?.NoteChange(_archive.NameOf(files));
+        _writtenChunks = chunk.Number;
         _isDrained = chunk.Drained && chunk.Follows == _follows && !OwesFollow;
         if (_isDrained)
         {
@@ -277,11 +295,23 @@ internal sealed class ArchiveStream(
         }
     }
 
-    private void Write(MessagePiece piece, ReadOnlySpan<byte> batches)
+    private void Write(MessagePiece piece, ReadOnlySpan<byte> batches, ulong follows)
     {
         ArchivedPartition? partition = _archive.Find(piece.Files, (int)piece.Partition);
-        if (partition is not null && Carries(partition) && TryAppend(partition, piece, batches))
-            return;
+        if (partition is not null && Carries(partition))
+        {
+            bool wasMoved = _moved.TryGetValue(partition, out (ulong Next, ulong Follow) moved);
+            // The source has sent this before it knew the new position. Many such pieces may have waited for the log,
+            // and each would take the partition out of the stream again.
+            if (follows < moved.Follow || TryAppend(partition, piece, batches))
+                return;
+            // The same follow asks for bytes in place of references. A fetch is needed only if that fails too.
+            if (piece.References.Count > 0 && !(wasMoved && moved.Next == partition.Next))
+            {
+                Move(partition);
+                return;
+            }
+        }
         partition?.LeftStreamAt ??= partition.Next;
         if (!batches.IsEmpty)
             _unsent.Add(new FollowedPartition { Files = piece.Files, Partition = piece.Partition, Stopped = true });
@@ -324,6 +354,11 @@ internal sealed class ArchiveStream(
                 return;
             _unsent.RemoveRange(0, follow.Partitions.Count);
             _follows++;
+            foreach (FollowedPartition sent in follow.Partitions.Where(sent => !sent.Stopped))
+            {
+                if (_archive.Find(sent.Files, (int)sent.Partition) is { } partition && _moved.ContainsKey(partition))
+                    _moved[partition] = (sent.Next, _follows);
+            }
             _isUrgent = isUrgent;
             _referencesFrom = referencesFrom;
         }

@@ -44,15 +44,18 @@ internal sealed class ReferencePolicy(IClock clock)
     /// <summary>How often references have failed since the start. Any thread.</summary>
     public long FailuresTotal { get; private set; }
 
+    /// <summary>Whether the log lacks a record, and is expected to get it.</summary>
+    public bool IsAwaited(ulong index) => index > _last.Value && !IsLogStopped;
+
     /// <summary>Takes the state of the recorder. Called by the recorder's thread.</summary>
-    public void Observe(Recorder recorder)
+    public void Observe(Recorder recorder, bool isDiskFull)
     {
         LogFollower follower = recorder.Follower;
         _isAtGap = follower.State == FollowerState.Gap;
         // A long record may take minutes to cross a thin link, and an upstream is left in time if it stands still.
         bool canLeaveUpstream = follower.Heard.Any(source => source.Role != FeedRole.Logger)
             && follower.Heard.Any(source => source.Role == FeedRole.Logger && source.Who.Id == follower.Source);
-        bool isDiskBehind = follower.Position.Index > recorder.DurableIndex;
+        bool isDiskBehind = isDiskFull || follower.Position.Index > recorder.DurableIndex;
         _expectsRecords = (follower.IsReceiving || canLeaveUpstream) && !isDiskBehind;
     }
 

@@ -39,12 +39,8 @@ internal sealed class WaitingChunks(TopicArchive archive, LogView view, IClock c
     private long _heldBytes;
     private long _waitsSinceMicros;
     private long _lookAtMicros;
-    private bool _isLogBehind;
 
     public ReferencePolicy Policy { get; } = new(clock);
-
-    /// <summary>Whether the log is about to bring messages that the archive lacks.</summary>
-    public bool AwaitsLog => !IsEmpty || (_isLogBehind && !Policy.IsLogStopped);
 
     /// <summary>Whether the stream must return no credit, so that the source stops.</summary>
     public bool IsFull => _heldBytes >= StreamWindow.BytesMax;
@@ -73,8 +69,7 @@ internal sealed class WaitingChunks(TopicArchive archive, LogView view, IClock c
     {
         long now = clock.MonotonicMicros;
         LogExtent log = _reader.Refresh();
-        _isLogBehind = knownIndex > log.Limit.Index.Value;
-        Policy.Watch(log, isAwaited: _isLogBehind || !IsEmpty);
+        Policy.Watch(log, isAwaited: knownIndex > log.Limit.Index.Value || !IsEmpty);
         _lookAtMicros = now + Math.Clamp((now - _waitsSinceMicros) / LooksPerWait, LookMicrosMin, LookMicrosMax);
         ulong lastIndex = Policy.IsLogStopped ? ulong.MaxValue : log.Limit.Index.Value;
         List<WaitingChunk> ready = [];
