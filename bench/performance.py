@@ -101,10 +101,14 @@ ENCRYPTION_COST = Excerpt("what", columns={name: name for name in ("encrypted", 
     name: name for name in (
         "key writes, 64 at a time, per second", "HTTP writes, 64 at a time, per second", "publish, MB/s",
         "publish, servers' CPU s/GB", "replay, MB/s", "replay, servers' CPU s/GB")})
+DRIVERS = Excerpt("key writes", columns={name: name for name in ("built in", "libzmq", "NetMQ", "libzmq, encrypted")}, rows={
+    f"{callers} at a time: {title}": f"key writes, {callers} at a time, {name}"
+    for callers in ("1", "64") for title, name in (("a second", "per second"), ("servers' CPU, µs each", "servers' CPU µs"))})
 
 COMMANDS = {
     "encrypted": Command("bench/encrypted peers", 220, "--reps 1 --dur 1", [ENCRYPTED_PEERS], takes_old=False),
     "ciphers": Command("bench/encrypted cost", 150, "--reps 1 --dur 1 --mib 32", [ENCRYPTION_COST], takes_old=False),
+    "drivers": Command("bench/encrypted drivers", 120, "--reps 1 --dur 1", [DRIVERS], takes_old=False),
     "stream": Command("bench/topics sustained", 1650, "--reps 1 --mib 32", [STREAM]),
     "events": Command("bench/events", 150, "--reps 1 --seconds 1.5 --records 20000", [MEASURED]),
     "steady": Command("env -u KAFKA_HOME bench/topics steady", 100, "--reps 1 --dur 1", [STEADY]),
