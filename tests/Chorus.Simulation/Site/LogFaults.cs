@@ -78,6 +78,8 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
     // Later pieces of the same partition wait behind the one that fails.
     private void SpoilOneReference()
     {
+        // Failures of the last minute would lengthen the pause.
+        pass(watches[0].ReferenceFailures > 0 ? 65 * Second : 0);
         First.Pace.SyncMicros = Second;
         pass(5 * Second);
         tap.Spoil = reference =>
