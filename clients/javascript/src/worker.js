@@ -136,8 +136,9 @@ async function takeOnce({ servers, leases, path }, request) {
   try {
     return await servers.sendOnce({ ...request, onHeaders });
   } catch (error) {
-    // No handler has seen the job, so it must not lose an attempt. If this fails too, its lease lapses.
-    const body = JSON.stringify({ receipts: [receipt], refund: true, delay: 0 });
+    // The attempt counts, or a job that can never arrive would hold its FIFO partition for ever. If the release fails
+    // too, the lease lapses.
+    const body = JSON.stringify({ receipts: [receipt], error: `its download has failed: ${error}` });
     if (receipt) await servers.send({ path: `${path}/release`, body, isForJob: true }).catch(() => {});
     throw error;
   } finally {

@@ -140,6 +140,25 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.doesNotMatch(jobs[1].error, /node:/);
   });
 
+  it("gives up a job whose download always breaks, so that its FIFO queue goes on", async (name) => {
+    let breaks = 0;
+    async function breakLargeJobs(url, request) {
+      const response = await fetch(url, request);
+      if (!response.headers.has("X-Chorus-Receipt")) return response;
+      const text = await response.text();
+      // A worker that never gives up gets the job in the end, so that the test fails instead of hanging.
+      return new Response(++breaks > 3 ? text : text.slice(0, 100), { headers: response.headers });
+    }
+    const handled = [];
+    const handler = (job) => handled.push(job.offset);
+    const client = connect({ fetch: breakLargeJobs });
+    await workOff(name, ["".padEnd(20_000), "small"], handler, { fifo: true, tries: 2 }, client);
+    const [dead] = (await read(name, "/consumer/c/jobs")).jobs;
+    assert.deepEqual(handled, [1]);
+    assert.equal(breaks, 2);
+    assert.match(dead.error, /^its download has failed/);
+  });
+
   it("uses no attempt for a lost race", async (name) => {
     await chorus.set(name, 0);
     async function count(_, effects) {

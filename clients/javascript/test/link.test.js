@@ -284,20 +284,6 @@ scenario(
   { timeoutMs: 60_000 },
 );
 
-scenario("a job whose download breaks is given back without using an attempt", async (world) => {
-  const stop = new AbortController();
-  const releases = [];
-  const fetch = async (address, request) => {
-    if (address.includes("/take?")) return new Response('{"messages": [', { headers: { "X-Chorus-Receipt": "r" } });
-    if (address.endsWith("/release")) releases.push(JSON.parse(request.body));
-    if (releases.length > 0 || world.now > 60_000) stop.abort();
-    return new Response("{}");
-  };
-  setTimeout(() => stop.abort(), 60_000);
-  await connect(world, { fetch, onError() {} }).work("t", "c", () => {}, { signal: stop.signal });
-  assert.deepEqual(releases, [{ receipts: ["r"], refund: true, delay: 0 }]);
-});
-
 scenario("a lone upload survives when a fast link becomes slow", async (world, client) => {
   await client.set("k", "".padEnd(1_000_000));
   world.bytesPerSecond = 16_000;

@@ -142,16 +142,19 @@ class Worker:
 
         try:
             return await self._queue.servers.send_once(request._replace(on_headers=hold))
-        except ChorusError:
+        except ChorusError as error:
             if receipt:
-                await self._give_back(receipt)
+                await self._give_back(receipt, error)
             raise
         finally:
             self._leases.drop(receipt)
 
-    async def _give_back(self, receipt: str) -> None:
-        """No handler has seen the job, so it must not lose an attempt. If this fails too, its lease lapses."""
-        body = encode({"receipts": [receipt], "refund": True, "delay": 0})
+    async def _give_back(self, receipt: str, error: ChorusError) -> None:
+        """The attempt counts, or a job that can never arrive would hold its FIFO partition for ever.
+
+        If the release fails too, the lease lapses.
+        """
+        body = encode({"receipts": [receipt], "error": f"its download has failed: {error}"})
         with suppress(ChorusError):
             await self._queue.servers.send(Request(f"{self._queue.path}/release", body, method="POST", is_for_job=True))
 

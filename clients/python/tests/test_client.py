@@ -30,7 +30,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 from chorus_client import Chorus, ChorusError, RecordedEffects, RejectJob, make_job
 from chorus_client._job import Attempt
 from chorus_client._runtime import Request as ChorusRequest
-from chorus_client._servers import Servers
+from chorus_client._servers import Servers, body_of
 from chorus_client._stream import EventParser
 from chorus_client._threads import complete
 from chorus_client._watch import NOWHERE
@@ -262,6 +262,22 @@ class ClientTests(unittest.TestCase):
         self.assertEqual([job["attempt"] for job in jobs], [1, 2, 2])
         self.assertIn("caused by KeyError: 'ink'", jobs[1]["error"])
         self.assertIn("at print_label test_client.py:", jobs[1]["error"])
+
+    def test_a_job_whose_download_always_breaks_is_given_up_so_that_its_fifo_queue_goes_on(self):
+        async def break_large_jobs(response, transfer=None):
+            body = await body_of(response, transfer)
+            # A worker that never gives up gets the job in the end, so that the test fails instead of hanging.
+            if response.header("X-Chorus-Receipt") and len(breaks) < 3:
+                breaks.append(ConnectionResetError())
+                raise breaks[-1]
+            return body
+
+        breaks, handled = [], []
+        self.use(patch("chorus_client._servers.body_of", break_large_jobs))
+        self.work_off([" " * 20_000, "small"], lambda job, _: handled.append(job.offset), fifo=True, tries=2)
+        self.assertEqual(handled, [1])
+        self.assertEqual(len(breaks), 2)
+        self.assertRegex(self.ask("/consumer/c/jobs")["jobs"][0]["error"], "^its download has failed")
 
     def test_a_lost_race_uses_no_attempt(self):
         def count(job, effects):
