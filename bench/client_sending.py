@@ -45,6 +45,13 @@ LOADS = {
     "40 ms, 500 of 100 kB at once": Load(500, 1, 100_000, is_distant=True),
 }
 
+
+class Outage(NamedTuple):
+    seconds: float
+    # What was sent towards the servers in vain.
+    dropped_bytes: int
+
+
 UPLINK_BITS = 1_000_000
 UP_SECONDS, OUTAGE_SECONDS = 15, 5
 BACKLOG = Load(10_000, 1, 300, is_distant=True, keys=40)
@@ -143,23 +150,25 @@ def uploaded_bytes() -> int:
 
 
 @contextmanager
-def outages(port: int) -> Iterator[list[float]]:
-    """Now and then drops all packets of a port. Yields a list that gets the seconds of each outage."""
+def outages(port: int) -> Iterator[list[Outage]]:
+    """Now and then drops all packets of a port. Yields a list that gets each outage."""
     def run() -> None:
         rules = f"tcp dport {port} drop; tcp sport {port} drop;"
         while not ended.wait(UP_SECONDS):
             subprocess.run(["nft", f"table ip outage {{ chain arriving {{ type filter hook input priority 0; {rules} }}; }}"], check=True)
             began = time.monotonic()
+            before = uploaded_bytes()
             ended.wait(OUTAGE_SECONDS)
+            dropped = uploaded_bytes() - before
             subprocess.run(["nft", "delete table ip outage"], check=True)
-            durations.append(time.monotonic() - began)
+            past.append(Outage(time.monotonic() - began, dropped))
 
-    durations: list[float] = []
+    past: list[Outage] = []
     ended = threading.Event()
     thread = threading.Thread(target=run)
     thread.start()
     try:
-        yield durations
+        yield past
     finally:
         ended.set()
         thread.join()
@@ -173,10 +182,11 @@ def compare_backlogs(options: Options) -> None:
         load, has_outages = BACKLOGS[title]
         before = uploaded_bytes()
         with ExitStack() as stack:
-            durations = stack.enter_context(outages(port_of(clusters[version]))) if has_outages else []
+            past = stack.enter_context(outages(port_of(clusters[version]))) if has_outages else []
             found = publish(clusters[version], language, load)
-        capacity = UPLINK_BITS / 8 * (found["seconds"] - sum(durations))
-        figures = {"share of the link": (uploaded_bytes() - before) / capacity,
+        capacity = UPLINK_BITS / 8 * (found["seconds"] - sum(outage.seconds for outage in past))
+        carried = uploaded_bytes() - before - sum(outage.dropped_bytes for outage in past)
+        figures = {"share of the link": carried / capacity,
                    "values alone": load.size * (load.callers - found["failures"]) / capacity, "failures": found["failures"]}
         return {f"{language}, {title}: {name}": value for name, value in figures.items()}
 
