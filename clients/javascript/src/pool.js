@@ -7,8 +7,15 @@ import { nowMs, onAbort, onExpiry } from "./wait.js";
 /** @import { Window } from "./window.js" */
 
 /** @typedef {{request: Request, isRetry: boolean, bytes: number, deadline: Deadline}} Need An attempt that is due. */
-/** @typedef {{queue: Queue, url: string, bytes: number}} Turn The right to make one attempt at a server. */
 /** @typedef {Need & {admit: (turn: Turn) => void}} Waiter */
+
+/**
+ * @typedef {object} Turn The right to make one attempt at a server.
+ * @property {Queue} queue
+ * @property {string} url
+ * @property {number} bytes What it counts against the window.
+ * @property {number} windowBytes The size of the window when it began.
+ */
 
 // Idle connections stay open for a while, so a client that goes from server to server has some to each.
 const ATTEMPTS_MAX = 512;
@@ -89,6 +96,7 @@ export class Pool {
       if (first) first.advancedAt = queue.advancedAt;
     }
     queue.end(turn);
+    if (hasOutcome && queue.isForLarge) queue.discountOutdated(this.#window.bytes);
     this.#admitFrom(queue);
   }
 
@@ -111,7 +119,8 @@ export class Pool {
    * @param {Need} need
    */
   #begin(queue, { request, bytes }) {
-    return queue.begin(this.#servers.url, request.batch ? Math.min(bytes, this.#window.bytes / 2) : bytes);
+    const windowBytes = this.#window.bytes;
+    return queue.begin(this.#servers.url, request.batch ? Math.min(bytes, windowBytes / 2) : bytes, windowBytes);
   }
 
   /** @param {Queue} queue */
@@ -239,12 +248,22 @@ export class Queue {
   }
 
   /**
+   * Stops counting the attempts that began when the window was more than twice as large. The first response after an
+   * outage shrinks the window. TCP may hold the other attempts back for seconds more, and they would keep it closed.
+   * @param {number} windowBytes
+   */
+  discountOutdated(windowBytes) {
+    for (const turn of this.#attempts) if (turn.windowBytes > 2 * windowBytes) turn.bytes = 0;
+  }
+
+  /**
    * @param {string} url
    * @param {number} bytes
+   * @param {number} windowBytes
    * @returns {Turn}
    */
-  begin(url, bytes) {
-    const turn = { queue: this, url, bytes };
+  begin(url, bytes, windowBytes) {
+    const turn = { queue: this, url, bytes, windowBytes };
     this.#attempts.push(turn);
     return turn;
   }

@@ -8,6 +8,14 @@ export class Link {
   #transfers = new Set();
   #isTicking = false;
 
+  /** After an outage, each connection goes on only when TCP next repeats a packet. */
+  interrupt(firstMs, otherMs) {
+    [...this.#transfers].forEach((transfer, index) => {
+      this.#transfers.delete(transfer);
+      setTimeout(() => this.carry(transfer.left, transfer.signal, transfer.onPiece), index > 0 ? otherMs : firstMs);
+    });
+  }
+
   /** Calls `onPiece` with the number of bytes that have arrived, and with whether they were the last. */
   carry(bytes, signal, onPiece) {
     if (this.bytesPerSecond === Infinity) return onPiece(bytes, true);

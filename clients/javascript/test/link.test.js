@@ -230,6 +230,16 @@ for (const keys of [1, 40]) {
   });
 }
 
+scenario("a backlog fills its link as soon as one connection has recovered from an outage", async (world, client) => {
+  world.bytesPerSecond = 125_000;
+  const calls = times(10_000, (i) => publish(world, client, `${i}`.padEnd(300), `${Math.floor(i / 250)}`));
+  await sleep(10_000);
+  world.uplink.interrupt(5_000, 20_000);
+  await allEnded(calls);
+  const storedBytes = 340 * calls.filter(({ ms }) => ms > 15_000 && ms < 30_000).length;
+  assert.ok(storedBytes > 0.7 * 15 * 125_000, `${storedBytes} bytes`);
+});
+
 scenario("a distant or slow cluster does not keep the window small", async (world, client) => {
   world.latencyMs = 1_500;
   await Promise.all(times(300, (i) => client.publish("t", `${i}`.padEnd(100_000))));

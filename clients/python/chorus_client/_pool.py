@@ -88,7 +88,10 @@ class Turn:
 
     queue: "Queue"
     url: str
+    # What it counts against the window.
     size: float
+    # The size of the window when it began.
+    window_size: float
 
 
 @dataclass(slots=True, eq=False)
@@ -115,6 +118,16 @@ class Queue:
         waiter.queue = self
         waiter.need.deadline.wait_in(self)
         self.waiters[waiter] = None
+
+    def discount_outdated(self, window_size: float) -> None:
+        """Stops counting the attempts that began when the window was more than twice as large.
+
+        The first response after an outage shrinks the window. TCP may hold the other attempts back for seconds more,
+        and they would keep it closed.
+        """
+        for turn in self.turns:
+            if turn.window_size > 2 * window_size:
+                turn.size = 0
 
 
 def kind_of(request: Request, is_retry: bool) -> str:
@@ -173,6 +186,8 @@ class Pool:
                 first.advanced_at = turn.queue.advanced_at = self._clock.now()
             turn.queue.attempts.remove(turn.url)
             turn.queue.turns.remove(turn)
+            if has_outcome and turn.queue.is_for_large:
+                turn.queue.discount_outdated(self._window.size)
             self._admit_from(turn.queue)
 
     def batch_bytes_of(self, turn: Turn) -> float:
@@ -249,7 +264,8 @@ class Pool:
         if not self._has_room(queue, url):
             return None
         # A batch that is still to be made counts as half the window, until its sender corrects that.
-        turn = Turn(queue, url, min(need.size, self._window.size / 2) if need.request.batch else need.size)
+        size = min(need.size, self._window.size / 2) if need.request.batch else need.size
+        turn = Turn(queue, url, size, self._window.size)
         queue.attempts.append(url)
         queue.turns.add(turn)
         return turn

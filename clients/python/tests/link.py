@@ -26,6 +26,13 @@ class Link:
     def cross(self, size, request, on_end):
         self.carry(size, request, lambda _, is_last: is_last and on_end())
 
+    def interrupt(self, first_seconds, other_seconds):
+        """After an outage, each connection goes on only when TCP next repeats a packet."""
+        transfers, self._transfers = self._transfers, []
+        for index, one in enumerate(transfers):
+            seconds = other_seconds if index else first_seconds
+            asyncio.get_running_loop().call_later(seconds, self.carry, one.left, one.request, one.on_piece)
+
     def _tick(self):
         transfers = sorted((one for one in self._transfers if one.request.is_open), key=lambda one: one.left)
         budget, pieces = self.bytes_per_second * TICK, []

@@ -242,6 +242,16 @@ class AsyncioTests(unittest.TestCase):
             self.assertLess(world.now - start, 3_450_000 / 125_000 / 0.7)
 
     @scenario()
+    async def test_a_backlog_fills_its_link_as_soon_as_one_connection_has_recovered(self, world, client):
+        world.set_rate(125_000)
+        calls = [publish(world, client, " " * 650, str(i // 125)) for i in range(5000)]
+        await asyncio.sleep(2)
+        world.uplink.interrupt(5, 20)
+        await all_ended(calls)
+        stored_bytes = 690 * sum(7 < call.seconds < 22 for call in calls)
+        self.assertGreater(stored_bytes, 0.7 * 15 * 125_000)
+
+    @scenario()
     async def test_a_distant_or_slow_cluster_does_not_keep_the_window_small(self, world, client):
         world.latency = 1.5
         await asyncio.gather(*(client.publish("t", str(i).ljust(100_000)) for i in range(300)))

@@ -74,11 +74,17 @@ async def run_schedule(world, client, calls):
 def check_outcomes(world, calls, may_fail):
     last_of_key, process_of_lane = {}, {}
     batched = {message["value"] for one in world.requests if one.has_connected for message in one.messages or []}
+    attempted = {message["value"] for one in world.requests for message in one.messages or []}
     slack = 2 * BUSY_SECONDS if "busy" in world.faults else 0
     for call in calls:
         copies = world.cluster.copies[call.value]
         assert call.task.cancelled() or not call.task.result()
-        limit = 2 * TIMEOUT if call.value in batched else TIMEOUT
+        limit = TIMEOUT
+        if call.value in batched:
+            limit += TIMEOUT
+        elif call.value in attempted:
+            # An attempt that is under way may yet connect, so the call waits for its refusal.
+            limit += 1.5 * world.latency
         assert call.stalled <= limit + slack + 0.01, "a call ends when nothing advances"
         assert len({copy.epoch for copy in copies}) == len(copies), "nothing doubles"
         if call.error:
