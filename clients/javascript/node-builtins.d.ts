@@ -19,6 +19,10 @@ declare module "node:http" {
   export interface IncomingMessage extends AsyncIterable<Uint8Array> {
     statusCode: number;
     headers: Record<string, string>;
+    destroyed: boolean;
+    errored: Error | null;
+    on(event: "data", listener: (piece: Uint8Array) => void): void;
+    on(event: "end" | "error", listener: (value: unknown) => void): void;
     destroy(): void;
   }
 }

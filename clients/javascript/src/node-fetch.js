@@ -2,7 +2,7 @@
 
 import { Buffer } from "node:buffer";
 import { Agent, request } from "node:https";
-import { PIECES } from "./responses.js";
+import { READ_TEXT } from "./responses.js";
 import { CLOSE, IS_CONNECTING } from "./servers.js";
 
 /** @import { IncomingMessage } from "node:http" */
@@ -24,9 +24,6 @@ export function fetchTrusting(authority) {
   // The agent's timeout closes only connections that are not in use.
   const newAgent = () => new Agent({ ca: authority, keepAlive: true, timeout: IDLE_MS });
   let agent = newAgent();
-  /** @type {WeakMap<AbortSignal, {socket: {connecting: boolean} | null}>} */
-  const requests = new WeakMap();
-  const isConnecting = (/** @type {AbortSignal} */ signal) => requests.get(signal)?.socket?.connecting === true;
 
   function close() {
     // The connections that are in use then close with their responses.
@@ -40,14 +37,15 @@ export function fetchTrusting(authority) {
     const { method, headers, body, signal } = options;
     const incoming = await new Promise((resolve, reject) => {
       const outgoing = request(String(url), { agent, method, headers, signal, maxHeaderSize: HEADER_BYTES_MAX });
-      if (signal) requests.set(signal, outgoing);
+      // In a WeakMap, each request and its body would outlive the collections of young objects.
+      if (signal) Object.assign(signal, { [IS_CONNECTING]: () => outgoing.socket?.connecting });
       outgoing.on("response", resolve);
       outgoing.on("error", (cause) => reject(errorOf(cause, signal)));
       outgoing.end(body);
     });
     return /** @type {any} */ (new NodeResponse(incoming, signal));
   };
-  return Object.assign(send, { [CLOSE]: close, [IS_CONNECTING]: isConnecting });
+  return Object.assign(send, { [CLOSE]: close });
 }
 
 /** As much of a Response as the client uses. A real one needs a web stream, which is costly for a short body. */
@@ -77,23 +75,32 @@ class NodeResponse {
     return this.#body;
   }
 
-  async text() {
-    const pieces = [];
-    for await (const piece of this[PIECES]()) pieces.push(piece);
-    return decoder.decode(Buffer.concat(pieces));
+  text() {
+    return this[READ_TEXT](() => {});
   }
 
   async json() {
     return JSON.parse(await this.text());
   }
 
-  async *[PIECES]() {
+  /** @param {(bytes: number) => void} onPiece */
+  async [READ_TEXT](onPiece) {
     this.bodyUsed = true;
-    try {
-      yield* this.#incoming;
-    } catch (cause) {
-      throw errorOf(cause, this.#signal);
-    }
+    const incoming = this.#incoming;
+    /** @type {Uint8Array[]} */
+    const pieces = [];
+    await new Promise((resolve, reject) => {
+      const fail = (/** @type {unknown} */ cause) => reject(errorOf(cause, this.#signal));
+      // A response that has already broken off emits no further event.
+      if (incoming.destroyed) return fail(incoming.errored);
+      incoming.on("error", fail);
+      incoming.on("end", resolve);
+      incoming.on("data", (piece) => {
+        pieces.push(piece);
+        onPiece(piece.length);
+      });
+    });
+    return decoder.decode(Buffer.concat(pieces));
   }
 }
 

@@ -11,7 +11,7 @@ import { backoffMs, nowMs, onAbort, onExpiry, pause } from "./wait.js";
 /** The method by which a fetch of this package closes each of its connections once that is idle. */
 export const CLOSE = Symbol("close");
 
-/** The method by which it tells that the request with a certain signal has had no connection so far. */
+/** The method that it adds to the signal of a request. It tells whether that has had no connection so far. */
 export const IS_CONNECTING = Symbol("is connecting");
 
 const DEFAULT_TIMEOUT_MS = 30_000;
@@ -320,8 +320,8 @@ export class Servers {
     const stopListening = onAbort(signal, () => abort(signal?.reason));
     const stopTimer = onExpiry(untilNextCheckMs, () => {
       if (transfer.isLarge) this.#link.window.collapse();
-      const fetch = /** @type {{[IS_CONNECTING]?: (signal: AbortSignal) => boolean}} */ (this.#fetch);
-      abort(fetch[IS_CONNECTING]?.(attempt.signal) ? connectTimeout() : lateness());
+      const isConnecting = /** @type {{[IS_CONNECTING]?: () => boolean}} */ (attempt.signal)[IS_CONNECTING]?.();
+      abort(isConnecting ? connectTimeout() : lateness());
     });
     const exchange = async () => {
       const response = await this.open(url, request, attempt.signal);
