@@ -65,6 +65,8 @@ export class Chorus {
   #keyless;
   #writes = new PendingWrites();
   #warnings = new Set();
+  /** @type {{topic: string, path: string} | undefined} Spares each call of a burst the check and escape of its topic. */
+  #lastPublish;
 
   /**
    * @param {string | string[]} servers The URLs of the HTTP ports, as an array or separated by commas.
@@ -180,20 +182,34 @@ export class Chorus {
    * @param {MessageOptions & Repeatable} options
    * @returns {Promise<{partition: number, offset: number}>}
    */
-  async publish(topic, value, { idempotencyKey, signal, ...options } = {}) {
-    const path = `/topic/${segmentOf(topic)}/messages?batch`;
+  publish(topic, value, options = {}) {
+    // An async function would keep its frame for each waiting call, which the collector must copy in a burst.
+    try {
+      return this.#writes.track(this.#beginPublish(topic, value, options)).then(placeOf);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  /**
+   * @param {string} topic
+   * @param {unknown} value
+   * @param {MessageOptions & Repeatable} options
+   * @returns {Promise<{partition: number, offset: number}>}
+   */
+  #beginPublish(topic, value, { idempotencyKey, signal, ...options }) {
+    if (!this.#lastPublish || this.#lastPublish.topic !== topic) {
+      this.#lastPublish = { topic, path: `/topic/${segmentOf(topic)}/messages?batch` };
+    }
+    const { path } = this.#lastPublish;
     const message = messageOf(value, options);
     const json = JSON.stringify(message);
     // An object with toJSON, such as a database's id, is stored as its text.
     const storedKey = typeof options.key === "object" ? JSON.parse(json).key : options.key;
     const key = typeof storedKey === "string" ? storedKey : undefined;
     const lanes = key === undefined ? this.#keyless : this.#keyed;
-    const write =
-      idempotencyKey === undefined && !isMistyped(message)
-        ? lanes.add(path, { json, steps: 1, key }, signal)
-        : writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey).then(([place]) => place);
-    const { partition, offset } = await this.#writes.track(write);
-    return { partition, offset };
+    if (idempotencyKey === undefined && !isMistyped(message)) return lanes.add(path, { json, steps: 1, key }, signal);
+    return writeOnce(this.#servers, { path, body: `[${json}]`, signal }, idempotencyKey).then(([place]) => place);
   }
 
   /**
@@ -290,3 +306,6 @@ export class Chorus {
     }
   }
 }
+
+/** @param {{partition: number, offset: number}} fields */
+const placeOf = ({ partition, offset }) => ({ partition, offset });
