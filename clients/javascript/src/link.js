@@ -12,7 +12,7 @@ export const SMALL_BYTES = 1 << 10;
 const BYTES_PER_MS_MIN = 4;
 
 // With these, a fast link is in full use after one round trip. A window that is too large only makes requests long.
-const FIRST_WINDOW_BYTES = 64 << 10;
+const FIRST_WINDOW_BYTES = 128 << 10;
 const GROWTH_MAX = 32;
 
 // For how long the requests in the window may delay each other, beyond twice the time that a lone one takes.

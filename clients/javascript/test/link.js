@@ -5,6 +5,7 @@ const TICK_MS = 100;
 /** One direction of a link. Its transfers have equal shares, as those of TCP roughly do. */
 export class Link {
   bytesPerSecond = Infinity;
+  carriedBytes = 0;
   #transfers = new Set();
   #isTicking = false;
 
@@ -35,6 +36,7 @@ export class Link {
     shortestFirst.forEach((transfer, index) => {
       const bytes = Math.min(transfer.left, Math.ceil(budget / (shortestFirst.length - index)));
       budget -= bytes;
+      this.carriedBytes += bytes;
       transfer.left -= bytes;
       if (transfer.left === 0) this.#transfers.delete(transfer);
       transfer.onPiece(bytes, transfer.left === 0);

@@ -235,9 +235,13 @@ scenario("a backlog fills its link as soon as one connection has recovered from 
   const calls = times(10_000, (i) => publish(world, client, `${i}`.padEnd(300), `${Math.floor(i / 250)}`));
   await sleep(10_000);
   world.uplink.interrupt(5_000, 20_000);
+  await sleep(5_000);
+  const before = world.uplink.carriedBytes;
+  await sleep(10_000);
+  const share = (world.uplink.carriedBytes - before) / (10 * 125_000);
+  assert.ok(share > 0.7, `it uses ${share} of the link`);
   await allEnded(calls);
-  const storedBytes = 340 * calls.filter(({ ms }) => ms > 15_000 && ms < 30_000).length;
-  assert.ok(storedBytes > 0.7 * 15 * 125_000, `${storedBytes} bytes`);
+  checkWrites(world, calls);
 });
 
 scenario("a distant or slow cluster does not keep the window small", async (world, client) => {

@@ -21,7 +21,7 @@ SMALL_BYTES = 1 << 10
 BYTES_PER_SECOND_MIN = 4000
 
 # With these, a fast link is in full use after one round trip. A window that is too large only makes requests long.
-FIRST_WINDOW_BYTES = 64 << 10
+FIRST_WINDOW_BYTES = 128 << 10
 GROWTH_MAX = 32
 
 # For how long the requests in the window may delay each other, beyond twice the time that a lone one takes.

@@ -12,6 +12,7 @@ class Link:
 
     def __init__(self, bytes_per_second=math.inf):
         self.bytes_per_second = bytes_per_second
+        self.carried_bytes = 0
         self._transfers = []
 
     def carry(self, size, request, on_piece):
@@ -40,6 +41,7 @@ class Link:
             pieces.append(min(transfer.left, math.ceil(budget / (len(transfers) - index))))
             budget -= pieces[-1]
             transfer.left -= pieces[-1]
+        self.carried_bytes += sum(pieces)
         self._transfers = [transfer for transfer in transfers if transfer.left]
         if self._transfers:
             asyncio.get_running_loop().call_later(TICK, self._tick)

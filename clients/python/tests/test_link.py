@@ -244,12 +244,16 @@ class AsyncioTests(unittest.TestCase):
     @scenario()
     async def test_a_backlog_fills_its_link_as_soon_as_one_connection_has_recovered(self, world, client):
         world.set_rate(125_000)
-        calls = [publish(world, client, " " * 650, str(i // 125)) for i in range(5000)]
-        await asyncio.sleep(2)
+        calls = [publish(world, client, str(i).ljust(650), str(i // 125)) for i in range(5000)]
+        await asyncio.sleep(4)
         world.uplink.interrupt(5, 20)
+        await asyncio.sleep(5)
+        before = world.uplink.carried_bytes
+        await asyncio.sleep(10)
+        share = (world.uplink.carried_bytes - before) / (10 * 125_000)
         await all_ended(calls)
-        stored_bytes = 690 * sum(7 < call.seconds < 22 for call in calls)
-        self.assertGreater(stored_bytes, 0.7 * 15 * 125_000)
+        self.assertGreater(share, 0.7)
+        check_writes(world, calls)
 
     @scenario()
     async def test_a_distant_or_slow_cluster_does_not_keep_the_window_small(self, world, client):
