@@ -7,6 +7,10 @@ import { Link } from "./link.js";
 // What HTTP adds to each request and response.
 const HEADER_BYTES = 200;
 
+// The clock omits an upload's time only once a probe is answered, and then also for calls that have begun meanwhile.
+// This is two intervals of probing and polling.
+const PROBE_LAG_MS = 2_500;
+
 export function seededRandom(seed) {
   let state = Math.imul(seed + 1, 0x9e3779b1) | 1;
   return () => {
@@ -216,7 +220,9 @@ export class World {
         this.#exchange(request).then(resolve, reject);
       });
       if (json instanceof Response) return json;
-      if (request.route !== "slots" && server.state !== "trickling") this.answeredAt = this.now;
+      if (request.route !== "slots" && server.state !== "trickling") {
+        this.answeredAt = Math.max(this.answeredAt, this.now + (request.route === "readyz" ? PROBE_LAG_MS : 0));
+      }
       if (request.route === "readyz") {
         return new Response("", { status: this.readyStatus ?? (this.leaderless ? 503 : 200) });
       }

@@ -51,13 +51,17 @@ async function runSchedule(world, calls) {
   assert.ok((await Promise.all(flushes)).every(Boolean), "no earlier write outlives a flush");
 }
 
-function checkOutcomes({ cluster, servers, faults, requests }, calls, mayFail) {
-  const connected = requests.filter((request) => request.hasConnected);
-  const batched = new Set(connected.flatMap(({ messages }) => messages?.map(({ value }) => value) ?? []));
+function checkOutcomes({ cluster, servers, faults, requests, latencyMs }, calls, mayFail) {
+  const valuesIn = (some) => new Set(some.flatMap(({ messages }) => messages?.map(({ value }) => value) ?? []));
+  const batched = valuesIn(requests.filter((request) => request.hasConnected));
+  const attempted = valuesIn(requests);
   const lastOfKey = new Map();
   for (const { value, key, isBad, place, error, stalledMs } of calls) {
     const copies = cluster.copies.get(value) ?? [];
-    const limitMs = batched.has(value) ? 2 * TIMEOUT_MS : TIMEOUT_MS;
+    let limitMs = TIMEOUT_MS;
+    if (batched.has(value)) limitMs += TIMEOUT_MS;
+    // An attempt that is under way may yet connect, so the call waits for its refusal.
+    else if (attempted.has(value)) limitMs += 1.5 * latencyMs;
     assert.ok(stalledMs <= limitMs + (faults.busy ? 2 * BUSY_MS : 0) + 5, "a call ends when nothing advances");
     assert.equal(new Set(copies.map((copy) => copy.epoch)).size, copies.length, "nothing doubles");
     if (error && error !== "cancelled") {

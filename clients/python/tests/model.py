@@ -21,6 +21,10 @@ from tests.link import Link
 # What HTTP adds to each request and response.
 HEADER_BYTES = 200
 
+# The clock omits an upload's time only once a probe is answered, and then also for calls that have begun meanwhile.
+# This is two intervals of probing and polling.
+PROBE_LAG = 2.5
+
 
 def seeds(usual_count):
     """CHORUS_SEEDS sets their number, and CHORUS_FIRST_SEED the first."""
@@ -246,7 +250,7 @@ class World(TaskRuntime):
         if isinstance(content, OSError):
             raise content
         if sent.route != "slots" and server.state != "trickling":
-            self.answered_at = self.now
+            self.answered_at = max(self.answered_at, self.now + (PROBE_LAG if sent.route == "readyz" else 0))
         return ModelResponse(content, sent, self.downlink, deadline)
 
     def _dial(self, request, responses):
