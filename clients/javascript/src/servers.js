@@ -373,7 +373,8 @@ export class Servers {
     const response = await fetch(url + path + lane, {
       method: body === undefined ? "GET" : method,
       headers: { ...this.#headers, ...headers },
-      body,
+      // Node's fetch would make a costly stream even of the empty body of a take.
+      body: body || undefined,
       signal,
       // A redirect would turn a publish into a read, which succeeds.
       redirect: "error",
