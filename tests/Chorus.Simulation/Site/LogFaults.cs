@@ -100,10 +100,13 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
         Array.ForEach(watches, watch => watch.Logger.Kill());
         bool IsCut(SimulatedNode voter) => voter.Process!.FirstIndex > reached + 1;
         PublishUntil("the replicas cut their logs", () => cluster.Nodes.Take(_context.Plan.Voters).All(IsCut));
-        Array.ForEach(watches, watch => watch.Logger.Start());
-        AwaitMessages("messages cross a gap in the log", 2 * StandstillMicros);
+        // Another Logger would confirm its log, so that it would open the stream before it knew of the gap.
+        First.Start();
+        SiteWatch.Position end = SiteWatch.EndOf(_context);
+        Await("messages cross a gap in the log", 2 * StandstillMicros, () => watches[0].HasMessages(end));
         if (watches[0].ReferenceFailures > 0)
             Fail("no reference names a record in a gap", $"{First.Name} could not resolve one");
+        Array.ForEach(watches[1..], watch => watch.Logger.Start());
     }
 
     private void CutLog()

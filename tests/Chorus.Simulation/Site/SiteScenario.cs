@@ -32,6 +32,9 @@ internal sealed class SiteScenario
     private const double CrossingsMax = 1.4;
     private const long HeartbeatBytesPerSecond = 1_500;
 
+    // The records and catalogs of the topics that the load creates.
+    private const long NewTopicsBytesPerSecond = 1_000;
+
     private readonly Cluster _cluster;
     private readonly SimulationContext _context;
     private readonly Operator _operator;
@@ -120,6 +123,8 @@ internal sealed class SiteScenario
         Pass(MeasuredMicros);
         long measured = (_link.BytesTotal - before) * Second / MeasuredMicros;
         long copies = (long)(CrossingsMax * _plan.LoadBytesPerSecond);
+        if (_plan.IdleTopics > 0)
+            copies += NewTopicsBytesPerSecond;
         long heartbeats = BehindLink.Count() * _plan.Voters * HeartbeatBytesPerSecond;
         long planned = (_plan.DirectLoggers * copies) + heartbeats;
         if (measured > planned)

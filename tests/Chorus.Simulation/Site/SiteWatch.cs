@@ -12,6 +12,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     // An upstream that has delivered within this time is working.
     private const long DeliveringMicros = 900_000;
 
+    // An upstream that has restarted may still be left for the silence of its former process.
+    private const long RestartMicros = 2_000_000;
+
     // A lag that has lasted for less is no danger to what the replicas keep.
     private const long HarmlessMicros = 20_000_000;
 
@@ -23,6 +26,8 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     private long _reachedAtMicros;
     private long _levelAtMicros;
     private bool _followedUpstream;
+    private LoggerProcess? _upstreamProcess;
+    private long _upstreamStartedMicros;
 
     public SimulatedLogger Logger => logger;
 
@@ -112,8 +117,12 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         if (cluster.Find(logger.Upstream) is not SimulatedLogger upstream || logger == cluster.Loggers[0])
             return;
         long now = _context.Events.Now;
+        if (upstream.Process != _upstreamProcess)
+            _upstreamStartedMicros = now;
+        _upstreamProcess = upstream.Process;
         bool follows = logger.Process!.FollowedName == upstream.Name;
-        bool isDelivering = upstream.IsRunning && now - _reachedAtMicros < DeliveringMicros;
+        bool isDelivering = upstream.IsRunning && now - _upstreamStartedMicros >= RestartMicros
+            && now - _reachedAtMicros < DeliveringMicros;
         if (_followedUpstream && !follows && isDelivering && now - _levelAtMicros < HarmlessMicros)
         {
             throw new Violation(
