@@ -5,7 +5,7 @@ namespace Chorus.Common.Feed;
 /// <summary>Leaves a source that says it has more and sends nothing, even where others send it.</summary>
 internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, BatchInterest batches, long nowMicros)
 {
-    private FeedSource? _judged;
+    private (FeedSource? Chosen, FeedSource? Fetched) _judged;
     private long _chosenMicros = nowMicros;
     private long _fetchedMicros = nowMicros;
 
@@ -36,9 +36,11 @@ internal sealed class ProgressWatch(SourceTable sources, HistoryFetch history, B
     public bool Judge(LogIndex position, FollowerState state, long now)
     {
         // The wait for a long record of the former source may have lasted for minutes.
-        if (sources.Chosen != _judged)
+        if (sources.Chosen != _judged.Chosen)
             _chosenMicros = now;
-        _judged = sources.Chosen;
+        if (history.Source != _judged.Fetched)
+            _fetchedMicros = now;
+        _judged = (sources.Chosen, history.Source);
         // Without batches, a source sends nothing unless it is asked.
         bool isAsked = batches.IsOn || history.Source is not { } asked || asked == sources.Chosen
             || !sources.IsDelivering(asked, now);

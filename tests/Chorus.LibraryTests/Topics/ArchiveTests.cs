@@ -333,8 +333,10 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Assert.Equal(Numbers(0, 12), Read(second));
     }
 
-    [Fact]
-    public void No_wait_for_a_source_runs_out_during_an_outage()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void No_wait_for_a_source_runs_out_during_an_outage(bool attemptsGoOn)
     {
         Archive first = Open("a");
         Publish(12);
@@ -344,7 +346,12 @@ public sealed class ArchiveTests : IMessageSink, IClock
         _isSilent = request => request.Read is not null;
         second.Poll(["replica"], ["a"]);
 
-        MonotonicMicros += 3_600_000_000;
+        _replicaList = new ExtentList { KnownUntil = 0 };
+        _isSilent = _ => true;
+        for (long end = MonotonicMicros + 900_000_000; MonotonicMicros < end; MonotonicMicros += 10_000_000)
+            second.Poll(attemptsGoOn ? ["replica"] : [], ["a"]);
+        _replicaList = null;
+        _isSilent = request => request.Read is not null;
         second.Poll(["replica"], ["a"]);
         _isSilent = null;
         second.CatchUp("a");

@@ -29,8 +29,9 @@ internal sealed class ArchiveStream(
     private readonly List<FollowedPartition> _unsent = [];
     private readonly Dictionary<string, SourceHealth> _health = [];
 
-    // The partitions that it has given a new position, and the number of the follow that carries that position.
-    private readonly Dictionary<ArchivedPartition, (ulong Next, ulong Follow)> _moved = [];
+    // The partitions that it has given a new position: the number of the follow that carries that position, and the
+    // offset of the failed reference that was the reason, if one was.
+    private readonly Dictionary<ArchivedPartition, (ulong Follow, ulong? FailedAt)> _moved = [];
 
     // The ends of the partitions that lagged after a chunk, and the index that it knew of then.
     private (ulong Chunk, ulong Index, (ArchivedPartition Partition, ulong End)[] Ends) _lagging;
@@ -129,7 +130,7 @@ internal sealed class ArchiveStream(
         if (Source is null || !(partition.Next > partition.LeftStreamAt))
             return;
         partition.LeftStreamAt = null;
-        Move(partition);
+        Move(partition, failedAt: null);
     }
 
     /// <summary>Lets those partitions go that still lag although the source has sent all that it has.</summary>
@@ -191,10 +192,10 @@ internal sealed class ArchiveStream(
         Stopped = partition.LeftStreamAt is not null,
     };
 
-    private void Move(ArchivedPartition partition)
+    private void Move(ArchivedPartition partition, ulong? failedAt)
     {
         _unsent.Add(PositionOf(partition));
-        _moved[partition] = (partition.Next, Follow: ulong.MaxValue);
+        _moved[partition] = (Follow: ulong.MaxValue, failedAt);
         DrainedAtMicros = null;
         _isDrained = false;
     }
@@ -300,15 +301,15 @@ internal sealed class ArchiveStream(
         ArchivedPartition? partition = _archive.Find(piece.Files, (int)piece.Partition);
         if (partition is not null && Carries(partition))
         {
-            bool wasMoved = _moved.TryGetValue(partition, out (ulong Next, ulong Follow) moved);
+            (ulong movedBy, ulong? failedAt) = _moved.GetValueOrDefault(partition);
             // The source has sent this before it knew the new position. Many such pieces may have waited for the log,
             // and each would take the partition out of the stream again.
-            if (follows < moved.Follow || TryAppend(partition, piece, batches))
+            if (follows < movedBy || TryAppend(partition, piece, batches))
                 return;
             // The same follow asks for bytes in place of references. A fetch is needed only if that fails too.
-            if (piece.References.Count > 0 && !(wasMoved && moved.Next == partition.Next))
+            if (piece.References.Count > 0 && failedAt != partition.Next)
             {
-                Move(partition);
+                Move(partition, failedAt: partition.Next);
                 return;
             }
         }
@@ -357,7 +358,7 @@ internal sealed class ArchiveStream(
             foreach (FollowedPartition sent in follow.Partitions.Where(sent => !sent.Stopped))
             {
                 if (_archive.Find(sent.Files, (int)sent.Partition) is { } partition && _moved.ContainsKey(partition))
-                    _moved[partition] = (sent.Next, _follows);
+                    _moved[partition] = (_follows, _moved[partition].FailedAt);
             }
             _isUrgent = isUrgent;
             _referencesFrom = referencesFrom;

@@ -81,7 +81,8 @@ internal sealed class PartitionBacklog(IClock clock)
     {
         BacklogCopy attempt = Last = Attempt!;
         Attempt = null;
-        _triedMicros += Math.Min(clock.MonotonicMicros - _concludedAtMicros, AttemptMicrosMax);
+        long attemptMicros = Math.Min(clock.MonotonicMicros - _concludedAtMicros, AttemptMicrosMax);
+        _triedMicros += attemptMicros;
         _concludedAtMicros = clock.MonotonicMicros;
         foreach ((string source, _) in attempt.Sources.Zip(attempt.Lists).Where(one => attempt.IsCoveredBy(one.Second)))
             _silentSinceMicros.Remove(source);
@@ -93,13 +94,13 @@ internal sealed class PartitionBacklog(IClock clock)
             _slowSinceMicros = null;
             return 0;
         }
-        if (attempt.Error is not null || !IsGapProven(attempt, isCutOff))
+        if (attempt.Error is not null || !IsGapProven(attempt, attemptMicros, isCutOff))
             return 0;
         return attempt.Lists.SelectMany(list => list?.Extents ?? []).Select(extent => extent.First)
             .Where(first => first > attempt.From).Append(attempt.TrimmedUntil).Min();
     }
 
-    private bool IsGapProven(BacklogCopy attempt, bool isCutOff)
+    private bool IsGapProven(BacklogCopy attempt, long attemptMicros, bool isCutOff)
     {
         // A repair may yet find the next messages in a last file that is unread.
         bool isStalled = attempt.IsContinued || attempt.Partition.Extents is [.., { IsUnread: true }];
@@ -113,7 +114,9 @@ internal sealed class PartitionBacklog(IClock clock)
         bool hasWitness = attempt.IsContinued ? !isCutOff : !attempt.IsCutShort && (hasReplica || trustsLogger);
         if (!hasWitness || attempt.From >= attempt.TrimmedUntil)
         {
+            // Behind an upstream, attempts go on while the link to the others is down. That time does not count.
             _silentSinceMicros.Clear();
+            _slowSinceMicros += attemptMicros;
             return false;
         }
         bool isProven = !isStalled || StalledMicros >= PatienceMicros;
