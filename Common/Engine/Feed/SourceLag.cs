@@ -23,6 +23,7 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
 
     // What the followed source must have had at a time, unless it is behind.
     private (LogIndex Index, long SinceMicros)? _doubt;
+    private LogIndex _position;
 
     /// <summary>Another source is followed from now on.</summary>
     public void Reset()
@@ -55,7 +56,10 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
             _doubt = (reference, nowMicros);
         }
         probe.Ask(chosen, nowMicros);
-        return _trend.KeepsGrowing(reference - chosen.Commit, TrendMicros, nowMicros);
+        // The lag also grows while one long record arrives. Leaving before its end would throw the first part away.
+        bool hasAdvanced = position != _position;
+        _position = position;
+        return _trend.KeepsGrowing(reference - chosen.Commit, TrendMicros, nowMicros) && hasAdvanced;
     }
 
     /// <summary>Whether to go back from the followed source to the named upstream.</summary>

@@ -301,7 +301,7 @@ internal sealed class SiteScenario
     private void Throttle(SimulatedLogger logger) => Reconnect(
         logger, new SharedLink(_context.Events, _random.Fork(), _plan.DelayMicros)
         {
-            BytesPerSecond = _plan.LoadBytesPerSecond + (_plan.Voters * HeartbeatBytesPerSecond),
+            BytesPerSecond = (_plan.LoadBytesPerSecond / 2) + (_plan.Voters * HeartbeatBytesPerSecond),
         });
 
     private void Reconnect(SimulatedLogger logger, SharedLink link)
