@@ -20,9 +20,14 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     // passes that on within a second, or within seven if it is of 0.10.0.
     private const long RecordedMicros = 10_000_000;
 
+    // The log may leave an upstream for a moment again and again, if that is cut off and gets its records from this
+    // Logger. What is known about its messages must outlast that, or they would never come from anybody else.
+    private const long BriefMicros = 2_000_000;
+
     private readonly UpstreamWatch _watch = new();
     private ArchiveSources _sources = ArchiveSources.None;
     private (string Source, long SinceMicros)? _cutOff;
+    private (string? Upstream, long AtMicros) _left;
     private bool _hasLeftUpstream;
     private bool _isUpstreamBehind;
     private ulong _upstreamIndex;
@@ -33,15 +38,19 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     /// <summary>Takes what the recorder knows.</summary>
     public void Observe(ArchiveSources sources, LogIndex recorded)
     {
-        if (sources.Upstream != _sources.Upstream)
+        long now = clock.MonotonicMicros;
+        if (sources.Upstream is null && _sources.Upstream is { } left)
+            _left = (left, now);
+        bool isBack = sources.Upstream == _left.Upstream && now - _left.AtMicros < BriefMicros;
+        if (sources.Upstream is not null && sources.Upstream != _sources.Upstream && !isBack)
         {
             _hasLeftUpstream = _isUpstreamBehind = false;
             _upstreamIndex = 0;
             _watch.Forget();
         }
         _sources = sources;
-        if (clock.MonotonicMicros - _recorded.AtMicros >= RecordedMicros)
-            _recorded = (recorded, _recorded.Newer, clock.MonotonicMicros);
+        if (now - _recorded.AtMicros >= RecordedMicros)
+            _recorded = (recorded, _recorded.Newer, now);
     }
 
     /// <summary>A source has sent a catalog, or its status.</summary>
