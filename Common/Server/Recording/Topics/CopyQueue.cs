@@ -35,7 +35,7 @@ internal abstract class CopyJob
 /// <summary>Runs the <see cref="CopyJob"/>s of an archive. It never waits. Used by one thread.</summary>
 /// <remarks>
 /// Many jobs wait for their lists at once. Then each takes its turn at the one <see cref="ExtentFetch"/>, which reads
-/// ahead across jobs. The queue decides nothing: whoever has added a job looks at its outcome in a later round. The
+/// ahead across jobs. The class that has added a job checks its outcome in a later round, and acts on it. The
 /// archive may change between any two steps of a job, so every write checks that its file is still wanted.
 /// </remarks>
 internal sealed class CopyQueue
