@@ -352,7 +352,8 @@ public sealed class ArchiveTests : IMessageSink, IClock
             second.Poll(attemptsGoOn ? ["replica"] : [], ["a"]);
         _replicaList = null;
         _isSilent = request => request.Read is not null;
-        second.Poll(["replica"], ["a"]);
+        // Longer than the other Logger's pause, so that it lists the file again and misses more reads.
+        second.CatchUp("a");
         _isSilent = null;
         second.CatchUp("a");
 
