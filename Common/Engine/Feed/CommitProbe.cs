@@ -12,6 +12,13 @@ internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIn
 {
     /// <summary>See <see cref="UpstreamCycle.Upstreams"/>; empty if the source is no Logger, or is older.</summary>
     public IReadOnlyList<string> Upstreams { get; init; } = [];
+
+    /// <summary>Whom a Logger follows, whom that follows, and so on, each once. 0.10.0 names only the first.</summary>
+    public IReadOnlyList<string> Sources { get; init; } = [];
+
+    /// <summary>A Logger's <see cref="RecorderProgress"/> is no older than this; null if the source has not said.
+    /// </summary>
+    public long? ProgressAtMicros { get; init; }
 }
 
 /// <summary>Asks sources at their transfer ports how far they are.</summary>
@@ -26,6 +33,9 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
 
     // A question may be lost with its connection, or its answer may wait behind history.
     private const long RepeatMicros = 3_000_000;
+
+    // Far longer than any real chain.
+    private const int SourcesMax = 16;
 
     // Keeps the numbers apart from those of streams.
     private const ulong Mark = 1ul << 63;
@@ -54,9 +64,14 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
             return null;
         // Replicas before 0.11.0 only say whether they know a leader.
         bool leads = description.HasLeads ? description.Leads : !description.Leaderless;
-        return new CommitAnswer((long)(message.Stream - Mark), new LogIndex(description.LastIndex), leads)
+        long askedAtMicros = (long)(message.Stream - Mark);
+        Following following = description.Following ?? new Following();
+        return new CommitAnswer(askedAtMicros, new LogIndex(description.LastIndex), leads)
         {
-            Upstreams = description.Following?.Upstreams ?? [],
+            Upstreams = following.Upstreams,
+            Sources = [.. following.FurtherSources.Prepend(following.Source).Distinct().Take(SourcesMax)],
+            ProgressAtMicros =
+                following.HasStandstillMicros ? askedAtMicros - Math.Max(0, following.StandstillMicros) : null,
         };
     }
 }

@@ -53,7 +53,8 @@ internal sealed class HistoryFetch(
         IsOpen && nowMicros >= _fastUntilMicros && options.Fetch.ChunkBytes > SmallChunkBytes;
 
     /// <summary>Whether a fetch has filled a thin link for some seconds.</summary>
-    public bool IsLong(long nowMicros) => IsSlow(nowMicros) && _hasDelivered && nowMicros - _begunAtMicros > LongMicros;
+    public bool IsLong(long nowMicros) => IsSlow(nowMicros) && nowMicros - _begunAtMicros > LongMicros
+        && (_hasDelivered || transport.IsReceiving(_source!.Who.TransferAddress));
 
     /// <summary>Asks for what follows a record.</summary>
     /// <param name="position">The last record that the subscriber has.</param>

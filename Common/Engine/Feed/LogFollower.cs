@@ -114,7 +114,14 @@ public sealed class LogFollower
     internal string Troubles => _status.Troubles;
 
     /// <summary>Whether a part of some records has arrived, and the rest is on its way.</summary>
-    internal bool IsReceiving => _sources.All.Any(_sources.IsReceiving);
+    internal bool IsReceiving(long withinMicros = SourceSilence.PartMicros) =>
+        _sources.All.Any(source => _sources.IsReceiving(source, withinMicros));
+
+    /// <summary>Whether it lacks records that the sources had a second or two ago.</summary>
+    internal bool IsBehind => _sources.IsBehind(_position.Index);
+
+    /// <summary>The source that it follows; null when there is none.</summary>
+    internal FeedSource? Followed => _sources.Chosen;
 
     /// <summary>Asks a source how far it is; see <see cref="FeedSource.Answer"/>.</summary>
     internal void Ask(FeedSource source) => _probe.Ask(source, _clock.MonotonicMicros);

@@ -361,7 +361,7 @@ public sealed class Recorder : ILogSink
         return shortage == 0 ? null : Math.Max(1, bytes - shortage - _log.SegmentBytes);
     }
 
-    // For operators; nothing depends on it.
+    // For operators, the archive, and the Loggers that follow this one.
     private void ShowFollowing(long now)
     {
         if (_ports.Following is not { } view || now < _showMicros)

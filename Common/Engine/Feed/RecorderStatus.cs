@@ -40,17 +40,17 @@ internal sealed class RecorderStatus(
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
+    // Each Logger of a chain adds about a second to the age of what this one knows.
+    private const long IsolationMicros = 6_000_000;
+
     // A record arrives some time after it got its time, so only a large difference is a wrong clock.
     private const long ClockDifferenceMaxMs = 60_000;
 
     private readonly SlownessWatch _flushes = new(SlownessWatch.SlowFlushMicros);
     private (LogIndex Index, long AheadMs) _clockSample;
     private long _clockAheadMs;
-    private LogIndex _durable;
     private LogIndex _commit;
-    private long? _progressMicros;
-    private LogIndex _position;
-    private long? _connectedMicros;
+    private RecorderProgress? _progress;
     private bool _wasStalled;
     private bool _wasIsolated;
     private string _notice = "";
@@ -68,8 +68,11 @@ internal sealed class RecorderStatus(
     {
         bool isFetching = fetch is { IsActive: true };
         _commit = isFetching ? _commit : follower.Commit;
-        bool isStalled = IsStalled(isFetching, nowMicros);
-        bool isIsolated = IsIsolated(membership.Latest, nowMicros);
+        _progress ??= new RecorderProgress(log, follower, nowMicros);
+        _progress.Watch(membership.Latest, isFetching, nowMicros);
+        bool isStalled = nowMicros - _progress.DeliveredAtMicros >= StallMicros;
+        bool isIsolated = follower.State is FollowerState.Live or FollowerState.CatchingUp
+            && follower.HighestCommit <= log.LastIndex && nowMicros - _progress.ConnectedAtMicros >= IsolationMicros;
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
@@ -100,11 +103,13 @@ internal sealed class RecorderStatus(
             Cure = cure,
             Notice = Notice(membership),
             Upstreams = membership.Cycle.Upstreams,
+            StandstillMicros = nowMicros - _progress.ProgressAtMicros,
             IsDiskFull = log.IsDiskFull,
             DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,
             SlowFlushMicros = _flushes.RecentSlowMicros(nowMicros),
             ClockAheadMs = CompareClock(),
             Source = isFetching ? fetch!.Source : follower.Source,
+            FurtherSources = follower.Followed is { Role: FeedRole.Logger, Answer: { } answer } ? answer.Sources : [],
             Commit = _commit,
             Counters = [.. follower.Counters.All()],
         };
@@ -126,27 +131,6 @@ internal sealed class RecorderStatus(
             _clockSample = (log.LastIndex, aheadMs);
         }
         return _clockAheadMs;
-    }
-
-    private bool IsStalled(bool isFetching, long nowMicros)
-    {
-        if (_progressMicros is null || isFetching || log.DurableIndex != _durable
-            || (log.LastIndex == log.DurableIndex && follower.IsReceiving)
-            || LogIndex.Max(log.LastIndex, follower.HighestCommit) <= log.DurableIndex)
-            (_durable, _progressMicros) = (log.DurableIndex, nowMicros);
-        return nowMicros - _progressMicros >= StallMicros;
-    }
-
-    // Loggers that have lost the replicas follow each other, and each finds the other's feed alive. So is the feed of
-    // a replica that is cut off from the majority.
-    private bool IsIsolated(Configuration members, long nowMicros)
-    {
-        if (_connectedMicros is null || follower.State != FollowerState.Live || log.LastIndex != _position
-            || follower.Heard.Any(source => source.Role == FeedRole.Leader || source.Who.IsPreferred)
-            || 2 * follower.Heard.Count(source => members.Voters.Any(voter => voter.Value == source.Who.Id))
-                > members.Voters.Count)
-            (_position, _connectedMicros) = (log.LastIndex, nowMicros);
-        return nowMicros - _connectedMicros >= StallMicros;
     }
 
     private (string State, string Why, string Cure) Stall() => log.PendingBytes > 0

@@ -68,7 +68,10 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
     {
         UpstreamProgress progress = ProgressOf(upstream, position, reference);
         if (progress.Lag > 0)
+        {
             probe.Ask(chosen, nowMicros);
+            probe.Ask(upstream, nowMicros);
+        }
         // With a single replica, no heartbeat shows how long its own feed has become.
         LogIndex end = LogIndex.Max(reference, chosen.Answer?.LastIndex ?? default);
         return _upstream.ShouldReturn(progress with { OwnLag = Distance(position, end) }, nowMicros);
@@ -87,6 +90,7 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
             OwnPosition = position.Value,
             OwnLag = Distance(position, reference),
             HasNews = upstream.Commit > position,
+            ReceivedAtMicros = upstream.Commit == position ? upstream.Answer?.ProgressAtMicros : null,
             IsUrgent = lag * recordBytes > UrgentBytes,
         };
     }

@@ -47,6 +47,9 @@ internal sealed class SourceTable(
             Want(chosen, InterestInChosen);
     }
 
+    /// <summary>Whether an index is less than what the sources had a second or two ago.</summary>
+    public bool IsBehind(LogIndex index) => index < _reference;
+
     /// <summary>Finds who sent a message.</summary>
     public FeedSource? Find(string feedAddress) => _byAddress.GetValueOrDefault(feedAddress);
 
@@ -86,8 +89,9 @@ internal sealed class SourceTable(
             || IsDelivering(source, nowMicros));
 
     /// <summary>Whether a part of a message has come from a source, on its feed or its transfer port.</summary>
-    public bool IsReceiving(FeedSource source) =>
-        inlet.IsReceiving(source.Who.FeedAddress) || transport.IsReceiving(source.Who.TransferAddress);
+    public bool IsReceiving(FeedSource source, long withinMicros = SourceSilence.PartMicros) =>
+        inlet.IsReceiving(source.Who.FeedAddress, withinMicros)
+        || transport.IsReceiving(source.Who.TransferAddress, withinMicros);
 
     /// <summary>Whether records have come from a source a short while ago, or a part of one.</summary>
     public bool IsDelivering(FeedSource source, long nowMicros) =>
@@ -206,11 +210,12 @@ internal sealed class SourceTable(
             if (!upstream.IsUpstream || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
                 || upstream.HasWrongChain)
                 continue;
+            // An upstream that has lost the replicas is level only for as long as this Logger feeds it.
+            if (upstream.Answer?.Sources.Contains(options.Name) == true)
+                return false;
             if (!_lag.ShouldReturn(upstream, chosen, position, _reference, nowMicros))
                 return false;
             Choose(upstream, nowMicros);
-            if (IsBehind(upstream) || chosen.Answer?.LastIndex > position)
-                DropQueuedRecords(chosen);
             logger.Follows(options.Name, upstream.Who.Id, upstream.Role, position.Next);
             return true;
         }
@@ -248,7 +253,7 @@ internal sealed class SourceTable(
         return a.Rank != b.Rank ? a.Rank < b.Rank : a.Tie < b.Tie;
     }
 
-    private bool IsBehind(FeedSource source) => source.Commit < _reference;
+    private bool IsBehind(FeedSource source) => IsBehind(source.Commit);
 
     /// <summary>Notes how far the log is; what was noted before becomes what everybody must have by now.</summary>
     private void Sample(long nowMicros)
@@ -295,14 +300,6 @@ internal sealed class SourceTable(
         counters.SourceChanges++;
     }
 
-    // Ending a subscription does not take back what is queued for it, which may fill a thin link for minutes.
-    private void DropQueuedRecords(FeedSource left)
-    {
-        _previous = null;
-        Want(left, FeedInterest.None);
-        Want(left, FeedInterest.Heartbeats);
-    }
-
     private void ForgetPrevious()
     {
         if (_previous is { } previous && previous != Chosen)
@@ -314,6 +311,10 @@ internal sealed class SourceTable(
     {
         if (source.Interest == interest)
             return;
+        // Ending a subscription does not take back what is queued for it. On a thin link those records would cross for
+        // minutes beside their fetched copies, and delay the heartbeats behind them. Only a new connection drops them.
+        if (source.Interest == FeedInterest.Everything && interest == FeedInterest.Heartbeats)
+            inlet.Follow(source.Who.FeedAddress, FeedInterest.None);
         source.Interest = interest;
         inlet.Follow(source.Who.FeedAddress, interest);
     }

@@ -71,6 +71,9 @@ internal sealed class Pipe(EventQueue world, SimulatedNetwork network, SeededRan
     /// <summary>What is on its way is lost.</summary>
     public void Close() => _isClosed = true;
 
+    /// <inheritdoc/>
+    public override string ToString() => $"{Connection.Address} to {to}";
+
     private void Enqueue(long at, byte[][] frames)
     {
         _onTheWay.Enqueue((at, frames));

@@ -1,4 +1,5 @@
 using Chorus.Common.Feed;
+using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 using Chorus.Tests.Transfer;
@@ -34,6 +35,9 @@ internal sealed class FakeSource(string name, TestRecords log)
 
     /// <summary>Time between two chunks; 0: they all leave at once.</summary>
     public long ChunkMicros { get; set; }
+
+    /// <summary>What a logger says when it is asked how far it is; null: it does not answer that.</summary>
+    public Following? Following { get; set; }
 
     public FeedInterest Interest { get; set; }
 

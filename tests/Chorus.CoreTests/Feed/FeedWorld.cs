@@ -1,7 +1,9 @@
 using Chorus.Common.Feed;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
 using Chorus.Tests.Transfer;
+using Google.Protobuf;
 
 namespace Chorus.Tests.Feed;
 
@@ -130,6 +132,8 @@ internal abstract class FeedWorld : IFeedInlet, ITransferClientTransport, IClock
         Requests.Add((source, message));
         if (!source.Serves)
             return true;
+        if (message.Type == TransferMessageType.Describe && source.Following is not null)
+            Describe(source, message);
         if (message.Type == TransferMessageType.Open)
             _streams[(address, message.Stream)] = new Queue<(TransferHeader, byte[])>(source.Serve(message));
         else if (message.Type == TransferMessageType.Close)
@@ -139,6 +143,14 @@ internal abstract class FeedWorld : IFeedInlet, ITransferClientTransport, IClock
         for (uint i = 0; i < message.Credit && source.ChunkMicros > 0; i++)
             _slow.Enqueue((MonotonicMicros + (_slow.Count + 1) * source.ChunkMicros, address, message.Stream));
         return true;
+    }
+
+    private void Describe(FakeSource source, TransferHeader question)
+    {
+        byte[] frame = new byte[TransferHeader.SizeBytes];
+        (question with { Type = TransferMessageType.Description }).Encode(frame);
+        var description = new LogDescription { LastIndex = source.Commit, Following = source.Following };
+        _history.Enqueue((source.TransferAddress, frame, description.ToByteArray()));
     }
 
     private void Send(string address, ulong stream, uint credit)

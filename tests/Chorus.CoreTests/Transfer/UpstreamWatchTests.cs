@@ -51,16 +51,24 @@ public sealed class UpstreamWatchTests
     }
 
     [Theory]
-    [InlineData(0, 60)]
-    [InlineData(700, 5)]
-    public void After_a_record_that_took_long_a_stall_may_last_twice_as_long_for_a_while(int later, int seconds)
-    {
-        SecondsUntilLeft(_ => new() { Lag = 1, OwnLag = 1 });
-        SecondsUntilBack(second => second < 30 ? new() { Lag = 1, OwnLag = 1 } : new() { OwnPosition = 1 });
-        _nowMicros += later * Second;
+    [InlineData(30, false, 35)]
+    [InlineData(Never, false, 160)]
+    [InlineData(Never, true, 4)]
+    public void An_upstream_is_kept_while_a_long_record_reaches_it_but_not_for_ever(
+        int receivingSeconds, bool isUrgent, int seconds) =>
+        Assert.Equal(seconds, SecondsUntilLeft(second => new()
+        {
+            Lag = 1 + second,
+            ReceivedAtMicros = Math.Min((long)second, receivingSeconds) * Second,
+            IsUrgent = isUrgent,
+        }));
 
-        Assert.Equal(seconds, SecondsUntilLeft(_ => new() { Lag = 1, OwnLag = 1, OwnPosition = 1 }));
-    }
+    [Theory]
+    [InlineData(true, 5)]
+    [InlineData(false, Never)]
+    public void A_logger_that_fetches_the_same_long_record_as_its_upstream_returns(bool isReceiving, int seconds) =>
+        Assert.Equal(seconds, SecondsUntilBack(
+            _ => new() { Lag = 1, OwnLag = 1, ReceivedAtMicros = isReceiving ? _nowMicros : 0 }));
 
     private int SecondsUntilLeft(Func<ulong, UpstreamProgress> at) =>
         SecondsUntil(second => _watch.ShouldLeave(at(second), _nowMicros));

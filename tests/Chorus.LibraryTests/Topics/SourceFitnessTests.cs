@@ -5,21 +5,27 @@ namespace Chorus.Tests.Topics;
 
 public sealed class SourceFitnessTests
 {
-    [Fact]
-    public void An_upstream_without_messages_is_left_although_the_log_leaves_it_for_moments_too()
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_upstream_without_messages_is_kept_only_while_the_log_lags_too(bool isLogBehind)
     {
         var world = new StreamWorld();
         var fitness = new SourceFitness(world.Start("b").Worker.Mirror, world);
-        var following = new ArchiveSources(["a", "replica"], []) { Upstream = "a", HearsReplica = true };
+        var sources = new ArchiveSources(["a", "replica"], [])
+        {
+            Upstream = "a",
+            HearsReplica = true,
+            IsLogBehind = isLogBehind,
+        };
 
         for (int second = 0; second < 8; second++)
         {
-            fitness.Observe(following with { Upstream = null }, default);
-            fitness.Observe(following, default);
+            fitness.Observe(sources, default);
             fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: true);
             world.Run(1_000);
         }
 
-        Assert.False(fitness.IsUsable("a", isCutOff: true));
+        Assert.Equal(isLogBehind, fitness.IsUsable("a", isCutOff: true));
     }
 }

@@ -195,6 +195,10 @@ internal sealed class LoggerProcess : IMachineProcess
     {
         if (_following?.Newest is { } report)
             description.Following.Findings = LoggerFindings.Encode(description, report, new(), null, hasDeleted: false);
+        if (_context.Plan.Site is not { HasOldLoggers: true })
+            return;
+        description.Following?.ClearStandstillMicros();
+        description.Following?.FurtherSources.Clear();
     }
 
     private void Work()

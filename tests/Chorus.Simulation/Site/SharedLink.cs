@@ -16,6 +16,7 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
 {
     private const int PacketBytes = 1_400;
     private const int PacketHeaderBytes = 60;
+    private const int BusyBytes = 8_000;
     private const long RetransmissionMicros = 200_000;
 
     private readonly Dictionary<Pipe, Flow> _flows = [];
@@ -55,6 +56,16 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
     public override string ToString() =>
         $"the link has carried {BytesTotal / 1_000} kB, and was given {Tap.BatchBytesTotal / 1_000} kB of batches";
 
+    /// <summary>What the busy connections have carried since the last call.</summary>
+    public string TakeTraffic()
+    {
+        string traffic = string.Join(", ", _flows.Values.Where(flow => flow.RecentBytes >= BusyBytes)
+            .Select(flow => $"{flow.Pipe} {flow.RecentBytes / 1_000} kB"));
+        foreach (Flow flow in _flows.Values)
+            flow.RecentBytes = 0;
+        return traffic;
+    }
+
     private void SendNext()
     {
         while (_turns.TryPeek(out Flow? first) && first.Pipe.IsClosed)
@@ -74,6 +85,7 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
         for (; random.Chance(Loss); attempts++)
             lateMicros += (RetransmissionMicros + (2 * delayMicros) + _queuedMicros) << Math.Min(attempts - 1, 3);
         BytesTotal += attempts * bytes;
+        flow.RecentBytes += attempts * bytes;
         long sendMicros = attempts * bytes * 1_000_000L / BytesPerSecond;
         if (_turns.Count > 0)
             _queuedMicros = Math.Min(QueueMicrosMax, _queuedMicros + (sendMicros / 4));
@@ -98,6 +110,8 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
 
         /// <summary>Of its last packet.</summary>
         public long ArrivalMicros { get; set; }
+
+        public long RecentBytes { get; set; }
 
         public int FillPacket(List<byte[][]> completed)
         {

@@ -21,7 +21,6 @@ internal sealed class SiteArchive : ITopicSource
     private readonly TransferClientPort _requests;
     private readonly TransferClientPort _stream;
     private readonly ulong _firstId;
-    private FollowingReport? _observed;
 
     public SiteArchive(
         SimulationContext context, Machine machine, LogView view, SeededRandom random, Action<Action> guard)
@@ -48,6 +47,12 @@ internal sealed class SiteArchive : ITopicSource
 
     public ArchiveLoop Loop { get; }
 
+    /// <summary>The newest of the recorder.</summary>
+    public FollowingReport? Report { get; private set; }
+
+    /// <summary>What its readers are told.</summary>
+    public ArchiveFreshness Freshness => _reads.Freshness();
+
     /// <summary>Begins to copy. The log is open.</summary>
     public void Start()
     {
@@ -61,9 +66,9 @@ internal sealed class SiteArchive : ITopicSource
     /// <summary>The recorder has done a round.</summary>
     public void Observe(Recorder recorder, FollowingReport? report)
     {
-        if (report is null || ReferenceEquals(report, _observed))
+        if (report is null || ReferenceEquals(report, Report))
             return;
-        _observed = report;
+        Report = report;
         Loop.Observe(recorder, report, awaitsGroups: false);
     }
 

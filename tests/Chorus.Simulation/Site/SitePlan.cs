@@ -45,6 +45,7 @@ internal sealed class SitePlan
         Headroom = run.Pick("headroom", [1.3, 1.3, 1.6, 3]);
         LoadBytesPerSecond = run.Pick("load", [6_000, 12_000]);
         IdleTopics = run.Has("many topics", 0.15) ? 200 : 0;
+        HasOldLoggers = Layout is SiteLayout.Chain or SiteLayout.Star && run.Has("old loggers", 0.15);
         HasFailingLogs = run.Has("failing logs", 0.25);
         LargestBytes = HasFailingLogs ? 100_000 : run.Pick("largest batch", [100_000, 100_000, 300_000, 1_000_000]);
     }
@@ -75,6 +76,9 @@ internal sealed class SitePlan
     /// <summary>Whether the link stays wide, all logs are soon cut, and the run has <see cref="LogFaults"/>.</summary>
     public bool HasFailingLogs { get; }
 
+    /// <summary>Whether the Loggers tell their followers only what those of 0.10.0 tell.</summary>
+    public bool HasOldLoggers { get; }
+
     /// <summary>How many Loggers must copy over the link.</summary>
     public int DirectLoggers => Layout switch
     {
@@ -95,5 +99,5 @@ internal sealed class SitePlan
     public override string ToString() =>
         $"site {Layout}, {LoadBytesPerSecond} bytes a second, largest {LargestBytes}, {IdleTopics} idle topics; link "
         + $"{Headroom} times the need, delay {DelayMicros} us, queue {QueueMicros} us, loss {Loss}"
-        + (HasFailingLogs ? "; failing logs" : "");
+        + (HasFailingLogs ? "; failing logs" : "") + (HasOldLoggers ? "; old Loggers" : "");
 }

@@ -25,6 +25,12 @@ internal sealed class SiteScenario
     // A Logger that has what was written so long ago does not lag.
     private const long LagMicros = 4 * Second;
 
+    // The manual promises that a Logger notices within this time that it is cut off.
+    private const long NoticeMicros = 8 * Second;
+
+    // Reports are a quarter of a second apart, and a part of a record counts for half a second.
+    private const long AgeErrorMicros = 2 * Second;
+
     // For back-offs, and for trying a source that turns out not to help.
     private const long SlackMicros = 60 * Second;
 
@@ -105,6 +111,8 @@ internal sealed class SiteScenario
         _load.Run();
         // By then each Logger has chosen its upstream.
         Pass(7 * Second);
+        // A new stream begins with the whole catalog, which is no part of the steady state.
+        Await("the messages follow the log", SlackMicros, () => _cluster.Loggers.All(StreamsFromFollowed));
         AwaitNoLag("the Loggers begin", _watches, SlackMicros);
     }
 
@@ -146,7 +154,10 @@ internal sealed class SiteScenario
             FailUpstream();
         LimitLink();
         if (_plan is { Loss: 0, Layout: SiteLayout.Separate } && _context.Run.Has("only a burst", 0.5))
-            KeepSourcesInBurst();
+            KeepSources(Burst);
+        if (_plan is { Loss: 0, Layout: not SiteLayout.SecondRoute, HasOldLoggers: false }
+            && _context.Run.Has("only a large value", 0.3))
+            KeepSources(SetLargeValue);
         for (int count = 1 + _random.Next(3); count > 0; count--)
         {
             Disturb();
@@ -165,12 +176,12 @@ internal sealed class SiteScenario
             (ulong)_needBytesPerSecond);
     }
 
-    // Nothing has failed, and the queue of the followed replica makes it look behind the others.
-    private void KeepSourcesInBurst()
+    // Nothing has failed, and the queue of the followed replica makes it, or the upstream, look behind the others.
+    private void KeepSources(Action load)
     {
         string Followed() => string.Join(", ", _cluster.Loggers.Select(logger => logger.Process!.FollowedName));
         string before = Followed();
-        Burst();
+        load();
         for (long end = Now + (20 * Second); Now < end; Pass(StepMicros))
         {
             if (Followed() != before)
@@ -191,9 +202,25 @@ internal sealed class SiteScenario
     {
         foreach (SimulatedLogger logger in BehindLink)
             CutOff(logger);
-        Stand(_random.Pick([2, 8, 15, 35]) * Second);
+        long cutAt = Now;
+        for (int seconds = _random.Pick([2, 8, 15, 35]); seconds > 0; seconds--)
+        {
+            Stand(Second);
+            if (_plan is { Layout: not SiteLayout.SecondRoute, HasOldLoggers: false })
+                CheckCutIsNoticed(cutAt);
+        }
         _context.Trace.Add("", "the link is back");
         _context.Network.HealAll();
+    }
+
+    // The Loggers still hear each other, and may have some records to exchange at first.
+    private void CheckCutIsNoticed(long cutAt)
+    {
+        long quietMicros = Now - Math.Max(cutAt, _watches.Max(watch => watch.AdvancedAtMicros));
+        if (quietMicros < NoticeMicros)
+            return;
+        if (Array.Find(_watches, watch => watch.ClaimsContactWithin(quietMicros - AgeErrorMicros)) is { } unaware)
+            Fail("the status tells the truth", $"{unaware.Logger.Name} has not noticed that the link is cut");
     }
 
     private void CutOff(SimulatedLogger logger)
@@ -233,8 +260,9 @@ internal sealed class SiteScenario
         OweLargeRecord();
     }
 
-    // An upstream delivers nothing while it receives a long record, so the other Loggers may fetch that one themselves.
-    private void OweLargeRecord() => _debtBytes += _plan.LargestBytes * BehindLink.Count();
+    // An old upstream does not say that it is receiving a long record, so the others may fetch that one themselves.
+    private void OweLargeRecord() =>
+        _debtBytes += _plan.LargestBytes * (_plan.HasOldLoggers ? _plan.Loggers : _plan.DirectLoggers);
 
     private void Owe(long bytes) => _debtBytes += bytes * _plan.DirectLoggers;
 
@@ -282,6 +310,8 @@ internal sealed class SiteScenario
         fail(upstream);
         Pass(10 * Second);
         AwaitNoLag("a failing upstream is left", _watches[1..], SlackMicros);
+        if (fail == CutOff && !_plan.HasOldLoggers)
+            ExpectNoLag("an upstream that is cut off delays nobody", _watches[1..]);
         _context.Trace.Add(upstream.Name, "is sound again");
         _context.Network.HealAll();
         upstream.Pace.SyncMicros = new Disk.DiskPace().SyncMicros;
@@ -290,12 +320,16 @@ internal sealed class SiteScenario
         if (_context.Network.Bottlenecks[(Voters.First().Name, upstream.Name)] != _link)
             Reconnect(upstream, _link);
         AwaitNoLag("the upstream catches up", _watches, SlackMicros);
-        Await("the Loggers return to it", SlackMicros, () => _cluster.Loggers.Skip(1).All(FollowsUpstream));
+        Await("the Loggers return to it", SlackMicros, () => _cluster.Loggers.Skip(1).All(FollowsUpstream)
+            && Voters.Any(voter => voter.Name == upstream.Process!.FollowedName));
     }
 
-    private bool FollowsUpstream(SimulatedLogger logger) => logger.Process is { } process
-        && process.FollowedName == logger.Upstream
-        && process.Archive!.Loop.Worker?.StreamSource == _cluster.Find(logger.Upstream)!.TransferAddress;
+    private bool FollowsUpstream(SimulatedLogger logger) =>
+        logger.Process?.FollowedName == logger.Upstream && StreamsFromFollowed(logger);
+
+    private bool StreamsFromFollowed(SimulatedLogger logger) =>
+        logger.Process?.Archive!.Loop.Worker?.StreamSource is { } source
+        && source == _cluster.Find(logger.Process.FollowedName ?? "")?.TransferAddress;
 
     // It delivers all the time, but falls further and further behind.
     private void Throttle(SimulatedLogger logger) => Reconnect(
@@ -350,6 +384,12 @@ internal sealed class SiteScenario
             (ulong)(patienceMicros / Second));
     }
 
+    private void ExpectNoLag(string rule, SiteWatch[] watches)
+    {
+        for (long end = Now + (15 * Second); Now < end; Pass(Second))
+            AwaitNoLag(rule, watches, patienceMicros: 0);
+    }
+
     private void Await(string what, long patienceMicros, Func<bool> condition)
     {
         for (long deadline = Now + patienceMicros; !condition(); Pass(StepMicros))
@@ -370,7 +410,7 @@ internal sealed class SiteScenario
             foreach (SiteWatch watch in _watches)
                 watch.Check();
             if (_context.Trace.IsVerbose && Now / (5 * Second) != (Now - StepMicros) / (5 * Second))
-                _context.Trace.Show($"{_link}; {string.Join<SiteWatch>("; ", _watches)}");
+                _context.Trace.Show($"{_link} ({_link.TakeTraffic()}); {string.Join<SiteWatch>("; ", _watches)}");
         }
     }
 

@@ -37,6 +37,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     /// <summary>How often references have failed in its present process.</summary>
     public long ReferenceFailures => logger.Process?.Archive!.Loop.Waiting.Policy.FailuresTotal ?? 0;
 
+    /// <summary>When its log last grew.</summary>
+    public long AdvancedAtMicros { get; private set; }
+
     /// <summary>The present end of the log and of each partition.</summary>
     public static Position EndOf(SimulationContext context) => new(
         context.Invariants.Committed.Last,
@@ -47,6 +50,10 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
     public bool HasReached(Position position) => logger.Reached >= position.Index && HasMessages(position);
 
     public bool HasMessages(Position position) => Lacks(position) == 0;
+
+    /// <summary>Whether it tells operators or readers that it has been in touch with the cluster lately.</summary>
+    public bool ClaimsContactWithin(long micros) => _archive is not null && (_archive.Report?.State == "live"
+        || _archive.Freshness.State == ArchiveState.Current || _archive.Freshness.AgeMicros < micros);
 
     /// <summary>Called many times a second.</summary>
     public void Check()
@@ -68,6 +75,9 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
         if (worker.DurableIndex > _reported)
             CheckReport(worker.DurableIndex);
         CheckUpstream();
+        if (logger.Reached != _reached)
+            AdvancedAtMicros = _context.Events.Now;
+        _reached = logger.Reached;
     }
 
     /// <summary>At the end, it must have every file that was ever written, byte for byte.</summary>
@@ -132,7 +142,6 @@ internal sealed class SiteWatch(Cluster cluster, SimulatedLogger logger)
             _reachedAtMicros = now;
         if (logger.Reached + 2 >= _context.Invariants.Committed.Last)
             _levelAtMicros = now;
-        _reached = logger.Reached;
         _followedUpstream = follows;
     }
 

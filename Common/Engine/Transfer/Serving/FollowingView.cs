@@ -35,6 +35,12 @@ public sealed record FollowingReport
     /// <summary>Its named upstream, that one's upstream, and so on.</summary>
     internal IReadOnlyList<string> Upstreams { get; init; } = [];
 
+    /// <summary>Whom its <see cref="Source"/> follows, whom that follows, and so on.</summary>
+    internal IReadOnlyList<string> FurtherSources { get; init; } = [];
+
+    /// <summary>See <see cref="Protocol.Following.StandstillMicros"/>; null while it has no recorder.</summary>
+    internal long? StandstillMicros { get; init; }
+
     /// <summary>Whether its disk has no room for the next file.</summary>
     internal bool IsDiskFull { get; init; }
 

@@ -95,8 +95,11 @@ public sealed record TransferSource
             Notice = report.Notice,
             Upstreams = { report.Upstreams },
             Source = report.Source,
+            FurtherSources = { report.FurtherSources },
             CommitIndex = report.Commit.Value,
         };
+        if (report.StandstillMicros is { } standstill)
+            following.StandstillMicros = standstill;
         foreach (KeyValuePair<string, long> counter in report.Counters)
             following.Counters.Add(counter.Key, (ulong)counter.Value);
         return following;

@@ -11,18 +11,20 @@ namespace Chorus.Common.Transfer;
 /// </remarks>
 internal static class SourceSilence
 {
-    private const long PartMicros = 5_000_000;
+    /// <summary>How long a part of a message keeps its source alive.</summary>
+    public const long PartMicros = 5_000_000;
 
     // A transport counts a wait from the last part of a message, if there is one. Only that can shorten this wait.
     private const long EndlessMicros = long.MaxValue / 2;
 
     /// <summary>Whether a part of a message has arrived lately, and the rest has not.</summary>
-    public static bool IsReceiving(this ITransferClientTransport transport, string address) =>
-        !transport.HasTimedOut(address, EndlessMicros, PartMicros);
+    public static bool IsReceiving(
+        this ITransferClientTransport transport, string address, long withinMicros = PartMicros) =>
+        !transport.HasTimedOut(address, EndlessMicros, withinMicros);
 
-    /// <inheritdoc cref="IsReceiving(ITransferClientTransport, string)"/>
-    public static bool IsReceiving(this IFeedInlet inlet, string address) =>
-        !inlet.HasTimedOut(address, EndlessMicros, PartMicros);
+    /// <inheritdoc cref="IsReceiving(ITransferClientTransport, string, long)"/>
+    public static bool IsReceiving(this IFeedInlet inlet, string address, long withinMicros = PartMicros) =>
+        !inlet.HasTimedOut(address, EndlessMicros, withinMicros);
 
     /// <summary>Whether to give up a wait for the next message.</summary>
     public static bool IsSilent(

@@ -18,6 +18,9 @@ internal readonly record struct UpstreamProgress
     /// <summary>Whether the upstream is known to have something that the follower lacks.</summary>
     public bool HasNews { get; init; }
 
+    /// <summary>When the upstream last got a part of what the follower needs next; null if it has not said.</summary>
+    public long? ReceivedAtMicros { get; init; }
+
     /// <summary>Whether the lag is a good part of what replicas keep.</summary>
     public bool IsUrgent { get; init; }
 }
@@ -34,8 +37,9 @@ internal readonly record struct UpstreamProgress
 /// There are two states. <em>Following</em> ends when the upstream is behind, and stands still, or has had nothing new
 /// for the time of the patience, or keeps losing ground. <em>Away</em> ends when the upstream has caught up. It also
 /// ends when the upstream advances and the Logger does not catch up at the replicas, which shows that the link cannot
-/// carry both. That doubles the patience, so in the long run the link carries one copy. The recorder has one instance
-/// for the log, and the archive one for the messages. See "An upstream that is behind" in docs/design/copying.md.
+/// carry both, or when both are receiving the same long record. That doubles the patience, so in the long run the link
+/// carries one copy. The recorder has one instance for the log, and the archive one for the messages. See "An upstream
+/// that is behind" in docs/design/copying.md.
 /// </para>
 /// </remarks>
 internal sealed class UpstreamWatch
@@ -43,25 +47,19 @@ internal sealed class UpstreamWatch
     private const long PatienceMicrosMin = 5_000_000;
     private const long PatienceMicrosMax = 160_000_000;
 
+    // How long the upstream may get nothing at all.
+    private const long StallMicros = 5_000_000;
+
     // How long the replicas are tried before the result is judged.
     private const long TrialMicros = 5_000_000;
 
     // The periods of the trend are so many times the patience, or as many times shorter if the lag is urgent.
     private const int TrendFactor = 4;
 
-    // A slow record may also have been an outage, so its lesson is not kept for good.
-    private const long LearnedMicros = 600_000_000;
-
     private readonly LagTrend _trend = new();
     private UpstreamProgress _last;
     private bool? _isAway;
     private long _patienceMicros = PatienceMicrosMin;
-
-    // How long the upstream may stand still. It does so for as long as one record takes on the link, which the Logger
-    // learns from the time that it then needs for the same record.
-    private long _stallMicros = PatienceMicrosMin;
-    private long? _stalledAtMicros;
-    private long _learnedAtMicros;
 
     // While following: when either of the two, and when the Logger last got something or had no need to.
     private long _advancedAtMicros;
@@ -78,7 +76,7 @@ internal sealed class UpstreamWatch
         bool hasReceived = progress.OwnPosition != _last.OwnPosition;
         if (progress.Position != _last.Position)
             _advancedAtMicros = nowMicros;
-        bool hasReturned = Enter(isAway: false, progress, nowMicros);
+        bool hasReturned = Enter(isAway: false, progress);
         if (hasReturned || hasReceived || progress.HasNews || progress.Lag == 0)
             _advancedAtMicros = _receivedAtMicros = nowMicros;
         if (progress.Lag == 0)
@@ -87,20 +85,19 @@ internal sealed class UpstreamWatch
             _patienceMicros = PatienceMicrosMin;
             return false;
         }
-        if (nowMicros - _advancedAtMicros >= _stallMicros)
-        {
-            _stalledAtMicros ??= nowMicros;
-            return true;
-        }
         long periodMicros = progress.IsUrgent ? _patienceMicros / TrendFactor : _patienceMicros * TrendFactor;
-        return _trend.KeepsGrowing(progress.Lag, periodMicros, nowMicros)
-            || nowMicros - _receivedAtMicros >= Math.Max(_patienceMicros, _stallMicros);
+        bool keepsGrowing = _trend.KeepsGrowing(progress.Lag, periodMicros, nowMicros);
+        long stoodMicros = nowMicros - _advancedAtMicros;
+        // One long record is crossing the link. Fetching it as well would make both copies take twice as long.
+        if (stoodMicros > 0 && IsReceiving(progress, nowMicros))
+            return stoodMicros >= PatienceMicrosMax;
+        return keepsGrowing || stoodMicros >= StallMicros || nowMicros - _receivedAtMicros >= _patienceMicros;
     }
 
     /// <summary>Called regularly while another source is followed, and the upstream is heard.</summary>
     public bool ShouldReturn(in UpstreamProgress progress, long nowMicros)
     {
-        if (Enter(isAway: true, progress, nowMicros))
+        if (Enter(isAway: true, progress))
             BeginTrial(nowMicros);
         if (progress.Lag == 0)
             return true;
@@ -110,33 +107,22 @@ internal sealed class UpstreamWatch
         bool hasAdvanced = progress.Position != _atTrial.Position;
         bool catchesUp = _wasLevel || progress.OwnLag < _atTrial.OwnLag;
         BeginTrial(nowMicros);
-        if (!hasAdvanced || (catchesUp && !progress.HasNews))
+        bool isOfUse = hasAdvanced && (!catchesUp || progress.HasNews);
+        if (!isOfUse && !IsReceiving(progress, nowMicros))
             return false;
         _patienceMicros = Math.Min(2 * _patienceMicros, PatienceMicrosMax);
         return true;
     }
 
     /// <summary>It was not called for a while, so that time says nothing about the upstream.</summary>
-    public void Forget()
-    {
-        _isAway = null;
-        _stalledAtMicros = null;
-    }
+    public void Forget() => _isAway = null;
+
+    private static bool IsReceiving(in UpstreamProgress progress, long nowMicros) =>
+        nowMicros - progress.ReceivedAtMicros < StallMicros && !progress.IsUrgent;
 
     // Returns whether the state has changed.
-    private bool Enter(bool isAway, in UpstreamProgress progress, long nowMicros)
+    private bool Enter(bool isAway, in UpstreamProgress progress)
     {
-        if (_stalledAtMicros is { } stalledAt && (progress.OwnPosition != _last.OwnPosition || progress.Lag == 0))
-        {
-            long tookMicros = progress.OwnLag == 0 && progress.OwnPosition == _last.OwnPosition
-                ? 0
-                : nowMicros - stalledAt;
-            _stallMicros = Math.Clamp(2 * tookMicros, PatienceMicrosMin, PatienceMicrosMax);
-            _stalledAtMicros = null;
-            _learnedAtMicros = nowMicros;
-        }
-        if (nowMicros - _learnedAtMicros >= LearnedMicros)
-            _stallMicros = PatienceMicrosMin;
         _last = progress;
         if (_isAway == isAway)
             return false;

@@ -19,13 +19,15 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
     private long? _openedAtMicros;
     private long _changedAtMicros;
     private long _searchedAtMicros = long.MinValue;
+    private long _ageMicrosMin;
     private bool _isSearching;
     private bool _awaitsGroups;
 
     /// <summary>Takes a report of the recorder, whose log is open by then.</summary>
     /// <param name="isSearching">Whether it has lost the cluster. A source that is cut off too still responds.</param>
     /// <param name="awaitsGroups">Whether the Logger has yet to learn which other shards it must record.</param>
-    public void Note(bool isSearching, bool awaitsGroups)
+    /// <param name="standstillMicros">See <see cref="Protocol.Following.StandstillMicros"/>.</param>
+    public void Note(bool isSearching, bool awaitsGroups, long standstillMicros = 0)
     {
         long now = clock.MonotonicMicros;
         lock (_lock)
@@ -36,6 +38,8 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
             if (isSearching)
                 _searchedAtMicros = now;
             _isSearching = isSearching;
+            // Until they notice the loss of the cluster, Loggers that reach each other take each other for complete.
+            _ageMicrosMin = isSearching ? standstillMicros : 0;
             _awaitsGroups = awaitsGroups;
         }
     }
@@ -66,7 +70,9 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
                 NowMicros = now,
                 ServedSlots = worker?.Catalogs.ServedSlots,
                 SilenceMicros = now - heardAt,
-                AgeMicros = completeAt > 0 && completeAt <= clock.UnixMicros ? clock.UnixMicros - completeAt : null,
+                AgeMicros = completeAt > 0 && completeAt <= clock.UnixMicros
+                    ? Math.Max(clock.UnixMicros - completeAt, _ageMicrosMin)
+                    : null,
             };
         }
     }

@@ -17,11 +17,14 @@ internal sealed record ArchiveSources(string[] Near, string[] Loggers)
 
     public string[] All => [.. Near, .. Loggers];
 
-    /// <summary>The transfer address of the named upstream, if the log comes from that.</summary>
+    /// <summary>The transfer address of the named upstream, if the log comes from that or has just left it.</summary>
     public string? Upstream { get; init; }
 
     /// <summary>Whether a replica other than the upstream is heard.</summary>
     public bool HearsReplica { get; init; }
+
+    /// <summary>Whether the Logger's log lags, or may, so that the link has no room for a second copy.</summary>
+    public bool IsLogBehind { get; init; }
 
     /// <summary>Whether none is named only because the feeds are silent. An open stream then goes on.</summary>
     /// <remarks>
@@ -44,12 +47,21 @@ internal sealed class ArchiveLoop(
     // The messages follow the log to another source within a few seconds, which is not worth a notice.
     private const long ApartMicros = 5_000_000;
 
+    // Longer than the recorder tries the replicas before it returns to its upstream.
+    private const long TrialMicros = 8_000_000;
+
+    // Longer than the log lags after a burst, or behind an upstream that it is about to leave.
+    private const long LagMicros = 10_000_000;
+
     private volatile ArchiveSources _sources = ArchiveSources.None;
     private TopicTransferClient _client = null!;
     private volatile ArchiveWorker? _worker;
     private volatile string _notice = "";
     private bool _wasDiverged;
     private long _togetherAtMicros;
+    private long _levelAtMicros;
+    private long _unheardAtMicros;
+    private long? _upstreamAtMicros;
 
     /// <summary>Null until <see cref="Start"/>. Any thread.</summary>
     public ArchiveWorker? Worker => _worker;
@@ -80,23 +92,26 @@ internal sealed class ArchiveLoop(
         if (view.Extent is { } log
             && divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros) is { } leader)
             follower.Ask(leader);
-        contact.Note(report.State == "searching", awaitsGroups);
+        contact.Note(report.State == "searching", awaitsGroups, report.StandstillMicros ?? 0);
         Waiting.Policy.Observe(recorder, report.IsDiskFull);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.
         bool mayCopy = follower.IsLogConfirmed || follower.State == FollowerState.Gap;
         IReadOnlyList<FollowSource> members = mayCopy ? recorder.Sources : [];
+        string followed = FollowedByMessages(follower) ?? report.Source;
+        bool hearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred);
         ILookup<bool, string> isNear = members.Where(member => member.TransferAddress.Length > 0)
             .OrderBy(member => SourceOrder.RankOf(
-                SourcePurpose.Archive, new(member.IsLogger, IsPreferred: member.Id == report.Source)))
-            .ToLookup(member => !member.IsLogger || member.Id == report.Source, member => member.TransferAddress);
+                SourcePurpose.Archive, new(member.IsLogger, IsPreferred: member.Id == followed)))
+            .ToLookup(member => !member.IsLogger || member.Id == followed, member => member.TransferAddress);
         _sources = new ArchiveSources([.. isNear[true].Distinct()], [.. isNear[false].Distinct()])
         {
-            Upstream = members.FirstOrDefault(one => one.IsPreferred && one.Id == report.Source)?.TransferAddress,
-            HearsReplica = follower.Heard.Any(source => source.Role != FeedRole.Logger && !source.Who.IsPreferred),
+            Upstream = members.FirstOrDefault(one => one.IsPreferred && one.Id == followed)?.TransferAddress,
+            HearsReplica = hearsReplica,
+            IsLogBehind = JudgeLog(follower, hearsReplica),
             IsOnlySilent = follower.State == FollowerState.Searching && recorder.Sources.Count > 0,
         };
-        CompareSources(members, report.Source);
+        CompareSources(members, followed);
         return members;
     }
 
@@ -133,6 +148,30 @@ internal sealed class ArchiveLoop(
         // Only its catalog names the slots of a shard, which readers need to wait for its first topic.
         _client.AsksEmptySources = archive.LastId == 0 && reads.Shards.Others.Count > 0;
         return _worker!.Work(CheckDivergence() ? ArchiveSources.None : _sources, view.Extent!.Limit.Index);
+    }
+
+    // The messages do not join a trial of the replicas. A new stream begins with a large window, which would fill the
+    // link for longer than the trial lasts.
+    private string? FollowedByMessages(LogFollower follower)
+    {
+        FeedSource? upstream = follower.Heard.FirstOrDefault(source => source.IsUpstream);
+        if (upstream is null || upstream.HasWrongChain)
+            _upstreamAtMicros = null;
+        else if (upstream == follower.Followed)
+            _upstreamAtMicros = clock.MonotonicMicros;
+        return clock.MonotonicMicros - _upstreamAtMicros < TrialMicros ? upstream!.Who.Id : null;
+    }
+
+    // Just after an outage, the log has not lagged for long yet, because it did not know what it lacked.
+    private bool JudgeLog(LogFollower follower, bool hearsReplica)
+    {
+        long now = clock.MonotonicMicros;
+        if (!hearsReplica)
+            _unheardAtMicros = now;
+        // At a gap the log takes nothing from the link.
+        if (!follower.IsBehind || follower.State == FollowerState.Gap)
+            _levelAtMicros = now;
+        return now - _levelAtMicros >= LagMicros || now - _unheardAtMicros < LagMicros;
     }
 
     private void CompareSources(IReadOnlyList<FollowSource> members, string followed)

@@ -56,18 +56,18 @@ internal sealed class ReferencePolicy(IClock clock)
         bool canLeaveUpstream = follower.Heard.Any(source => source.Role != FeedRole.Logger)
             && follower.Heard.Any(source => source.Role == FeedRole.Logger && source.Who.Id == follower.Source);
         bool isDiskBehind = isDiskFull || follower.Position.Index > recorder.DurableIndex;
-        _expectsRecords = (follower.IsReceiving || canLeaveUpstream) && !isDiskBehind;
+        _expectsRecords = (follower.IsReceiving() || canLeaveUpstream) && !isDiskBehind;
     }
 
     /// <summary>Takes the newest extent of the log, and whether messages wait for more.</summary>
     public void Watch(LogExtent log, bool isAwaited)
     {
         long now = clock.MonotonicMicros;
-        bool hasAdvanced = log.Limit.Index != _last;
+        bool isMoving = log.Limit.Index != _last || _expectsRecords;
         _first = log.First;
         _last = log.Limit.Index;
-        _waitsSinceMicros = isAwaited && !hasAdvanced && !_expectsRecords ? _waitsSinceMicros ?? now : null;
-        if (hasAdvanced)
+        _waitsSinceMicros = isAwaited && !isMoving ? _waitsSinceMicros ?? now : null;
+        if (isMoving)
             _standsStill = false;
         else if (now - _waitsSinceMicros > StandstillMicrosMax)
             _standsStill = true;

@@ -20,14 +20,9 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     // passes that on within a second, or within seven if it is of 0.10.0.
     private const long RecordedMicros = 10_000_000;
 
-    // The log may leave an upstream for a moment again and again, if that is cut off and gets its records from this
-    // Logger. What is known about its messages must outlast that, or they would never come from anybody else.
-    private const long BriefMicros = 2_000_000;
-
     private readonly UpstreamWatch _watch = new();
     private ArchiveSources _sources = ArchiveSources.None;
     private (string Source, long SinceMicros)? _cutOff;
-    private (string? Upstream, long AtMicros) _left;
     private bool _hasLeftUpstream;
     private bool _isUpstreamBehind;
     private ulong _upstreamIndex;
@@ -39,10 +34,7 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     public void Observe(ArchiveSources sources, LogIndex recorded)
     {
         long now = clock.MonotonicMicros;
-        if (sources.Upstream is null && _sources.Upstream is { } left)
-            _left = (left, now);
-        bool isBack = sources.Upstream == _left.Upstream && now - _left.AtMicros < BriefMicros;
-        if (sources.Upstream is not null && sources.Upstream != _sources.Upstream && !isBack)
+        if (sources.Upstream is not null && sources.Upstream != _sources.Upstream)
         {
             _hasLeftUpstream = _isUpstreamBehind = false;
             _upstreamIndex = 0;
@@ -85,7 +77,8 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
         var progress = new UpstreamProgress
         {
             Position = status.Copied,
-            Lag = _isUpstreamBehind && _sources.HearsReplica ? Math.Max(1, status.Uncopied) : 0,
+            // Messages wait for their records. While those lag, other sources would only take the link from them.
+            Lag = _isUpstreamBehind && !_sources.IsLogBehind ? Math.Max(1, status.Uncopied) : 0,
             OwnPosition = mirror.Copied,
             OwnLag = (ulong)mirror.Lag,
         };

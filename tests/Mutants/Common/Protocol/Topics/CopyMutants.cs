@@ -12,6 +12,14 @@ internal static class CopyMutants
         LateUpstreamKept = false,
         // A Logger returns only to an upstream that has caught up.
         OnlyLevelUpstreamRejoined = false,
+        // An upstream is left although a long record is reaching it.
+        ReceivingUpstreamLeft = false,
+        // A Logger returns to an upstream that has only the records which this Logger has given it.
+        FedUpstreamRejoined = false,
+        // A Logger that hears its upstream takes itself to be in touch with the cluster.
+        UpstreamsVouch = false,
+        // The messages leave the upstream whenever the log does, even for a moment.
+        MessagesJoinTrials = false,
         // An upstream that does not call itself cut off is up to date.
         UpstreamIndexIgnored = false,
         // A replica is left because its heartbeats wait behind its records.

@@ -1,0 +1,102 @@
+using Chorus.Common.Feed;
+using Chorus.Common.Protocol;
+using Chorus.Raft;
+using Chorus.Tests.Transfer;
+
+namespace Chorus.Tests.Feed;
+
+/// <summary>What the recorder log0 concludes from the answers of its upstream log1.</summary>
+public sealed class LoggerChainTests : IDisposable
+{
+    private const long Second = 1_000_000;
+
+    private readonly RecorderWorld _world;
+    private readonly FakeSource _replica;
+    private readonly FakeSource _upstream;
+
+    public LoggerChainTests()
+    {
+        _world = new RecorderWorld(new TestRecords(100)) { Upstream = "log1" };
+        _replica = _world.Add("a", FeedRole.Leader, 10);
+        _upstream = _world.Add("log1", FeedRole.Logger, 10);
+        _upstream.Following = new Following { Source = "a", StandstillMicros = 0 };
+        _world.Start(new Configuration(
+        [
+            .. RecorderWorld.Cluster(true, "a").Members,
+            new(new NodeId("log1"), 1, MemberKind.Observer, "log1:12000", ""),
+        ]));
+        _world.Pass(2 * Second);
+    }
+
+    private (string State, string Source) Status => (_world.Following.Newest!.State, _world.Following.Newest.Source);
+
+    [Fact]
+    public void A_logger_that_cannot_reach_the_replicas_is_live_for_as_long_as_its_upstream_can()
+    {
+        _replica.IsUp = false;
+        for (int second = 0; second < 30; second++)
+        {
+            _world.Pass(Second);
+            Assert.Equal(("live", "log1"), Status);
+        }
+
+        StandStill(seconds: 8);
+        Assert.Equal(("searching", "log1"), Status);
+        Assert.InRange(_world.Following.Newest!.StandstillMicros!.Value, 7 * Second, 9 * Second);
+
+        _upstream.Following!.StandstillMicros = 0;
+        _world.Pass(2 * Second);
+        Assert.Equal(("live", "log1"), Status);
+    }
+
+    [Fact]
+    public void A_logger_waits_without_a_complaint_while_a_long_record_reaches_its_upstream()
+    {
+        _replica.Commit = 20;
+        _world.Pass(60 * Second);
+        Assert.Equal(("live", "log1"), Status);
+
+        StandStill(seconds: 7);
+        Assert.Equal(("live", "a"), Status);
+        Assert.Equal(20ul, _world.Durable);
+    }
+
+    [Theory]
+    [InlineData("log0", "")]
+    [InlineData("log2", "log0")]
+    public void A_logger_does_not_return_to_an_upstream_that_it_feeds_itself(string source, string further)
+    {
+        _upstream.Following = new Following { Source = source, FurtherSources = { further } };
+        _replica.Commit = 20;
+        _world.Pass(8 * Second);
+        _upstream.Commit = 20;
+        _world.Pass(30 * Second);
+        Assert.Equal(("live", "a"), Status);
+
+        _upstream.Following = new Following { Source = "a" };
+        _world.Pass(6 * Second);
+        Assert.Equal(("live", "log1"), Status);
+    }
+
+    [Fact]
+    public void The_connection_to_a_source_that_is_left_is_closed_with_what_is_queued_on_it()
+    {
+        _replica.Commit = 20;
+        StandStill(seconds: 8);
+
+        Assert.Equal(
+            [FeedInterest.Everything, FeedInterest.None, FeedInterest.Heartbeats],
+            _world.Wanted.Where(one => one.Address == _upstream.FeedAddress).Select(one => one.Interest).TakeLast(3));
+    }
+
+    public void Dispose() => _world.Dispose();
+
+    private void StandStill(int seconds)
+    {
+        for (long micros = 0; micros < seconds * Second; micros += Second / 10)
+        {
+            _upstream.Following!.StandstillMicros = micros;
+            _world.Pass(Second / 10);
+        }
+    }
+}
