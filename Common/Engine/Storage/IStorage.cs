@@ -110,6 +110,9 @@ public interface IStorage
     /// <see cref="SyncDirectory"/>.
     /// </summary>
     internal LinkOutcome Link(IStorage source, string sourceName, string name) => LinkOutcome.Failed;
+
+    /// <summary>Opens a file for a short read; null if it does not exist.</summary>
+    internal IStorageFile? OpenIfPresent(string name) => Exists(name) ? Open(name, writable: false) : null;
 }
 
 /// <summary>The result of <see cref="IStorage.Link"/>.</summary>

@@ -143,6 +143,14 @@ internal static partial class LibC
     /// <summary>An error of the system in words.</summary>
     public static string Describe(int code) => $"{Marshal.GetPInvokeErrorMessage(code)}, error {code}";
 
+    /// <summary>Opens a file for reading with one system call.</summary>
+    /// <returns>Null on any error, and on other systems than Linux.</returns>
+    public static SafeFileHandle? TryOpenToRead(string path)
+    {
+        int descriptor = OperatingSystem.IsLinux() ? Open(path, OpenReadOnly | OpenCloseOnExec) : -1;
+        return descriptor < 0 ? null : new SafeFileHandle(descriptor, ownsHandle: true);
+    }
+
     /// <summary>Opens a file for reading, or for reading and writing, past the system's cache.</summary>
     /// <returns>Null where that cannot be had: another system, or a file system without it.</returns>
     public static SafeFileHandle? TryOpenUncached(string path, bool writable)

@@ -113,6 +113,16 @@ public sealed class PosixStorage : IStorage
         ? Noted(name, Open(name, FileMode.Open, FileAccess.ReadWrite))
         : Open(name, FileMode.Open, FileAccess.Read);
 
+    // .NET's own way also examines and locks the file, which takes longer than a short read. It is left the errors.
+    IStorageFile? IStorage.OpenIfPresent(string name)
+    {
+        string path = PathOf(name);
+        using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
+        if (LibC.TryOpenToRead(path) is { } handle)
+            return new PosixFile(path, handle);
+        return Exists(name) ? Open(name, writable: false) : null;
+    }
+
     /// <inheritdoc/>
     public IStorageFile OpenCold(string name) =>
         PastTheCache(name, FileMode.Open, FileAccess.Read, (path, handle) => new ColdFile(path, handle));

@@ -21,6 +21,20 @@ public sealed class PosixStorageTests : IDisposable
     }
 
     [Fact]
+    public void A_short_read_finds_a_file_that_is_being_written_and_none_that_is_missing()
+    {
+        IStorage storage = new PosixStorage(_temporary.Path);
+        using IStorageFile written = storage.Create("file");
+        written.Write(0, "abc"u8);
+
+        using IStorageFile read = storage.OpenIfPresent("file")!;
+        byte[] bytes = new byte[8];
+
+        Assert.Equal("bc"u8.ToArray(), bytes[..read.Read(1, bytes)]);
+        Assert.Null(storage.OpenIfPresent("other"));
+    }
+
+    [Fact]
     public void A_log_on_a_real_disk_and_thread_comes_back()
     {
         ulong chain;

@@ -77,10 +77,10 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
     {
         try
         {
-            if (into.IsEmpty || (_file is null && !storage.Exists(key.FileName)))
+            if (into.IsEmpty)
                 return 0;
-            _file ??= isCold ? storage.OpenCold(key.FileName) : storage.Open(key.FileName, writable: false);
-            return _file.Read(position, into);
+            _file ??= OpenFile();
+            return _file?.Read(position, into) ?? 0;
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
@@ -123,6 +123,13 @@ internal sealed class ExtentBytes(IStorage storage, ExtentKey key, bool isCold =
     {
         Span<byte> header = stackalloc byte[BatchFrame.HeaderBytes];
         return ReadFile(place.Position, header) == header.Length && header.SequenceEqual(place.Header);
+    }
+
+    private IStorageFile? OpenFile()
+    {
+        if (!isCold)
+            return storage.OpenIfPresent(key.FileName);
+        return storage.Exists(key.FileName) ? storage.OpenCold(key.FileName) : null;
     }
 
     private IStorageFile Open(SegmentLink link)

@@ -36,6 +36,9 @@ internal sealed class TopicFolder(IStorage parent, string folderName = TopicFold
     public IStorageFile Open(string name, bool writable) => Created.Open(name, writable);
 
     /// <inheritdoc/>
+    IStorageFile? IStorage.OpenIfPresent(string name) => ((IStorage?)Existing)?.OpenIfPresent(name);
+
+    /// <inheritdoc/>
     public IStorageFile OpenCold(string name) => Created.OpenCold(name);
 
     /// <inheritdoc/>
