@@ -13,12 +13,14 @@ internal readonly record struct CommitAnswer(long AskedAtMicros, LogIndex LastIn
     /// <summary>See <see cref="UpstreamCycle.Upstreams"/>; empty if the source is no Logger, or is older.</summary>
     public IReadOnlyList<string> Upstreams { get; init; } = [];
 
-    /// <summary>Whom a Logger follows, whom that follows, and so on, each once. 0.10.0 names only the first.</summary>
-    public IReadOnlyList<string> Sources { get; init; } = [];
+    /// <summary>See <see cref="Following.IsDetoured"/>.</summary>
+    public bool IsDetoured { get; init; }
 
-    /// <summary>A Logger's <see cref="RecorderProgress"/> is no older than this; null if the source has not said.
-    /// </summary>
-    public long? ProgressAtMicros { get; init; }
+    /// <summary>A Logger's <see cref="RecorderProgress.ContactAtMicros"/> or earlier; null: not known.</summary>
+    public long? ContactAtMicros { get; init; }
+
+    /// <summary>The same for its <see cref="RecorderProgress.ReceivedAtMicros"/>.</summary>
+    public long? ReceivedAtMicros { get; init; }
 }
 
 /// <summary>Asks sources at their transfer ports how far they are.</summary>
@@ -33,9 +35,6 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
 
     // A question may be lost with its connection, or its answer may wait behind history.
     private const long RepeatMicros = 3_000_000;
-
-    // Far longer than any real chain.
-    private const int SourcesMax = 16;
 
     // Keeps the numbers apart from those of streams.
     private const ulong Mark = 1ul << 63;
@@ -66,12 +65,13 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
         bool leads = description.HasLeads ? description.Leads : !description.Leaderless;
         long askedAtMicros = (long)(message.Stream - Mark);
         Following following = description.Following ?? new Following();
+        long TimeOf(long ageMicros) => askedAtMicros - Math.Clamp(ageMicros, 0, long.MaxValue / 4);
         return new CommitAnswer(askedAtMicros, new LogIndex(description.LastIndex), leads)
         {
             Upstreams = following.Upstreams,
-            Sources = [.. following.FurtherSources.Prepend(following.Source).Distinct().Take(SourcesMax)],
-            ProgressAtMicros =
-                following.HasStandstillMicros ? askedAtMicros - Math.Max(0, following.StandstillMicros) : null,
+            IsDetoured = following.IsDetoured,
+            ContactAtMicros = following.HasContactAgeMicros ? TimeOf(following.ContactAgeMicros) : null,
+            ReceivedAtMicros = following.HasReceiptAgeMicros ? TimeOf(following.ReceiptAgeMicros) : null,
         };
     }
 }

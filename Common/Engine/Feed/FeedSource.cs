@@ -26,13 +26,16 @@ internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions
     /// <summary>Whether it is a Logger's named upstream. Other subscribers prefer a source only by its rank.</summary>
     public bool IsUpstream => options.WaitsForUpstream && Who.IsPreferred;
 
+    /// <summary>Whether it is a named upstream that has lost its own source. Its followers may be feeding it.</summary>
+    public bool IsDetoured => IsUpstream && Answer is { IsDetoured: true };
+
     /// <summary>Decides between sources that are equally good.</summary>
     public ulong Tie { get; } = tie;
 
     public FeedInterest Interest { get; set; }
 
-    /// <summary>Whether it has ever said something that can be used.</summary>
-    public bool HasSpoken { get; private set; }
+    /// <summary>Whether it has said something that can be used, since it was last left for its silence.</summary>
+    public bool HasSpoken { get; set; }
 
     /// <summary>When it last did.</summary>
     public long HeardMicros { get; set; }

@@ -169,10 +169,10 @@ public sealed class LogFollower
             _sources.Judge(_position.Index, now);
             _history.EndIfUpstreamIsBack(_position.Index, now);
             bool isInOrder = _isLive && _run.IsEmpty && !_history.IsOpen;
-            if (_batches.Judge(_position.Index, isInOrder, _history.IsSlow(now), now))
-                ForgetLive();
             if (_history.IsLong(now))
                 _batches.GiveUp(now);
+            else if (_batches.Judge(_position.Index, isInOrder, _history.IsSlow(now), now))
+                ForgetLive();
             if (_progress.Judge(_position.Index, _status.State, now))
                 _isLive = false;
             _status.Judge(_position.Index, _history.IsOpen || !_run.IsEmpty || !_batches.IsOn, now);
@@ -272,8 +272,7 @@ public sealed class LogFollower
             _isLive = TryJoin(source, header.First, header.PreviousChain, records, last, now);
             return;
         }
-        // What was on its way when batches were given up has crossed the link, and still continues those that are held.
-        if (!_batches.IsOn && _run.IsEmpty)
+        if (!_batches.IsOn)
         {
             Counters.BatchesDropped++;
             return;

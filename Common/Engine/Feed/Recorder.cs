@@ -21,7 +21,6 @@ public sealed class Recorder : ILogSink
 {
     private const long MaintainMicros = 50_000;
     private const long RetentionMicros = 1_000_000;
-    private const long ShowMicros = 250_000;
     private const long FetchPollMicros = 10_000;
 
     // A source that has not answered yet may have the whole log.
@@ -366,7 +365,7 @@ public sealed class Recorder : ILogSink
     {
         if (_ports.Following is not { } view || now < _showMicros)
             return;
-        _showMicros = now + ShowMicros;
+        _showMicros = now + FollowingView.IntervalMicros;
         view.Show(_status.Report(_membership, _baseFetch, IsRemoved, now));
     }
 

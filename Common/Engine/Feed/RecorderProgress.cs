@@ -3,13 +3,13 @@ using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
 
-/// <summary>Measures for how long a recorder has stood still, with or without records that it knows to lack.</summary>
+/// <summary>Knows when a recorder last got records, and when it was last in touch with its cluster.</summary>
 /// <remarks>
 /// The feed of a Logger says nothing about the cluster behind it. That Logger may be receiving a long record, which is
 /// worth waiting for. Or it may have lost the replicas and follow this one, so that each finds the other's feed alive.
-/// So a recorder that gets nothing asks the Logger that it follows when that last made progress, and takes over the
-/// answer. An answer is dated by its question, so Loggers that ask each other in a circle cannot make it any younger.
-/// See "Loggers that follow Loggers" in docs/design/copying.md.
+/// So a recorder that gets nothing asks the Logger that it follows for both times, and takes them over. An answer is
+/// dated by its question, so Loggers that ask each other in a circle cannot make it any younger. See "Loggers that
+/// follow Loggers" in docs/design/copying.md.
 /// </remarks>
 internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long startMicros)
 {
@@ -20,47 +20,59 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     // A part of a record counts for so long after it has come.
     private const long PartMicros = 500_000;
 
-    private LogIndex _durable;
+    // Beyond this the process was not running, and could not have heard anybody.
+    private const long PauseMicros = 1_000_000;
 
-    /// <summary>When it last got a part of a record, or lacked none that it knew of.</summary>
+    private LogIndex _durable = log.DurableIndex;
+    private long _watchedAtMicros = startMicros;
+
+    /// <summary>When it last got a part of a record; null if it has not.</summary>
+    public long? ReceivedAtMicros { get; private set; }
+
+    /// <summary>The same, or when it last lacked no record that it knew of.</summary>
     public long DeliveredAtMicros { get; private set; } = startMicros;
 
-    /// <summary>When it last got a part of a record, or heard a source that would know of a new one.</summary>
-    public long ConnectedAtMicros { get; private set; } = startMicros;
-
-    /// <summary>The earlier of the two.</summary>
-    public long ProgressAtMicros => Math.Min(DeliveredAtMicros, ConnectedAtMicros);
+    /// <summary>When it last got a part of a record, or heard a source that would know of a new record.</summary>
+    public long ContactAtMicros { get; private set; } = startMicros;
 
     /// <summary>Called several times a second.</summary>
     public void Watch(Configuration members, bool isFetchingSnapshot, long nowMicros)
     {
+        if (nowMicros - _watchedAtMicros > PauseMicros)
+            ContactAtMicros += nowMicros - _watchedAtMicros;
+        _watchedAtMicros = nowMicros;
         bool isWritten = log.LastIndex == log.DurableIndex;
-        bool isGetting =
-            isFetchingSnapshot || log.DurableIndex != _durable || (isWritten && follower.IsReceiving(PartMicros));
+        if (log.DurableIndex != _durable || (isWritten && follower.IsReceiving(PartMicros)))
+            ReceivedAtMicros = DeliveredAtMicros = ContactAtMicros = nowMicros;
         _durable = log.DurableIndex;
-        if (isGetting || (isWritten && follower.HighestCommit <= _durable))
+        if (isFetchingSnapshot || (isWritten && follower.HighestCommit <= _durable))
             DeliveredAtMicros = nowMicros;
-        ConnectedAtMicros = isGetting ? nowMicros : Math.Max(ConnectedAtMicros, HeardClusterAt(members));
-        if (follower.Followed is not { Role: FeedRole.Logger } source)
-            return;
-        if (nowMicros - ProgressAtMicros >= QuietMicros || nowMicros - source.AskedAtMicros >= AskMicros)
+        ContactAtMicros = isFetchingSnapshot ? nowMicros : Math.Max(ContactAtMicros, HeardClusterAt(members));
+        if (follower.Followed is { Role: FeedRole.Logger } source)
+            TakeOver(source, hasAll: isWritten && source.Commit == _durable, nowMicros);
+    }
+
+    private void TakeOver(FeedSource source, bool hasAll, long nowMicros)
+    {
+        long quietMicros = nowMicros - Math.Min(DeliveredAtMicros, ContactAtMicros);
+        if (quietMicros >= QuietMicros || nowMicros - source.AskedAtMicros >= AskMicros)
             follower.Ask(source);
-        if (source.Answer?.ProgressAtMicros is not { } progressAtMicros)
+        ContactAtMicros = Math.Max(ContactAtMicros, source.Answer?.ContactAtMicros ?? long.MinValue);
+        if (!hasAll || source.Answer?.ReceivedAtMicros is not { } receivedAtMicros)
             return;
-        ConnectedAtMicros = Math.Max(ConnectedAtMicros, progressAtMicros);
-        if (isWritten && source.Commit == _durable)
-            DeliveredAtMicros = Math.Max(DeliveredAtMicros, progressAtMicros);
+        ReceivedAtMicros = Math.Max(ReceivedAtMicros ?? long.MinValue, receivedAtMicros);
+        DeliveredAtMicros = Math.Max(DeliveredAtMicros, receivedAtMicros);
     }
 
     // The feed of a replica that is cut off from the majority is alive, too. A named upstream is trusted if it does not
-    // tell its progress, because it is a replica or a Logger of 0.10.0.
+    // tell its contact, because it is a replica or a Logger of 0.10.0.
     private long HeardClusterAt(Configuration members)
     {
         bool IsVoter(FeedSource source) => members.Voters.Any(voter => voter.Value == source.Who.Id);
         bool hearsMajority = 2 * follower.Heard.Count(IsVoter) > members.Voters.Count;
         return follower.Heard
             .Where(source => source.Role == FeedRole.Leader || (hearsMajority && IsVoter(source))
-                || (source.Who.IsPreferred && source.Answer?.ProgressAtMicros is null))
+                || (source.Who.IsPreferred && source.Answer?.ContactAtMicros is null))
             .Select(source => source.HeardMicros).DefaultIfEmpty(long.MinValue).Max();
     }
 }

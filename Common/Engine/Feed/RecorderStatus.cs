@@ -31,7 +31,7 @@ internal sealed class RecorderStatus(
 
     private const string IsolatedCure =
         "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "
-            + "If it should follow another logger, name that one with -upstream";
+            + "If it should follow another logger, name that one with -upstream, and check its status";
 
     private const string MinorityCure =
         "Check that the other replicas are running, and that this machine reaches their feed ports; it resumes "
@@ -40,8 +40,10 @@ internal sealed class RecorderStatus(
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
-    // Each Logger of a chain adds about a second to the age of what this one knows.
+    // What a Logger learns through others is older by so much for each. The first limit leaves room for three of them.
     private const long IsolationMicros = 6_000_000;
+    private const long HopMicros = 1_500_000;
+    private const int UsualHops = 3;
 
     // A record arrives some time after it got its time, so only a large difference is a wrong clock.
     private const long ClockDifferenceMaxMs = 60_000;
@@ -71,8 +73,10 @@ internal sealed class RecorderStatus(
         _progress ??= new RecorderProgress(log, follower, nowMicros);
         _progress.Watch(membership.Latest, isFetching, nowMicros);
         bool isStalled = nowMicros - _progress.DeliveredAtMicros >= StallMicros;
+        long contactAgeMicros = nowMicros - _progress.ContactAtMicros;
+        long chainMicros = HopMicros * Math.Max(0, membership.Cycle.Upstreams.Count - UsualHops);
         bool isIsolated = follower.State is FollowerState.Live or FollowerState.CatchingUp
-            && follower.HighestCommit <= log.LastIndex && nowMicros - _progress.ConnectedAtMicros >= IsolationMicros;
+            && follower.HighestCommit <= log.LastIndex && contactAgeMicros >= IsolationMicros + chainMicros;
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
@@ -103,13 +107,15 @@ internal sealed class RecorderStatus(
             Cure = cure,
             Notice = Notice(membership),
             Upstreams = membership.Cycle.Upstreams,
-            StandstillMicros = nowMicros - _progress.ProgressAtMicros,
+            ContactAgeMicros = contactAgeMicros,
+            ReceiptAgeMicros = nowMicros - _progress.ReceivedAtMicros,
             IsDiskFull = log.IsDiskFull,
             DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,
             SlowFlushMicros = _flushes.RecentSlowMicros(nowMicros),
             ClockAheadMs = CompareClock(),
             Source = isFetching ? fetch!.Source : follower.Source,
-            FurtherSources = follower.Followed is { Role: FeedRole.Logger, Answer: { } answer } ? answer.Sources : [],
+            IsDetoured = follower.Followed is { Role: FeedRole.Logger } source
+                && (!source.IsUpstream || source.Answer is { IsDetoured: true }),
             Commit = _commit,
             Counters = [.. follower.Counters.All()],
         };

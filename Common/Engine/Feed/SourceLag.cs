@@ -90,7 +90,7 @@ internal sealed class SourceLag(CommitProbe probe, FollowerCounters counters)
             OwnPosition = position.Value,
             OwnLag = Distance(position, reference),
             HasNews = upstream.Commit > position,
-            ReceivedAtMicros = upstream.Commit == position ? upstream.Answer?.ProgressAtMicros : null,
+            ReceivedAtMicros = upstream.Commit == position ? upstream.Answer?.ReceivedAtMicros : null,
             IsUrgent = lag * recordBytes > UrgentBytes,
         };
     }

@@ -137,6 +137,8 @@ internal sealed class SourceTable(
         {
             long silent = (nowMicros - chosen.HeardMicros) / 1000;
             Say(chosen, SourceTrouble.Silent, $"it has sent nothing for {silent} ms", 0, nowMicros);
+            // Otherwise the patience with its new connection would make it count as heard again.
+            chosen.HasSpoken = false;
             Leave(nowMicros);
         }
         if (Chosen is null && nowMicros < _listenUntilMicros && !_sources.TrueForAll(s => s.HasSpoken))
@@ -208,11 +210,8 @@ internal sealed class SourceTable(
         foreach (FeedSource upstream in _sources)
         {
             if (!upstream.IsUpstream || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
-                || upstream.HasWrongChain)
+                || upstream.HasWrongChain || upstream.IsDetoured)
                 continue;
-            // An upstream that has lost the replicas is level only for as long as this Logger feeds it.
-            if (upstream.Answer?.Sources.Contains(options.Name) == true)
-                return false;
             if (!_lag.ShouldReturn(upstream, chosen, position, _reference, nowMicros))
                 return false;
             Choose(upstream, nowMicros);
@@ -250,6 +249,8 @@ internal sealed class SourceTable(
         bool aHasAll = a.Commit >= position, bHasAll = b.Commit >= position;
         if (aHasAll != bHasAll)
             return aHasAll;
+        if (a.IsDetoured != b.IsDetoured)
+            return b.IsDetoured;
         return a.Rank != b.Rank ? a.Rank < b.Rank : a.Tie < b.Tie;
     }
 
@@ -268,9 +269,12 @@ internal sealed class SourceTable(
     private LogIndex Highest(long nowMicros)
     {
         LogIndex highest = LogIndex.Zero;
+        // A replica that has failed once is still better than a Logger that has nothing new.
+        bool isFed = Chosen is not { Role: FeedRole.Logger, IsUpstream: false } || IsDelivering(Chosen, nowMicros);
         foreach (FeedSource source in _sources)
         {
-            if (IsHeard(source, nowMicros) && !IsSuspect(source, nowMicros) && !source.HasWrongChain)
+            bool counts = isFed ? !IsSuspect(source, nowMicros) : source.Health.IsReady(nowMicros);
+            if (IsHeard(source, nowMicros) && counts && !source.HasWrongChain)
                 highest = LogIndex.Max(highest, source.Commit);
         }
         return highest;

@@ -12,17 +12,20 @@ public sealed class LoggerChainTests : IDisposable
 
     private readonly RecorderWorld _world;
     private readonly FakeSource _replica;
+    private readonly FakeSource _other;
     private readonly FakeSource _upstream;
 
     public LoggerChainTests()
     {
         _world = new RecorderWorld(new TestRecords(100)) { Upstream = "log1" };
         _replica = _world.Add("a", FeedRole.Leader, 10);
+        _other = _world.Add("b", FeedRole.Follower, 10);
+        _other.IsUp = false;
         _upstream = _world.Add("log1", FeedRole.Logger, 10);
-        _upstream.Following = new Following { Source = "a", StandstillMicros = 0 };
+        _upstream.Following = new Following { ContactAgeMicros = 0 };
         _world.Start(new Configuration(
         [
-            .. RecorderWorld.Cluster(true, "a").Members,
+            .. RecorderWorld.Cluster(true, "a", "b").Members,
             new(new NodeId("log1"), 1, MemberKind.Observer, "log1:12000", ""),
         ]));
         _world.Pass(2 * Second);
@@ -42,9 +45,9 @@ public sealed class LoggerChainTests : IDisposable
 
         StandStill(seconds: 8);
         Assert.Equal(("searching", "log1"), Status);
-        Assert.InRange(_world.Following.Newest!.StandstillMicros!.Value, 7 * Second, 9 * Second);
+        Assert.InRange(_world.Following.Newest!.ContactAgeMicros!.Value, 7 * Second, 9 * Second);
 
-        _upstream.Following!.StandstillMicros = 0;
+        _upstream.Following!.ContactAgeMicros = 0;
         _world.Pass(2 * Second);
         Assert.Equal(("live", "log1"), Status);
     }
@@ -52,6 +55,7 @@ public sealed class LoggerChainTests : IDisposable
     [Fact]
     public void A_logger_waits_without_a_complaint_while_a_long_record_reaches_its_upstream()
     {
+        _upstream.Following!.ReceiptAgeMicros = 0;
         _replica.Commit = 20;
         _world.Pass(60 * Second);
         Assert.Equal(("live", "log1"), Status);
@@ -61,21 +65,67 @@ public sealed class LoggerChainTests : IDisposable
         Assert.Equal(20ul, _world.Durable);
     }
 
-    [Theory]
-    [InlineData("log0", "")]
-    [InlineData("log2", "log0")]
-    public void A_logger_does_not_return_to_an_upstream_that_it_feeds_itself(string source, string further)
+    [Fact]
+    public void An_upstream_that_only_believes_that_it_is_level_is_left_as_soon_as_any_other()
     {
-        _upstream.Following = new Following { Source = source, FurtherSources = { further } };
+        _replica.Commit = 20;
+        _world.Pass(8 * Second);
+
+        Assert.Equal(("live", "a"), Status);
+    }
+
+    [Fact]
+    public void A_pause_of_the_process_is_not_taken_for_a_loss_of_the_cluster()
+    {
+        _replica.IsUp = false;
+        _world.Pass(5 * Second);
+
+        _world.Freeze(20 * Second);
+        _world.Work();
+
+        Assert.Equal(("live", "log1"), Status);
+    }
+
+    [Fact]
+    public void An_upstream_that_has_lost_its_own_source_is_not_chosen_when_a_replica_fails()
+    {
+        _upstream.Following = new Following { IsDetoured = true };
+        _replica.Commit = _other.Commit = 20;
+        _other.IsUp = true;
+        _world.Pass(8 * Second);
+        _upstream.Commit = 20;
+        Assert.Equal(("live", "b"), Status);
+
+        _other.IsUp = false;
+        _world.Pass(2 * Second);
+
+        Assert.Equal(("live", "a"), Status);
+    }
+
+    [Fact]
+    public void A_logger_does_not_return_to_an_upstream_that_has_lost_its_own_source()
+    {
+        _upstream.Following = new Following { IsDetoured = true };
         _replica.Commit = 20;
         _world.Pass(8 * Second);
         _upstream.Commit = 20;
         _world.Pass(30 * Second);
         Assert.Equal(("live", "a"), Status);
 
-        _upstream.Following = new Following { Source = "a" };
+        _upstream.Following.IsDetoured = false;
         _world.Pass(6 * Second);
         Assert.Equal(("live", "log1"), Status);
+    }
+
+    [Fact]
+    public void A_logger_passes_on_that_its_upstream_has_lost_its_own_source()
+    {
+        Assert.False(_world.Following.Newest!.IsDetoured);
+
+        _upstream.Following!.IsDetoured = true;
+        _world.Pass(6 * Second);
+
+        Assert.True(_world.Following.Newest!.IsDetoured);
     }
 
     [Fact]
@@ -95,7 +145,7 @@ public sealed class LoggerChainTests : IDisposable
     {
         for (long micros = 0; micros < seconds * Second; micros += Second / 10)
         {
-            _upstream.Following!.StandstillMicros = micros;
+            _upstream.Following!.ContactAgeMicros = _upstream.Following.ReceiptAgeMicros = micros;
             _world.Pass(Second / 10);
         }
     }

@@ -70,6 +70,15 @@ public sealed class UpstreamWatchTests
         Assert.Equal(seconds, SecondsUntilBack(
             _ => new() { Lag = 1, OwnLag = 1, ReceivedAtMicros = isReceiving ? _nowMicros : 0 }));
 
+    [Fact]
+    public void A_logger_that_has_given_up_on_a_long_record_fetches_it_to_its_end()
+    {
+        UpstreamProgress Trickling(ulong second) => new() { Lag = 1, OwnLag = 1, ReceivedAtMicros = _nowMicros };
+
+        Assert.Equal(160, SecondsUntilLeft(Trickling));
+        Assert.Equal(Never, SecondsUntilBack(Trickling));
+    }
+
     private int SecondsUntilLeft(Func<ulong, UpstreamProgress> at) =>
         SecondsUntil(second => _watch.ShouldLeave(at(second), _nowMicros));
 

@@ -27,5 +27,10 @@ public sealed class SourceFitnessTests
         }
 
         Assert.Equal(isLogBehind, fitness.IsUsable("a", isCutOff: true));
+
+        // A log that begins to lag does not send the messages back.
+        fitness.Observe(sources with { IsLogBehind = true }, default);
+        fitness.Note("a", new TopicCatalog { IsCutOff = true }, isChosen: false);
+        Assert.Equal(isLogBehind, fitness.IsUsable("a", isCutOff: true));
     }
 }

@@ -197,8 +197,9 @@ internal sealed class LoggerProcess : IMachineProcess
             description.Following.Findings = LoggerFindings.Encode(description, report, new(), null, hasDeleted: false);
         if (_context.Plan.Site is not { HasOldLoggers: true })
             return;
-        description.Following?.ClearStandstillMicros();
-        description.Following?.FurtherSources.Clear();
+        description.Following?.ClearContactAgeMicros();
+        description.Following?.ClearReceiptAgeMicros();
+        description.Following?.IsDetoured = false;
     }
 
     private void Work()

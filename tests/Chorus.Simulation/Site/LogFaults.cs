@@ -80,7 +80,7 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
     {
         // Failures of the last minute would lengthen the pause.
         pass(watches[0].ReferenceFailures > 0 ? 65 * Second : 0);
-        First.Pace.SyncMicros = Second;
+        First.Pace.SyncMicros = Second / 2;
         pass(5 * Second);
         tap.Spoil = reference =>
         {

@@ -7,6 +7,9 @@ namespace Chorus.Common.Transfer;
 [EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class FollowingView
 {
+    /// <summary>The time between two reports.</summary>
+    internal const long IntervalMicros = 250_000;
+
     private volatile FollowingReport? _newest;
 
     /// <summary>What was shown last; null before the first.</summary>
@@ -35,11 +38,14 @@ public sealed record FollowingReport
     /// <summary>Its named upstream, that one's upstream, and so on.</summary>
     internal IReadOnlyList<string> Upstreams { get; init; } = [];
 
-    /// <summary>Whom its <see cref="Source"/> follows, whom that follows, and so on.</summary>
-    internal IReadOnlyList<string> FurtherSources { get; init; } = [];
+    /// <summary>See <see cref="Protocol.Following.IsDetoured"/>.</summary>
+    internal bool IsDetoured { get; init; }
 
-    /// <summary>See <see cref="Protocol.Following.StandstillMicros"/>; null while it has no recorder.</summary>
-    internal long? StandstillMicros { get; init; }
+    /// <summary>The time since it last got records or heard its cluster; null while it has no recorder.</summary>
+    internal long? ContactAgeMicros { get; init; }
+
+    /// <summary>The time since it last got a part of a record; null if it has not.</summary>
+    internal long? ReceiptAgeMicros { get; init; }
 
     /// <summary>Whether its disk has no room for the next file.</summary>
     internal bool IsDiskFull { get; init; }

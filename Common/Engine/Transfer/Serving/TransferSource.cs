@@ -95,11 +95,14 @@ public sealed record TransferSource
             Notice = report.Notice,
             Upstreams = { report.Upstreams },
             Source = report.Source,
-            FurtherSources = { report.FurtherSources },
+            IsDetoured = report.IsDetoured,
             CommitIndex = report.Commit.Value,
         };
-        if (report.StandstillMicros is { } standstill)
-            following.StandstillMicros = standstill;
+        // The report may be that old by now, and Loggers that ask each other in a circle must not gain time.
+        if (report.ContactAgeMicros is { } contactAge)
+            following.ContactAgeMicros = contactAge + FollowingView.IntervalMicros;
+        if (report.ReceiptAgeMicros is { } receiptAge)
+            following.ReceiptAgeMicros = receiptAge + FollowingView.IntervalMicros;
         foreach (KeyValuePair<string, long> counter in report.Counters)
             following.Counters.Add(counter.Key, (ulong)counter.Value);
         return following;

@@ -61,6 +61,9 @@ internal sealed class UpstreamWatch
     private bool? _isAway;
     private long _patienceMicros = PatienceMicrosMin;
 
+    // The Logger's position when it gave up waiting for a long record. It gets that one from the replicas.
+    private ulong? _tooSlowAt;
+
     // While following: when either of the two, and when the Logger last got something or had no need to.
     private long _advancedAtMicros;
     private long _receivedAtMicros;
@@ -90,7 +93,12 @@ internal sealed class UpstreamWatch
         long stoodMicros = nowMicros - _advancedAtMicros;
         // One long record is crossing the link. Fetching it as well would make both copies take twice as long.
         if (stoodMicros > 0 && IsReceiving(progress, nowMicros))
-            return stoodMicros >= PatienceMicrosMax;
+        {
+            if (stoodMicros < PatienceMicrosMax)
+                return false;
+            _tooSlowAt = progress.OwnPosition;
+            return true;
+        }
         return keepsGrowing || stoodMicros >= StallMicros || nowMicros - _receivedAtMicros >= _patienceMicros;
     }
 
@@ -117,8 +125,8 @@ internal sealed class UpstreamWatch
     /// <summary>It was not called for a while, so that time says nothing about the upstream.</summary>
     public void Forget() => _isAway = null;
 
-    private static bool IsReceiving(in UpstreamProgress progress, long nowMicros) =>
-        nowMicros - progress.ReceivedAtMicros < StallMicros && !progress.IsUrgent;
+    private bool IsReceiving(in UpstreamProgress progress, long nowMicros) =>
+        nowMicros - progress.ReceivedAtMicros < StallMicros && !progress.IsUrgent && progress.OwnPosition != _tooSlowAt;
 
     // Returns whether the state has changed.
     private bool Enter(bool isAway, in UpstreamProgress progress)

@@ -26,8 +26,8 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
     /// <summary>Takes a report of the recorder, whose log is open by then.</summary>
     /// <param name="isSearching">Whether it has lost the cluster. A source that is cut off too still responds.</param>
     /// <param name="awaitsGroups">Whether the Logger has yet to learn which other shards it must record.</param>
-    /// <param name="standstillMicros">See <see cref="Protocol.Following.StandstillMicros"/>.</param>
-    public void Note(bool isSearching, bool awaitsGroups, long standstillMicros = 0)
+    /// <param name="contactAgeMicros">The time since it was last in touch with the cluster.</param>
+    public void Note(bool isSearching, bool awaitsGroups, long contactAgeMicros = 0)
     {
         long now = clock.MonotonicMicros;
         lock (_lock)
@@ -39,7 +39,7 @@ internal sealed class ArchiveContact(TopicArchive archive, ArchiveDivergence div
                 _searchedAtMicros = now;
             _isSearching = isSearching;
             // Until they notice the loss of the cluster, Loggers that reach each other take each other for complete.
-            _ageMicrosMin = isSearching ? standstillMicros : 0;
+            _ageMicrosMin = isSearching ? contactAgeMicros : 0;
             _awaitsGroups = awaitsGroups;
         }
     }

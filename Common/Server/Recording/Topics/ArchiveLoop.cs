@@ -92,7 +92,7 @@ internal sealed class ArchiveLoop(
         if (view.Extent is { } log
             && divergence.Observe(follower.Heard, log, follower.IsLogConfirmed, clock.MonotonicMicros) is { } leader)
             follower.Ask(leader);
-        contact.Note(report.State == "searching", awaitsGroups, report.StandstillMicros ?? 0);
+        contact.Note(report.State == "searching", awaitsGroups, report.ContactAgeMicros ?? 0);
         Waiting.Policy.Observe(recorder, report.IsDiskFull);
         // The cluster may have been set back, and its messages must not continue those of the recorded history.
         // After a gap there is no record to compare.

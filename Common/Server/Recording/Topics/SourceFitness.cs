@@ -74,11 +74,12 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
         // Two Loggers that copy from each other both believe that they are up to date. Only the index shows that.
         _upstreamIndex = Math.Max(_upstreamIndex, status.Index);
         _isUpstreamBehind = status.IsCutOff || _upstreamIndex < _recorded.Older.Value;
+        // Messages wait for their records. While those lag, another source would only take the link from them.
+        bool hasAlternative = _sources.HearsReplica && (_hasLeftUpstream || !_sources.IsLogBehind);
         var progress = new UpstreamProgress
         {
             Position = status.Copied,
-            // Messages wait for their records. While those lag, other sources would only take the link from them.
-            Lag = _isUpstreamBehind && !_sources.IsLogBehind ? Math.Max(1, status.Uncopied) : 0,
+            Lag = _isUpstreamBehind && hasAlternative ? Math.Max(1, status.Uncopied) : 0,
             OwnPosition = mirror.Copied,
             OwnLag = (ulong)mirror.Lag,
         };
