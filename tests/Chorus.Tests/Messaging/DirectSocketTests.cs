@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Net;
+using System.Net.NetworkInformation;
 using System.Net.Sockets;
 using System.Text;
 using Chorus.Common.Messaging;
@@ -231,6 +232,8 @@ public sealed class DirectSocketTests : IDisposable
         using DealerSocket dealer = new(_context);
         dealer.Connect(AnyPort with { Port = ((IPEndPoint)listener.LocalEndpoint).Port });
         Assert.True(TrySayMuchAndGo(listener, dealer));
+        // A child process that another test is starting delays the reset, and TCP would accept the message until then.
+        Waiting.Poll(() => !IsConnectedTo(listener), "the reset");
         Assert.True(dealer.SendFrame("kept"u8));
         Assert.True(dealer.ReceiveFrame(_message));
         using TcpClient second = Greet(listener);
@@ -366,6 +369,11 @@ public sealed class DirectSocketTests : IDisposable
         client.LingerState = new LingerOption(true, 0);
         return to.HasMessage();
     }
+
+    private static bool IsConnectedTo(TcpListener listener) =>
+        IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections()
+            .Where(connection => connection.RemoteEndPoint.Equals(listener.LocalEndpoint))
+            .Any(connection => connection.State is TcpState.Established or TcpState.CloseWait);
 
     // A ROUTER by hand.
     private static TcpClient Greet(TcpListener listener)
