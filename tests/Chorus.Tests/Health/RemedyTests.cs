@@ -3,9 +3,11 @@ using System.Security.Cryptography;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
+using Chorus.Common.Snapshots;
 using LogIndex = Chorus.Raft.LogIndex;
 
 namespace Chorus.Tests.Health;
@@ -98,7 +100,11 @@ public sealed class RemedyTests : IDisposable
         using var server = new Fixtures.ReplicaProcess("a", _shell.In("a"));
         server.Start(("DOTNET_GCHeapHardLimit", "10000000"), "-inmem");
         _shell.Use(server.Client);
-        Waiting.Poll(() => _shell.Program.RunWithInput(Lines(100), "publish", "t") != 0, "a refused publish");
+        // The leader may tell the client to retry until its timeout. That is short, so a failure alone proves nothing.
+        Waiting.Poll(
+            () => _shell.Program.RunWithInput(Lines(100), "publish", "t", "-timeout", "4") != 0
+                && _shell.Find("publishes_refused") is [_],
+            "a refused publish");
 
         _shell.Follow(_shell.Await("publishes_refused"), "topic delete TOPIC", "t");
 
@@ -124,9 +130,9 @@ public sealed class RemedyTests : IDisposable
     }
 
     [Fact]
-    public void Messages_that_a_Logger_has_lost_are_given_up()
+    public async Task Messages_that_a_Logger_has_lost_are_given_up()
     {
-        RunningReplica a = Start("a");
+        RunningReplica a = Start("a", snapshots: new SnapshotOptions { EveryBytes = 50_000 });
         using var logger = new RunningLogger(RunningLogger.Cluster("log", _shell.In("log"), a.Join));
         _shell.Run("topic create t -size 1M");
         _shell.Run("publish t", Lines(2));
@@ -134,13 +140,23 @@ public sealed class RemedyTests : IDisposable
         logger.Stop();
         _shell.Run("publish t", Lines(1));
         Waiting.Until(() => MessageFiles("a").Sum(file => file.Length) > 300_000, "the replica has written all");
+        FileInfo[] filesOfTopic = MessageFiles("a");
         _shell.Run("topic trim t -before end");
-        Array.ForEach(MessageFiles("a"), file => file.Delete());
+        // A restart would write the lost message again from the log, unless a snapshot includes the trim.
+        ulong trimmedAt = (await a.UntilAsync(_ => true, "its status")).CommitIndex;
+        Waiting.Poll(
+            () =>
+            {
+                _shell.Run("publish filler", Lines(1));
+                return SnapshotStore.Indexes(new PosixStorage(_shell.In("a"))).Any(index => index.Value >= trimmedAt);
+            },
+            "a snapshot after the trim");
+        // A running replica would still list the file, and the Logger would ask for it for half a minute.
+        a.Stop();
+        Array.ForEach(filesOfTopic, file => file.Delete());
+        a.Start();
         _shell.Run("publish t later");
-        // The replica would stream the lost message from its cache of 32 MiB.
-        _shell.Run("publish filler", Lines(360));
         logger.Start();
-        // It looks for another source for half a minute.
         Waiting.Poll(() => logger.FindingOf(FindingCatalogue.MessagesLost) is not null, "it gives up");
 
         _shell.Follow(_shell.Await("messages_lost"), "topic accept-loss TOPIC", "t");
@@ -203,10 +219,11 @@ public sealed class RemedyTests : IDisposable
             : [];
 
     private RunningReplica Start(
-        string folder, RunningReplica? join = null, Func<IStateMachine>? make = null, HostEndpoint[]? endpoints = null)
+        string folder, RunningReplica? join = null, Func<IStateMachine>? make = null, HostEndpoint[]? endpoints = null,
+        SnapshotOptions? snapshots = null)
     {
         var replica = new RunningReplica(
-            Path.GetFileName(folder), _shell.In(folder), join, endpoints: endpoints, make: make,
+            Path.GetFileName(folder), _shell.In(folder), join, snapshots: snapshots, endpoints: endpoints, make: make,
             change: options => options with { AppliesOnThread = make is not null });
         _replicas.Add(replica);
         if (join is null)
