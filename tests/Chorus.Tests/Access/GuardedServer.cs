@@ -42,7 +42,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         Process = new ReplicaProcess("a", Path.Combine(_folder.Path, "a"));
         Process.Start(
             "-keyring", Keys.Path, "-auth", "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}", "-kafka",
-            KafkaAddress, "-http-origin", Origin);
+            KafkaAddress, "-kafka-group-delay", "0", "-http-origin", Origin);
         Store = new KvClient(new ChorusClientOptions
         {
             Servers = [Process.Client],

@@ -89,5 +89,10 @@ internal sealed class RunningServer : ServerThread
         Directory.GetFiles(Path.Combine(Folder, "log")).OrderBy(File.GetLastWriteTimeUtc).SelectMany(File.ReadLines);
 
     protected override void Run(CancellationToken stop) => Assert.Equal(
-        ExitCodes.Ok, KvstoreCommand.Create((options, _) => KvstoreProcess.Run(options, stop)).Parse(_args).Invoke());
+        ExitCodes.Ok,
+        KvstoreCommand.Create((options, _) => KvstoreProcess.Run(FoundingAtOnce(options), stop)).Parse(_args).Invoke());
+
+    // Its directory is new, so it need not listen for a second for a cluster that it may belong to.
+    private static KvstoreOptions FoundingAtOnce(KvstoreOptions options) =>
+        options with { Process = options.Process with { Host = options.Host with { QuietTime = TimeSpan.Zero } } };
 }
