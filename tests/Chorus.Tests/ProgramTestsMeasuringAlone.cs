@@ -1,5 +1,5 @@
 // Most of the time of these tests is spent waiting for servers, so more of them run at once than two cores suggest.
-[assembly: CollectionBehavior(MaxParallelThreads = 6)]
+[assembly: CollectionBehavior(MaxParallelThreads = 10)]
 
 namespace Chorus.Tests;
 
