@@ -25,7 +25,7 @@ internal sealed class PublishCommand(CommandContext context)
         TopicCommandParts.PartitionFlag("the partition (default: by the key, or else spread over all)");
 
     private readonly FlagOption<string?> _producer = Flag.Value<string?>(
-        "producer", "NAME", "skip the lines, by their numbers, that this name has published in the last seven days",
+        "producer", "NAME", "skip the lines, by their numbers, that this name has published, for up to seven days",
         text => text.Length is > 0 and <= TopicLimits.NameLengthMax ? text
             : throw ChorusException.Usage($"-producer: the name must have 1 to {TopicLimits.NameLengthMax} characters"),
         null, null).WithoutVariable();
