@@ -100,11 +100,9 @@ public sealed class RemedyTests : IDisposable
         using var server = new Fixtures.ReplicaProcess("a", _shell.In("a"));
         server.Start(("DOTNET_GCHeapHardLimit", "10000000"), "-inmem");
         _shell.Use(server.Client);
-        // The leader may tell the client to retry until its timeout. That is short, so a failure alone proves nothing.
-        Waiting.Poll(
-            () => _shell.Program.RunWithInput(Lines(100), "publish", "t", "-timeout", "4") != 0
-                && _shell.Find("publishes_refused") is [_],
-            "a refused publish");
+        Waiting.Poll(() => _shell.Program.RunWithInput(Lines(100), "publish", "t") != 0, "a refused publish");
+        // The log is being cut too, which makes no room for messages in memory.
+        Assert.Contains("Trim or delete a topic", _shell.Program.Error);
 
         _shell.Follow(_shell.Await("publishes_refused"), "topic delete TOPIC", "t");
 

@@ -169,6 +169,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     public long ReservedBytes =>
         _port.SharesDisk && (_state.PartitionCount > 0 || IsPublishWaiting) ? _port.ReserveBytes : 0;
 
+    private bool IsLogMakingRoom => IsLogShrinking && _port.SharesDisk;
+
     private bool IsPublishWaiting => _clock.MonotonicMicros < _publishWaitsUntilMicros;
 
     /// <summary>Whether any message is kept.</summary>
@@ -349,7 +351,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             {
                 _repair.Work(applied >= _commitAtStart ? applied : null);
                 _scrub.Work();
-                if (IsLogShrinking || _store.IsFreeingSpace || !_store.IsShortOfSpace)
+                if (IsLogMakingRoom || _store.IsFreeingSpace || !_store.IsShortOfSpace)
                     _hadRoomAtMicros = _clock.MonotonicMicros;
             }
             else if (!IsPublishWaiting)
@@ -428,7 +430,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
 
     private void RefuseForSpace(in ReplyTarget target)
     {
-        if (_state.PartitionCount == 0 && (!IsPublishWaiting || IsLogShrinking))
+        if (_state.PartitionCount == 0 && (!IsPublishWaiting || IsLogMakingRoom))
             _hadRoomAtMicros = _clock.MonotonicMicros;
         _publishWaitsUntilMicros = _clock.MonotonicMicros + (60 * ShortageMicros);
         string cause = $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave "
