@@ -52,7 +52,9 @@ internal sealed class LoggerOperator
     }
 
     /// <summary>A logger loses its data, and joins again. Nothing else is under way.</summary>
-    public void ReplaceData(SimulatedLogger logger) => Begin(() => Replace(logger));
+    /// <param name="logger">The logger.</param>
+    /// <param name="pauseMicros">Before it joins, since a repeated request could remove it once more.</param>
+    public void ReplaceData(SimulatedLogger logger, long pauseMicros = 0) => Begin(() => Replace(logger, pauseMicros));
 
     /// <summary>
     /// In the end every logger is a member; and one that knows none of today's members any more, for they all changed
@@ -133,12 +135,13 @@ internal sealed class LoggerOperator
     }
 
     // A new data directory under the old name is somebody else: it is let in only when the old one is taken out.
-    private void Replace(SimulatedLogger logger)
+    private void Replace(SimulatedLogger logger, long pauseMicros)
     {
         _context.Trace.Add(logger.Name, "loses its data");
         logger.Kill();
         logger.Wipe();
         logger.KnownMembers = [];
-        Remove(logger, () => Add(logger, Finish));
+        void Join() => Add(logger, Finish);
+        Remove(logger, pauseMicros == 0 ? Join : () => _context.Events.After(pauseMicros, Join));
     }
 }

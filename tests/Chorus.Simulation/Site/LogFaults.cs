@@ -43,6 +43,7 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
     private void SlowLog()
     {
         long failures = watches[0].ReferenceFailures;
+        long bytes = tap.BatchBytesTotal;
         First.Pace.SyncMicros = Second / 2;
         load.Burst(200_000, isTrimmed: false);
         pass(15 * Second);
@@ -50,6 +51,8 @@ internal sealed class LogFaults(Cluster cluster, SiteLoad load, MessageTap tap, 
         First.Pace.SyncMicros = new DiskPace().SyncMicros;
         if (watches[0].ReferenceFailures > failures)
             Fail("a log that advances is waited for", $"{First.Name} has asked for bytes");
+        if (tap.BatchBytesTotal - bytes > 100_000)
+            Fail("a log that advances is waited for", $"{tap.BatchBytesTotal - bytes} bytes have crossed twice");
     }
 
     // Only the thread of the log hangs.

@@ -27,6 +27,8 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
 
     public long BytesPerSecond { get; set; } = 100_000_000;
 
+    public long DelayMicros { get; set; } = delayMicros;
+
     /// <summary>The chance that a packet is lost.</summary>
     public double Loss { get; set; }
 
@@ -83,13 +85,13 @@ internal sealed class SharedLink(EventQueue events, SeededRandom random, long de
         int attempts = 1;
         long lateMicros = 0;
         for (; random.Chance(Loss); attempts++)
-            lateMicros += (RetransmissionMicros + (2 * delayMicros) + _queuedMicros) << Math.Min(attempts - 1, 3);
+            lateMicros += (RetransmissionMicros + (2 * DelayMicros) + _queuedMicros) << Math.Min(attempts - 1, 3);
         BytesTotal += attempts * bytes;
         flow.RecentBytes += attempts * bytes;
         long sendMicros = attempts * bytes * 1_000_000L / BytesPerSecond;
         if (_turns.Count > 0)
             _queuedMicros = Math.Min(QueueMicrosMax, _queuedMicros + (sendMicros / 4));
-        long arrivalMicros = events.Now + sendMicros + _queuedMicros + delayMicros + lateMicros;
+        long arrivalMicros = events.Now + sendMicros + _queuedMicros + DelayMicros + lateMicros;
         // The receiver's system counts a packet that waits for an earlier one.
         if (arrivalMicros + _queuedMicros < flow.ArrivalMicros)
             events.At(arrivalMicros, () => flow.Pipe.Arrive([], endsInPart: true));

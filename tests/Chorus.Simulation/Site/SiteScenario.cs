@@ -158,6 +158,8 @@ internal sealed class SiteScenario
         if (_plan is { Loss: 0, Layout: not SiteLayout.SecondRoute, HasOldLoggers: false }
             && _context.Run.Has("only a large value", 0.3))
             KeepSources(SetLargeValue);
+        if (_plan.Layout == SiteLayout.SecondRoute && _context.Run.Has("a long queue", 0.3))
+            DelayPackets();
         for (int count = 1 + _random.Next(3); count > 0; count--)
         {
             Disturb();
@@ -239,6 +241,14 @@ internal sealed class SiteScenario
         _link.Loss = 0.25;
         Stand(_random.Pick([3, 10]) * Second);
         _link.Loss = _plan.Loss;
+    }
+
+    // Other traffic fills a router with far too much memory, so heartbeats are old although nothing waits before them.
+    private void DelayPackets()
+    {
+        _link.DelayMicros += 8 * Second;
+        Stand(30 * Second);
+        _link.DelayMicros -= 8 * Second;
     }
 
     private void Burst()
@@ -353,7 +363,7 @@ internal sealed class SiteScenario
     private void Wipe(SimulatedLogger logger)
     {
         _watches[0].WasWiped = true;
-        _loggers.ReplaceData(logger);
+        _loggers.ReplaceData(logger, pauseMicros: Second);
         Await("the empty Logger joins", SlackMicros, () => _loggers.IsIdle);
         Throttle(logger);
     }
