@@ -26,7 +26,7 @@ internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions
     /// <summary>Whether it is a Logger's named upstream. Other subscribers prefer a source only by its rank.</summary>
     public bool IsUpstream => options.WaitsForUpstream && Who.IsPreferred;
 
-    /// <summary>Whether it is a named upstream that has lost its own source. Its followers may be feeding it.</summary>
+    /// <summary>Whether it is a named upstream that its own followers may be feeding.</summary>
     public bool IsDetoured => IsUpstream && Answer is { IsDetoured: true };
 
     /// <summary>Decides between sources that are equally good.</summary>
@@ -34,8 +34,11 @@ internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions
 
     public FeedInterest Interest { get; set; }
 
-    /// <summary>Whether it has said something that can be used, since it was last left for its silence.</summary>
-    public bool HasSpoken { get; set; }
+    /// <summary>Whether it has ever said something that can be used.</summary>
+    public bool HasSpoken { get; private set; }
+
+    /// <summary>Whether it was left for its silence, and its feed has brought nothing since.</summary>
+    public bool HasFallenSilent { get; set; }
 
     /// <summary>When it last did.</summary>
     public long HeardMicros { get; set; }
@@ -96,6 +99,7 @@ internal sealed class FeedSource(FollowSource who, ulong tie, LogFollowerOptions
             _commitOfHeartbeat = header.Commit;
         }
         HasSpoken = true;
+        HasFallenSilent = false;
         Commit = header.Commit;
     }
 

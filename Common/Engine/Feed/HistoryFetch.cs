@@ -54,7 +54,11 @@ internal sealed class HistoryFetch(
 
     /// <summary>Whether a fetch has filled a thin link for some seconds.</summary>
     public bool IsLong(long nowMicros) => IsSlow(nowMicros) && nowMicros - _begunAtMicros > LongMicros
-        && (_hasDelivered || transport.IsReceiving(_source!.Who.TransferAddress));
+        && (_hasDelivered || IsReceiving(SourceSilence.PartMicros));
+
+    /// <summary>Whether a part of a chunk has come within some time.</summary>
+    public bool IsReceiving(long withinMicros) =>
+        _source is not null && transport.IsReceiving(_source.Who.TransferAddress, withinMicros);
 
     /// <summary>Asks for what follows a record.</summary>
     /// <param name="position">The last record that the subscriber has.</param>

@@ -113,12 +113,11 @@ public sealed class LogFollower
     /// <summary>What is wrong with each source, in words.</summary>
     internal string Troubles => _status.Troubles;
 
-    /// <summary>Whether a part of some records has arrived, and the rest is on its way.</summary>
-    internal bool IsReceiving(long withinMicros = SourceSilence.PartMicros) =>
-        _sources.All.Any(source => _sources.IsReceiving(source, withinMicros));
-
-    /// <summary>Whether it lacks records that the sources had a second or two ago.</summary>
-    internal bool IsBehind => _sources.IsBehind(_position.Index);
+    /// <summary>Whether a part of the next records has arrived, and the rest is on its way.</summary>
+    /// <remarks>While live batches are held back, further ones bring nothing that can be taken.</remarks>
+    internal bool IsReceiving(long withinMicros = SourceSilence.PartMicros) => _run.IsEmpty
+        ? _sources.All.Any(source => _sources.IsReceiving(source, withinMicros))
+        : _history.IsReceiving(withinMicros);
 
     /// <summary>The source that it follows; null when there is none.</summary>
     internal FeedSource? Followed => _sources.Chosen;

@@ -13,6 +13,9 @@ namespace Chorus.Common.Feed;
 /// </remarks>
 internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long startMicros)
 {
+    /// <summary>After so long without contact, a recorder near the replicas calls itself cut off.</summary>
+    public const long IsolationMicros = 6_000_000;
+
     // It asks the Logger that it follows if it has made no progress for so long, and otherwise now and then.
     private const long QuietMicros = 1_000_000;
     private const long AskMicros = 5_000_000;
@@ -33,7 +36,11 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     public long DeliveredAtMicros { get; private set; } = startMicros;
 
     /// <summary>When it last got a part of a record, or heard a source that would know of a new record.</summary>
-    public long ContactAtMicros { get; private set; } = startMicros;
+    /// <remarks>A start is no contact, or the followers of a Logger that restarts would call themselves live.</remarks>
+    public long ContactAtMicros { get; private set; } = startMicros - IsolationMicros;
+
+    /// <summary>When it began to look for the cluster.</summary>
+    public long StartMicros { get; } = startMicros;
 
     /// <summary>Called several times a second.</summary>
     public void Watch(Configuration members, bool isFetchingSnapshot, long nowMicros)

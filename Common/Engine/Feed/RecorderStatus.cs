@@ -40,8 +40,7 @@ internal sealed class RecorderStatus(
     // Longer than a subscriber needs to leave a stalled source and to try the next one.
     private const long StallMicros = 10_000_000;
 
-    // What a Logger learns through others is older by so much for each. The first limit leaves room for three of them.
-    private const long IsolationMicros = 6_000_000;
+    // What a Logger learns through others is older by so much for each. The usual limit leaves room for three of them.
     private const long HopMicros = 1_500_000;
     private const int UsualHops = 3;
 
@@ -73,10 +72,7 @@ internal sealed class RecorderStatus(
         _progress ??= new RecorderProgress(log, follower, nowMicros);
         _progress.Watch(membership.Latest, isFetching, nowMicros);
         bool isStalled = nowMicros - _progress.DeliveredAtMicros >= StallMicros;
-        long contactAgeMicros = nowMicros - _progress.ContactAtMicros;
-        long chainMicros = HopMicros * Math.Max(0, membership.Cycle.Upstreams.Count - UsualHops);
-        bool isIsolated = follower.State is FollowerState.Live or FollowerState.CatchingUp
-            && follower.HighestCommit <= log.LastIndex && contactAgeMicros >= IsolationMicros + chainMicros;
+        bool isIsolated = IsIsolated(_progress, membership.Cycle.Upstreams.Count, nowMicros);
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
@@ -107,7 +103,7 @@ internal sealed class RecorderStatus(
             Cure = cure,
             Notice = Notice(membership),
             Upstreams = membership.Cycle.Upstreams,
-            ContactAgeMicros = contactAgeMicros,
+            ContactAgeMicros = nowMicros - _progress.ContactAtMicros,
             ReceiptAgeMicros = nowMicros - _progress.ReceivedAtMicros,
             IsDiskFull = log.IsDiskFull,
             DiskHangs = log.StalledMicros >= StallMicros && !log.IsDiskFull,
@@ -139,6 +135,14 @@ internal sealed class RecorderStatus(
         return _clockAheadMs;
     }
 
+    private bool IsIsolated(RecorderProgress progress, int hops, long nowMicros)
+    {
+        long limitMicros = RecorderProgress.IsolationMicros + (HopMicros * Math.Max(0, hops - UsualHops));
+        return follower.State is FollowerState.Live or FollowerState.CatchingUp
+            && follower.HighestCommit <= log.LastIndex
+            && nowMicros - Math.Max(progress.ContactAtMicros, progress.StartMicros) >= limitMicros;
+    }
+
     private (string State, string Why, string Cure) Stall() => log.PendingBytes > 0
         ? ("stalled", $"its disk has not completed a write{(log.WaitsFor is { } what ? $": it waits for {what}" : "")}",
             "Check the disk; it resumes automatically")
@@ -157,6 +161,11 @@ internal sealed class RecorderStatus(
             string cycle = string.Join(", ", membership.Cycle.Upstreams);
             notice = $"-upstream {options.Upstream} is ignored, because {cycle} name each other as their upstream. "
                 + "Drop that flag at one of them";
+        }
+        if (follower.Followed is { Role: not FeedRole.Logger } && follower.Heard.Any(source => source.IsDetoured))
+        {
+            notice = $"-upstream {options.Upstream} is not followed, because it gets its records neither from a "
+                + "replica nor from its own -upstream. Check its status, or name its source as its -upstream";
         }
         if (notice.Length > 0 && _notice.Length == 0)
             logger.UpstreamUnknown(options.Id, notice);

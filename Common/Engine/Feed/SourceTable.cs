@@ -47,9 +47,6 @@ internal sealed class SourceTable(
             Want(chosen, InterestInChosen);
     }
 
-    /// <summary>Whether an index is less than what the sources had a second or two ago.</summary>
-    public bool IsBehind(LogIndex index) => index < _reference;
-
     /// <summary>Finds who sent a message.</summary>
     public FeedSource? Find(string feedAddress) => _byAddress.GetValueOrDefault(feedAddress);
 
@@ -84,9 +81,7 @@ internal sealed class SourceTable(
 
     /// <summary>Whether a source has said something usable a short while ago.</summary>
     public bool IsHeard(FeedSource source, long nowMicros) =>
-        source.HasSpoken
-        && (!inlet.IsSilent(source.Who.FeedAddress, nowMicros - source.HeardMicros, options.SilenceMicros)
-            || IsDelivering(source, nowMicros));
+        source.HasSpoken && (!IsFeedSilent(source, nowMicros) || IsDelivering(source, nowMicros));
 
     /// <summary>Whether a part of a message has come from a source, on its feed or its transfer port.</summary>
     public bool IsReceiving(FeedSource source, long withinMicros = SourceSilence.PartMicros) =>
@@ -138,7 +133,7 @@ internal sealed class SourceTable(
             long silent = (nowMicros - chosen.HeardMicros) / 1000;
             Say(chosen, SourceTrouble.Silent, $"it has sent nothing for {silent} ms", 0, nowMicros);
             // Otherwise the patience with its new connection would make it count as heard again.
-            chosen.HasSpoken = false;
+            chosen.HasFallenSilent = true;
             Leave(nowMicros);
         }
         if (Chosen is null && nowMicros < _listenUntilMicros && !_sources.TrueForAll(s => s.HasSpoken))
@@ -199,6 +194,9 @@ internal sealed class SourceTable(
 
     private FeedInterest InterestInChosen => WantsBatches ? FeedInterest.Everything : FeedInterest.Heartbeats;
 
+    private bool IsFeedSilent(FeedSource source, long nowMicros) => source.HasFallenSilent
+        || inlet.IsSilent(source.Who.FeedAddress, nowMicros - source.HeardMicros, options.SilenceMicros);
+
     private bool CanServe(FeedSource source, LogIndex position, long nowMicros) =>
         IsHeard(source, nowMicros) && source.Health.IsReady(nowMicros) && source.FetchHealth.IsReady(nowMicros)
         && source.Commit > position && source.Who.TransferAddress.Length > 0;
@@ -210,7 +208,7 @@ internal sealed class SourceTable(
         foreach (FeedSource upstream in _sources)
         {
             if (!upstream.IsUpstream || !IsHeard(upstream, nowMicros) || IsSuspect(upstream, nowMicros)
-                || upstream.HasWrongChain || upstream.IsDetoured)
+                || upstream.HasWrongChain || (upstream.IsDetoured && chosen.Role != FeedRole.Logger))
                 continue;
             if (!_lag.ShouldReturn(upstream, chosen, position, _reference, nowMicros))
                 return false;
@@ -249,12 +247,12 @@ internal sealed class SourceTable(
         bool aHasAll = a.Commit >= position, bHasAll = b.Commit >= position;
         if (aHasAll != bHasAll)
             return aHasAll;
-        if (a.IsDetoured != b.IsDetoured)
+        if (a.IsDetoured != b.IsDetoured && a.Role != b.Role)
             return b.IsDetoured;
         return a.Rank != b.Rank ? a.Rank < b.Rank : a.Tie < b.Tie;
     }
 
-    private bool IsBehind(FeedSource source) => IsBehind(source.Commit);
+    private bool IsBehind(FeedSource source) => source.Commit < _reference;
 
     /// <summary>Notes how far the log is; what was noted before becomes what everybody must have by now.</summary>
     private void Sample(long nowMicros)
@@ -269,8 +267,8 @@ internal sealed class SourceTable(
     private LogIndex Highest(long nowMicros)
     {
         LogIndex highest = LogIndex.Zero;
-        // A replica that has failed once is still better than a Logger that has nothing new.
-        bool isFed = Chosen is not { Role: FeedRole.Logger, IsUpstream: false } || IsDelivering(Chosen, nowMicros);
+        // After its pause, a source that has failed is still better than a Logger of last resort that has nothing new.
+        bool isFed = Chosen is not { Role: FeedRole.Logger, Who.IsPreferred: false } || IsDelivering(Chosen, nowMicros);
         foreach (FeedSource source in _sources)
         {
             bool counts = isFed ? !IsSuspect(source, nowMicros) : source.Health.IsReady(nowMicros);

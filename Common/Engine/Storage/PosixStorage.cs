@@ -113,7 +113,8 @@ public sealed class PosixStorage : IStorage
         ? Noted(name, Open(name, FileMode.Open, FileAccess.ReadWrite))
         : Open(name, FileMode.Open, FileAccess.Read);
 
-    // .NET's own way also examines and locks the file, which takes longer than a short read. It is left the errors.
+    // .NET's own way also examines and locks the file, which takes longer than a short read. It is used only
+    // after an error, to throw the usual exception.
     IStorageFile? IStorage.OpenIfPresent(string name)
     {
         string path = PathOf(name);

@@ -75,6 +75,18 @@ public sealed class LoggerChainTests : IDisposable
     }
 
     [Fact]
+    public void A_logger_that_starts_without_its_cluster_claims_no_contact()
+    {
+        _replica.IsUp = false;
+        _upstream.IsUp = false;
+
+        _world.Start(known: _world.Recorder.Members);
+        _world.Pass(Second);
+
+        Assert.True(_world.Following.Newest!.ContactAgeMicros >= RecorderProgress.IsolationMicros);
+    }
+
+    [Fact]
     public void A_pause_of_the_process_is_not_taken_for_a_loss_of_the_cluster()
     {
         _replica.IsUp = false;
@@ -111,6 +123,7 @@ public sealed class LoggerChainTests : IDisposable
         _upstream.Commit = 20;
         _world.Pass(30 * Second);
         Assert.Equal(("live", "a"), Status);
+        Assert.StartsWith("-upstream log1 is not followed", _world.Following.Newest!.Notice);
 
         _upstream.Following.IsDetoured = false;
         _world.Pass(6 * Second);

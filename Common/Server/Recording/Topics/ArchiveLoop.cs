@@ -53,12 +53,16 @@ internal sealed class ArchiveLoop(
     // Longer than the log lags after a burst, or behind an upstream that it is about to leave.
     private const long LagMicros = 10_000_000;
 
+    // The log is level if it gets a record within this time of hearing of it.
+    private const long LevelMicros = 2_000_000;
+
     private volatile ArchiveSources _sources = ArchiveSources.None;
     private TopicTransferClient _client = null!;
     private volatile ArchiveWorker? _worker;
     private volatile string _notice = "";
     private bool _wasDiverged;
     private long _togetherAtMicros;
+    private (LogIndex Index, long HeardAtMicros) _goal;
     private long _levelAtMicros;
     private long _unheardAtMicros;
     private long? _upstreamAtMicros;
@@ -168,8 +172,14 @@ internal sealed class ArchiveLoop(
         long now = clock.MonotonicMicros;
         if (!hearsReplica)
             _unheardAtMicros = now;
+        if (follower.Position.Index >= _goal.Index)
+        {
+            if (now - _goal.HeardAtMicros < LevelMicros)
+                _levelAtMicros = now;
+            _goal = (follower.HighestCommit, now);
+        }
         // At a gap the log takes nothing from the link.
-        if (!follower.IsBehind || follower.State == FollowerState.Gap)
+        if (follower.State == FollowerState.Gap)
             _levelAtMicros = now;
         return now - _levelAtMicros >= LagMicros || now - _unheardAtMicros < LagMicros;
     }

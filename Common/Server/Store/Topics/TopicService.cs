@@ -433,19 +433,21 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         if (_state.PartitionCount == 0 && (!IsPublishWaiting || IsLogMakingRoom))
             _hadRoomAtMicros = _clock.MonotonicMicros;
         _publishWaitsUntilMicros = _clock.MonotonicMicros + (60 * ShortageMicros);
-        string cause = $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave "
-            + "for the log";
+        string cause = _port.SharesDisk
+            ? $"the leader's disk has less than {_port.ReserveBytes >> 20} MiB free, which publishes leave for the log"
+            : "the memory in which the leader keeps messages is full";
         if (_clock.MonotonicMicros - _hadRoomAtMicros < ShortageMicros)
         {
             _responder.Fail(target, Code.Overloaded, $"{cause}, and it is making room", Responder.TryLater);
             return;
         }
         long messageBytes = _state.Topics.Sum(topic => topic.Bytes);
-        _responder.Refuse(
-            target, Code.DiskFull, RefusalReason.DiskFull, cause,
-            _store.FreeBytes + messageBytes > _port.ReserveBytes
-                ? "Trim or delete a topic, lower its size, or enlarge the disk"
-                : $"Enlarge the disk, or remove other files from it: all topics take only {messageBytes >> 20} MiB");
+        string cure = _store.FreeBytes + messageBytes > _port.ReserveBytes
+            ? "Trim or delete a topic, lower its size, or enlarge the disk"
+            : $"Enlarge the disk, or remove other files from it: all topics take only {messageBytes >> 20} MiB";
+        if (!_port.SharesDisk)
+            cure = "Trim or delete a topic, lower its size, or run the replicas without -inmem";
+        _responder.Refuse(target, Code.DiskFull, RefusalReason.DiskFull, cause, cure);
     }
 
     private TopicSummary Summary()
