@@ -82,13 +82,16 @@ internal sealed class SubscriberProcess : IMachineProcess
         _fetch.End();
     }
 
+    // A liar has named an index that does not exist. Whoever accepts a gap has to trust the source about its end.
+    private bool IsInvented(FollowerGap gap) => gap.KeptFrom.Value > _context.Invariants.Committed.Last + 1;
+
     private void Work()
     {
         _follower!.DoWork();
         // The replicas keep the whole log for this subscriber, unless they lack the space. Any other gap must close.
         Situations seen = _context.Invariants.Situations;
         if (_follower.Gap is { } gap && gap.KeptFrom > _follower.Position.Index.Next
-            && seen[Situation.LogCutForRoom] > 0)
+            && seen[Situation.LogCutForRoom] > 0 && !IsInvented(gap))
         {
             seen.Note(Situation.SubscriberSkippedCutRecords);
             _machine.Store.Skip(gap);
