@@ -89,6 +89,7 @@ internal sealed class TopicWorkload
     /// <summary>Waits until all is acknowledged and consumed, and checks that every job has had its effect.</summary>
     public void Drain()
     {
+        AwaitJobs();
         Await(Unfinished);
         _compaction?.Drain(Await);
         StopWorkers();
@@ -129,6 +130,17 @@ internal sealed class TopicWorkload
         }
         Await(unread.FirstOrDefault);
     }
+
+    // With tiny limits, replicas refuse idle workers, which then pause. A FIFO queue may so do only a job a second.
+    private void AwaitJobs()
+    {
+        const int jobsPerWait = 20;
+        for (long left = JobsLeft(); left > jobsPerWait; left -= jobsPerWait)
+            Await(() => JobsLeft() > left - jobsPerWait ? "the jobs make no progress" : null);
+    }
+
+    private long JobsLeft() => _ledger.Topics.Sum(topic => topic.Queues.Values.Sum(
+        queue => topic.Partitions.Index().Sum(one => (long)(one.Item.End - queue.FloorOf(one.Index)))));
 
     private string? Unfinished()
     {
