@@ -40,6 +40,23 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void A_partition_that_lags_is_not_fetched_while_the_log_may_still_bring_its_messages()
+    {
+        _world.ShowLog(lastIndex: 0);
+        _world.Publish(_orders);
+        StreamWorld.Logger logger = Start();
+
+        // Another source has named a later end.
+        logger.Find(_orders)!.SourceEnd++;
+        _world.Run(5_000);
+        Assert.DoesNotContain(logger.Requests, request => request.Extents is not null);
+
+        _world.ShowLog(_world.Index);
+        _world.Run(3_000);
+        Assert.Contains(logger.Requests, request => request.Extents is not null);
+    }
+
+    [Fact]
     public void A_Logger_passes_new_topics_partitions_and_messages_on_to_the_next()
     {
         Start();

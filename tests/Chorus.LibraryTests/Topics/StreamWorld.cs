@@ -45,6 +45,9 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
     /// <summary>Runs in every millisecond.</summary>
     public Action? Ticked { get; set; }
 
+    /// <summary>The log of the Loggers that start from now on; null: they ask for no references.</summary>
+    public LogView? Log { get; private set; }
+
     public ulong Index { get; private set; }
 
     public long MonotonicMicros { get; private set; }
@@ -70,6 +73,9 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
     public void Trim(Partition partition, ulong offset) => State.Trim(partition, offset, new LogIndex(++Index));
 
     public void Delete(Topic topic) => State.Delete(topic, new LogIndex(++Index));
+
+    public void ShowLog(ulong lastIndex) => (Log ??= new LogView()).Show(
+        new LogExtent(ClusterId, new LogIndex(1), default(RecordHeader) with { Index = new LogIndex(lastIndex) }, []));
 
     public void DeleteTrimmedFiles()
     {
@@ -197,6 +203,7 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
             var parts = new ArchiveParts(name, Archive, client, pace, world, NullLogger.Instance)
             {
                 Signal = () => Signal,
+                Waiting = world.Log is null ? null : new WaitingChunks(Archive, world.Log, world),
             };
             Worker = new ArchiveWorker(parts, Stream, ClusterId) { ShortageBytes = () => ShortageBytes };
             var contact = new ArchiveContact(Archive, new ArchiveDivergence(Directory), world);

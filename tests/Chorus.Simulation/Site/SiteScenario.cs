@@ -330,8 +330,10 @@ internal sealed class SiteScenario
         if (_context.Network.Bottlenecks[(Voters.First().Name, upstream.Name)] != _link)
             Reconnect(upstream, _link);
         AwaitNoLag("the upstream catches up", _watches, SlackMicros);
-        Await("the Loggers return to it", SlackMicros, () => _cluster.Loggers.Skip(1).All(FollowsUpstream)
-            && Voters.Any(voter => voter.Name == upstream.Process!.FollowedName));
+        Await("the Loggers return to it", SlackMicros, () => _cluster.Loggers.Skip(1).All(FollowsUpstream));
+        // It looks for a follower every five seconds.
+        Await("it spares the leader", SlackMicros, () => Voters.Any(
+            voter => voter.Name == upstream.Process!.FollowedName && (voter != _cluster.Leader || _plan.Voters == 1)));
     }
 
     private bool FollowsUpstream(SimulatedLogger logger) =>

@@ -38,8 +38,6 @@ internal static class CopyMutants
         MissingRecordsReferredTo = false,
         // Messages wait for a log that stands still.
         StoppedLogAwaited = false,
-        // Lagging partitions are fetched as bytes although the log is about to bring them.
-        LaggingLogOvertaken = false,
         // The replicas hear that messages are copied before those are flushed.
         CopyReportedBeforeFlush = false,
         // A source that has failed once is not tried again.
