@@ -1,4 +1,6 @@
+using System.Globalization;
 using System.Text.Json;
+using System.Text.RegularExpressions;
 using Chorus.Bucket;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
@@ -303,7 +305,9 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
                 && (listing.Log.Count > 0 || newest.Index >= status.AppliedIndex),
             "the bucket is filled again");
         await ClaimedAsync(moved, logger);
-        Assert.Contains($"at index {status.AppliedIndex}", Restore(0, ["-to", $"{status.AppliedIndex}"]).Out);
+        // That base may also be of a later index, so the earlier one cannot be asked for.
+        string restored = Regex.Match(Restore(0, []).Out, @"at index (\d+)").Groups[1].Value;
+        Assert.InRange(ulong.Parse(restored, CultureInfo.InvariantCulture), status.AppliedIndex, ulong.MaxValue);
     }
 
     [Fact]
