@@ -82,7 +82,7 @@ internal sealed class SubscriberProcess : IMachineProcess
         _fetch.End();
     }
 
-    // A liar has named an index that does not exist. Whoever accepts a gap has to trust the source about its end.
+    // A faulty source may name an index beyond the log. The subscriber cannot detect that, so the test does.
     private bool IsInvented(FollowerGap gap) => gap.KeptFrom.Value > _context.Invariants.Committed.Last + 1;
 
     private void Work()
