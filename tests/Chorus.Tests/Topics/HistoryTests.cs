@@ -532,7 +532,7 @@ public sealed class HistoryTests : IDisposable
                     offset = consumer.OffsetsForTimes([new(First, TimeOf(timeMs))], Waiting.Patience)[0].Offset.Value;
                     return true;
                 }
-                catch (KafkaException)
+                catch (KafkaException error) when (error.Error.Code == ErrorCode.NotLeaderForPartition)
                 {
                     return false;
                 }
