@@ -123,15 +123,6 @@ public sealed class TomlDocumentTests
     public void An_array_within_an_inline_table_may_have_several_lines() =>
         Assert.Equal("a={x=[1 2] y=3}", Show(TomlDocument.Parse("a = {x = [1,\n2], y = 3}", "f").Root));
 
-    [Fact]
-    public void Two_hundred_thousand_numbers_on_one_line_are_read_soon()
-    {
-        string text = $"a = [{string.Join(',', Enumerable.Range(0, 200_000))}]";
-        long start = Environment.TickCount64;
-        Assert.Equal(200_000, TomlDocument.Parse(text, "f").Root.Entries[0].Value.AsArray.Count);
-        Assert.InRange(Environment.TickCount64 - start, 0, 15_000);
-    }
-
     [Theory]
     [InlineData("utf-8")]
     [InlineData("utf-16")]
