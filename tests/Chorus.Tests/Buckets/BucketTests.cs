@@ -240,9 +240,10 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
             .Message;
 
         // On a busy machine the Logger can miss an attempt, and the error then names its silence.
+        string error = "";
         await Waiting.UntilAsync(
-            async () => (await ErrorOfReadAsync()).Contains("is damaged; Client doctor names it"),
-            "a reader is told of the damage");
+            async () => !(error = await ErrorOfReadAsync()).Contains("does not respond"), "the Logger responds");
+        Assert.Contains("is damaged; Client doctor names it", error);
         Waiting.Poll(() => logger.FindingOf(FindingCatalogue.BucketImpaired) is not null, "the status shows it");
         Assert.Contains(
             oldest.MaxBy(extent => extent.Bytes).Key, logger.FindingOf(FindingCatalogue.BucketImpaired)?.Message);
