@@ -5,8 +5,8 @@ namespace Chorus.Tests.Fixtures;
 /// <summary>Ports of the loopback address at which nobody listens, and which no other test gets.</summary>
 internal static class FreePorts
 {
-    // All of them lie above the default ports, and below 32,768, where the ports of outgoing connections begin.
-    private static readonly PortBlocks Blocks = new(19_000, 32_768)
+    // All of them lie above the scripts' ports, and below 32,768, where the ports of outgoing connections begin.
+    private static readonly PortBlocks Blocks = new(20_000, 32_768)
     {
         // A member may also listen this far above its port.
         Offsets = [0, 2_000, 4_000],
