@@ -6,7 +6,9 @@ namespace Chorus.Tests;
 
 internal static class Waiting
 {
-    internal static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
+    internal const int PatienceMs = 60_000;
+
+    internal static readonly TimeSpan Patience = TimeSpan.FromMilliseconds(PatienceMs);
 
     /// <summary>For a client of a running server. On a busy machine its first response can take over 5 s.</summary>
     internal static ChorusClientOptions PatientOptions(string server) =>

@@ -311,15 +311,28 @@ public sealed class DirectSocketTests : IDisposable
     [Fact]
     public void Answers_to_pings_do_not_pile_up_for_who_reads_none()
     {
-        const int Pings = 1_000_000;
-        // With the longest context that is sent back.
-        const int PingBytes = 25;
         const int PongBytes = 23;
+        // The kernel takes the first answers, so there must be more than its largest send buffer holds.
+        long kernelBytes = long.Parse(File.ReadAllText("/proc/sys/net/ipv4/tcp_wmem").Split('\t')[2]);
+        int pings = (int)((kernelBytes + (2 << 20)) / PongBytes);
         using RouterSocket router = new(_context);
         router.Options.SendHighWatermark = 100;
+        router.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         using RawSubscriber asker = new(router.Bind(AnyPort), type: "DEALER");
-        Assert.InRange(asker.Ping(1, PingBytes), PongBytes, PongBytes);
-        Assert.InRange(asker.Ping(Pings, PingBytes), PongBytes, (Pings * (long)PongBytes) - 1);
+        asker.SendPings(pings);
+
+        // The pings may all still be in the kernel. The asker must not read before the router has seen the last one.
+        asker.SendMessage([1]);
+        Assert.True(router.ReceiveFrame(_message));
+        byte[] identity = _message.ToArray();
+        router.Options.SendHighWatermark = int.MaxValue;
+        Assert.True(router.SendFrame(identity, more: true));
+        Assert.True(router.SendFrame("behind the last answer"u8));
+
+        int answers = 0;
+        while (asker.ReadsCommand())
+            answers++;
+        Assert.InRange(answers, 100, pings - 1);
     }
 
     [Fact]

@@ -107,34 +107,16 @@ internal sealed class RawSubscriber : IDisposable
         }
     }
 
-    /// <summary>Sends pings, and only then reads the answers.</summary>
-    /// <returns>Bytes of answers.</returns>
-    public long Ping(int count, int pingBytes)
+    /// <summary>Sends pings with the longest context that is sent back, and does not read the answers.</summary>
+    public void SendPings(int count)
     {
-        byte[] ping = [Command, (byte)(pingBytes - 2), 4, .. "PING"u8, .. new byte[pingBytes - 7]];
-        byte[] pings = new byte[count * pingBytes];
-        for (int i = 0; i < pings.Length; i += pingBytes)
+        byte[] ping = [Command, 23, 4, .. "PING"u8, 0, 0, .. new byte[16]];
+        byte[] pings = new byte[count * ping.Length];
+        for (int i = 0; i < pings.Length; i += ping.Length)
             ping.CopyTo(pings, i);
-        // The other end works through a million pings slowly on a busy machine.
-        _stream.WriteTimeout = (int)Waiting.Patience.TotalMilliseconds;
+        // The other end works through them slowly on a busy machine.
+        _stream.WriteTimeout = Waiting.PatienceMs;
         _stream.Write(pings);
-        _stream.ReadTimeout = 10_000;
-        byte[] buffer = new byte[1 << 16];
-        long answered = 0;
-        try
-        {
-            while (_stream.Read(buffer) is > 0 and int read)
-            {
-                answered += read;
-                // Silence means the end only after the first answer.
-                _stream.ReadTimeout = 1_000;
-            }
-        }
-        catch (IOException)
-        {
-            // No more come.
-        }
-        return answered;
     }
 
     public void SendRaw(ReadOnlySpan<byte> frames)
