@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Examples.ChatRoom;
+using Chorus.Tests;
 using Chorus.Tests.Log;
 
 namespace Chorus.ExampleTests;
@@ -12,7 +13,7 @@ public sealed class ChatRoomTests
         using var folder = new TemporaryDirectory();
         using var cluster = new RunningReplica("a", folder.Path);
         await using var rooms = new Rooms(cluster.ClientAddress);
-        using var deadline = new CancellationTokenSource(TimeSpan.FromSeconds(30));
+        using var deadline = new CancellationTokenSource(Waiting.Patience);
         Task<Line[]> first = HearAsync(rooms, 0, 3, deadline.Token);
 
         Assert.Null(await rooms.SayAsync("lobby", "ada", "hello", deadline.Token));

@@ -69,7 +69,7 @@ public sealed class LogFolderTests : IDisposable
             Waiting.Until(() => failure is not null || Volatile.Read(ref looks) > before, "another look");
         }
         done.Cancel();
-        Assert.True(thread.Join(TimeSpan.FromSeconds(10)));
+        Assert.True(thread.Join(Waiting.Patience));
         Assert.Null(failure);
     }
 

@@ -106,7 +106,7 @@ public sealed class LoadEngineTests
         LoadEngine engine = new(plan, [new FakeCluster().Send]);
         Task<LoadResult> run = engine.RunAsync(stop.Token);
         await stop.CancelAsync();
-        LoadResult result = await run.WaitAsync(TimeSpan.FromSeconds(10));
+        LoadResult result = await run.WaitAsync(Waiting.Patience);
         Assert.True(result.Interrupted);
         Assert.Equal(0, result.Stuck);
     }

@@ -10,7 +10,7 @@ namespace Chorus.Tests.Kafka;
 /// <summary>A connection for requests that clients do not send or that they hide, in versions without tags.</summary>
 internal sealed class KafkaWire : IDisposable
 {
-    private readonly TcpClient _client = new() { ReceiveTimeout = (int)Waiting.Patience.TotalMilliseconds };
+    private readonly TcpClient _client = new() { ReceiveTimeout = Waiting.PatienceMs };
 
     public KafkaWire(string address) => _client.Connect(IPEndPoint.Parse(address));
 

@@ -148,7 +148,7 @@ public sealed class DowngradeTests : IDisposable
         using var context = new ZmqContext(ZmqLibrary.Native, _keys);
         using var router = new RouterSocket(context);
         using var message = new ZmqMessage();
-        router.Options.ReceiveTimeoutMs = dealer.Options.ReceiveTimeoutMs = (int)Waiting.Patience.TotalMilliseconds;
+        router.Options.ReceiveTimeoutMs = dealer.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         router.Bind(address);
         var large = new byte[3_000_000];
         new Random(1).NextBytes(large);
@@ -174,7 +174,7 @@ public sealed class DowngradeTests : IDisposable
         port ??= _port;
         Waiting.Until(port.Pending, "the socket connects");
         using Socket caller = port.AcceptSocket();
-        caller.ReceiveTimeout = (int)Waiting.Patience.TotalMilliseconds;
+        caller.ReceiveTimeout = Waiting.PatienceMs;
         caller.Send(script, SocketFlags.None, out _);
         var buffer = new byte[4096];
         string heard = "";

@@ -179,7 +179,7 @@ public sealed class DirectSocketTests : IDisposable
         publisher.Connect(subscriber.Bind(AnyPort));
         Receive(publisher, ["\u0001t"u8.ToArray()]);
         Publish("t1"u8);
-        subscriber.Options.ReceiveTimeoutMs = 20_000;
+        subscriber.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         Assert.True(subscriber.ReceiveFrame(_message));
         int descriptor = _message.Descriptor;
         long before = BytesRead();
@@ -393,7 +393,7 @@ public sealed class DirectSocketTests : IDisposable
     {
         TcpClient client = listener.AcceptTcpClient();
         NetworkStream stream = client.GetStream();
-        stream.ReadTimeout = 20_000;
+        stream.ReadTimeout = Waiting.PatienceMs;
         byte[] ready = new byte[100];
         int length = FrameFormat.WriteReady(ready, "ROUTER"u8, default);
         stream.Write([.. FrameFormat.Greeting, .. ready.AsSpan(0, length)]);
@@ -422,7 +422,7 @@ public sealed class DirectSocketTests : IDisposable
         using DealerSocket dealer = new(other);
         dealer.Options.Identity = "someone"u8;
         dealer.Options.HeartbeatIntervalMs = 10;
-        dealer.Options.HeartbeatTimeoutMs = 10_000;
+        dealer.Options.HeartbeatTimeoutMs = Waiting.PatienceMs;
         dealer.Connect(router.Bind(AnyPort));
         Exchange(dealer, router, [], [[], large, "a"u8.ToArray()], ["someone"u8.ToArray()]);
         Exchange(router, dealer, ["someone"u8.ToArray()], [large, "b"u8.ToArray(), large], []);
@@ -467,7 +467,7 @@ public sealed class DirectSocketTests : IDisposable
 
     private void Receive(ZmqSocket socket, byte[][] frames)
     {
-        socket.Options.ReceiveTimeoutMs = 20_000;
+        socket.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         for (int i = 0; i < frames.Length; i++)
         {
             Assert.True(socket.ReceiveFrame(_message));

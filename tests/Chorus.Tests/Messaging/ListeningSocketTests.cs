@@ -289,7 +289,7 @@ public sealed class ListeningSocketTests : IDisposable
         // Who was displaced stays away for the length of the test.
         socket.Options.ReconnectIntervalMs = 60_000;
         socket.Options.ReconnectIntervalMaxMs = 0;
-        socket.Options.ReceiveTimeoutMs = 10_000;
+        socket.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         return socket;
     }
 

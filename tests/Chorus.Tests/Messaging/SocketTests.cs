@@ -139,7 +139,7 @@ public sealed class SocketTests : IDisposable
         Assert.Equal(0, poller.Wait(0));
         Thread other = new(() => wakeup.Signal());
         other.Start();
-        Assert.Equal(1, poller.Wait(10_000));
+        Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
         Assert.True(poller.IsReady(wakeup));
         other.Join();
         wakeup.Clear();
@@ -171,7 +171,7 @@ public sealed class SocketTests : IDisposable
         int seen = 0;
         while (seen < Total)
         {
-            Assert.Equal(1, poller.Wait(10_000));
+            Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
             wakeup.Clear();
             seen = Volatile.Read(ref given);
         }
@@ -190,7 +190,7 @@ public sealed class SocketTests : IDisposable
         poller.Add(wakeup);
         poller.Add(right);
         left.SendFrame("x"u8);
-        Assert.Equal(1, poller.Wait(10_000));
+        Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
         Assert.True(poller.IsReady(right));
         Assert.False(poller.IsReady(wakeup));
         poller.Remove(right);

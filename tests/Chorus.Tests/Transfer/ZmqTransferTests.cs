@@ -26,7 +26,7 @@ public sealed class ZmqTransferTests : IDisposable
         Assert.Equal("ask|more", got);
         Assert.True(server.TrySend(receiver!, "h1"u8, "body"u8));
         Assert.True(server.TrySend(receiver!, "h2"u8, default));
-        Assert.Equal(1, poller.Wait(10_000));
+        Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
         Waiting.Until(TakeOrWait, "the first answer");
         Assert.Equal("h1|body", got);
         Waiting.Until(TakeOrWait, "the second answer");

@@ -22,7 +22,7 @@ public sealed class ClusterWatchTests
         Waiting.Until(() => _questions > 0, "the first look");
         (PageMessage Past, Task<PageMessage> Next)[] pages =
             [.. Enumerable.Range(0, 1_000).Select(_ => watch.Begin())];
-        PageMessage[] news = await Task.WhenAll(pages.Select(page => page.Next)).WaitAsync(TimeSpan.FromSeconds(10));
+        PageMessage[] news = await Task.WhenAll(pages.Select(page => page.Next)).WaitAsync(Waiting.Patience);
         // They are asked every second, however long this takes.
         long seconds = (Environment.TickCount64 - startMs) / 1_000;
         Assert.True(_questions <= 4 + seconds);

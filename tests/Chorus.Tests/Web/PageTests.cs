@@ -57,7 +57,7 @@ public sealed class PageTests
         await using (var client = new KvClient(Waiting.PatientOptions(server.ClientAddress)))
             await client.SetAsync("key", "value");
 
-        using var patience = new CancellationTokenSource(TimeSpan.FromSeconds(15));
+        using var patience = new CancellationTokenSource(Waiting.Patience);
         using HttpResponseMessage events =
             await server.Http.GetAsync("events", HttpCompletionOption.ResponseHeadersRead, patience.Token);
         Assert.Equal("no", Header(events.Headers, "X-Accel-Buffering"));
