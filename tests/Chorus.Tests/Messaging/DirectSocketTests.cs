@@ -316,23 +316,26 @@ public sealed class DirectSocketTests : IDisposable
         long kernelBytes = long.Parse(File.ReadAllText("/proc/sys/net/ipv4/tcp_wmem").Split('\t')[2]);
         int pings = (int)((kernelBytes + (2 << 20)) / PongBytes);
         using RouterSocket router = new(_context);
-        router.Options.SendHighWatermark = 100;
         router.Options.ReceiveTimeoutMs = Waiting.PatienceMs;
         using RawSubscriber asker = new(router.Bind(AnyPort), type: "DEALER");
-        asker.SendPings(pings);
+        Assert.Equal(1, AnswersTo(1));
+        Assert.InRange(AnswersTo(pings), 100, pings - 1);
 
-        // The pings may all still be in the kernel. The asker must not read before the router has seen the last one.
-        asker.SendMessage([1]);
-        Assert.True(router.ReceiveFrame(_message));
-        byte[] identity = _message.ToArray();
-        router.Options.SendHighWatermark = int.MaxValue;
-        Assert.True(router.SendFrame(identity, more: true));
-        Assert.True(router.SendFrame("behind the last answer"u8));
+        int AnswersTo(int count)
+        {
+            router.Options.SendHighWatermark = 100;
+            asker.SendPings(count);
 
-        int answers = 0;
-        while (asker.ReadsCommand())
-            answers++;
-        Assert.InRange(answers, 100, pings - 1);
+            // The pings may all still be in the kernel. The asker must not read before the router has seen the last.
+            asker.SendMessage([1]);
+            Assert.True(router.ReceiveFrame(_message));
+            byte[] identity = _message.ToArray();
+            Assert.True(router.ReceiveFrame(_message));
+            router.Options.SendHighWatermark = int.MaxValue;
+            Assert.True(router.SendFrame(identity, more: true));
+            Assert.True(router.SendFrame("behind the last answer"u8));
+            return asker.CountPongsUntilMessage();
+        }
     }
 
     [Fact]

@@ -50,7 +50,7 @@ public sealed class FullQueueTests : IDisposable
         for (int i = 0; i < 100; i++)
             client.SendRaw(frames);
         client.SendMessage([2]);
-        Waiting.Until(() => AcceptedConnections.UnreadAt(server.LocalEndpoint.Port) == 0, "libzmq has read everything");
+        WaitUntilRead(client, server.LocalEndpoint);
         int taken = 0;
         Waiting.Until(
             () =>
@@ -77,7 +77,7 @@ public sealed class FullQueueTests : IDisposable
         using var client = new RawSubscriber(server.LocalEndpoint, type: "DEALER");
         for (int i = 0; i < 300; i++)
             client.SendMessage(frame);
-        Waiting.Until(() => AcceptedConnections.UnreadAt(server.LocalEndpoint.Port) == 0, "libzmq has read everything");
+        WaitUntilRead(client, server.LocalEndpoint);
         Assert.True(server.TryReceive(out _, out _));
         Response response = Assert.Single(Responses.Parser.ParseFrom(client.ReadShortMessage()).Responses_);
         Assert.Equal((7ul, Code.Overloaded), (response.Id, response.Code));
@@ -128,6 +128,11 @@ public sealed class FullQueueTests : IDisposable
             return false;
         }
     }
+
+    // The server's receive queue can be empty for a moment while megabytes still wait in the client's send buffer.
+    private static void WaitUntilRead(RawSubscriber client, Endpoint server) => Waiting.Until(
+        () => client.HasDeliveredAll && AcceptedConnections.UnreadAt(server.Port) == 0,
+        "the server has read everything");
 
     // A ping that libzmq has read, but not handled because the queue was full, made it write to the dead connection.
     private static void FloodAndReset(Endpoint server, string type, Func<bool> take)

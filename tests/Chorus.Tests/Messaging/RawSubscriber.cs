@@ -14,6 +14,8 @@ internal sealed class RawSubscriber : IDisposable
     private const byte Long = 2;
     private const byte Command = 4;
 
+    private static readonly byte[] PingContext = [.. "sixteen bytes..."u8];
+
     private readonly TcpClient _tcp = new();
     private readonly NetworkStream _stream;
 
@@ -52,6 +54,9 @@ internal sealed class RawSubscriber : IDisposable
             }
         }
     }
+
+    /// <summary>Whether the kernel at the other end has acknowledged all that was sent.</summary>
+    public bool HasDeliveredAll => TcpConnection.Unacknowledged((int)_tcp.Client.Handle) == 0;
 
     public static bool TryConnect(Endpoint publisher, out RawSubscriber? subscriber)
     {
@@ -110,13 +115,28 @@ internal sealed class RawSubscriber : IDisposable
     /// <summary>Sends pings with the longest context that is sent back, and does not read the answers.</summary>
     public void SendPings(int count)
     {
-        byte[] ping = [Command, 23, 4, .. "PING"u8, 0, 0, .. new byte[16]];
+        byte[] ping = [Command, 23, 4, .. "PING"u8, 0, 0, .. PingContext];
         byte[] pings = new byte[count * ping.Length];
         for (int i = 0; i < pings.Length; i += ping.Length)
             ping.CopyTo(pings, i);
         // The other end works through them slowly on a busy machine.
-        _stream.WriteTimeout = Waiting.PatienceMs;
+        _stream.ReadTimeout = _stream.WriteTimeout = Waiting.PatienceMs;
         _stream.Write(pings);
+    }
+
+    /// <summary>Reads and checks the answers to <see cref="SendPings"/>, up to and with the next message.</summary>
+    public int CountPongsUntilMessage()
+    {
+        byte[] pong = [4, .. "PONG"u8, .. PingContext];
+        for (int count = 0; ; count++)
+        {
+            int flags = _stream.ReadByte();
+            byte[] frame = new byte[_stream.ReadByte()];
+            _stream.ReadExactly(frame);
+            if (flags != Command)
+                return count;
+            Assert.Equal(pong, frame);
+        }
     }
 
     public void SendRaw(ReadOnlySpan<byte> frames)
