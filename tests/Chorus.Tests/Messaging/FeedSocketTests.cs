@@ -17,13 +17,23 @@ public sealed class FeedSocketTests : IDisposable
     private readonly ZmqFeedOutlet _outlet;
     private readonly ZmqFeedInlet _inlet;
     private readonly FeedSubscriptions _subscriptions = new();
+    private readonly List<ZmqSocket> _sockets = [];
     private string _lastTopic = "";
     private ulong _next = 1;
 
     public FeedSocketTests()
     {
         _outlet = new ZmqFeedOutlet(_context, new Endpoint(Endpoint.Loopback, 0));
-        _inlet = new ZmqFeedInlet(_context);
+        _inlet = new ZmqFeedInlet(_context)
+        {
+            SocketChanged = (socket, isAdded) =>
+            {
+                if (isAdded)
+                    _sockets.Add(socket);
+                else
+                    _sockets.Remove(socket);
+            },
+        };
     }
 
     public void Dispose()
@@ -162,15 +172,14 @@ public sealed class FeedSocketTests : IDisposable
             Send("hb", other);
         }
         List<string> order = [];
-        Waiting.Until(
-            () =>
-            {
-                while (_inlet.TryReceive(out FeedMessage message))
-                    order.Add(message.Source);
-                return order.Count >= 100;
-            },
-            "all of them");
-        Assert.True(order.Distinct().Count() == 2 && order.TakeLast(50).Distinct().Count() == 2);
+        for (int i = 0; i < 50; i++)
+        {
+            // A source whose messages are still on their way rightly loses its turn.
+            Waiting.Until(() => _sockets.All(socket => socket.HasMessage()), "a message from each source");
+            Assert.True(_inlet.TryReceive(out FeedMessage message));
+            order.Add(message.Source);
+        }
+        Assert.All(order.Zip(order.Skip(1)), pair => Assert.NotEqual(pair.First, pair.Second));
     }
 
     [Theory]
