@@ -190,7 +190,8 @@ public sealed class SocketTests : IDisposable
         poller.Add(wakeup);
         poller.Add(right);
         left.SendFrame("x"u8);
-        Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
+        // Shorter than the timeout of a handshake, after which a new connection would hide one that was lost.
+        Assert.Equal(1, poller.Wait(10_000));
         Assert.True(poller.IsReady(right));
         Assert.False(poller.IsReady(wakeup));
         poller.Remove(right);
