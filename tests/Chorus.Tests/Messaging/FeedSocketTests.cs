@@ -207,16 +207,17 @@ public sealed class FeedSocketTests : IDisposable
     {
         Drain(outlet);
         Send(topic, outlet);
-        return SpinWait.SpinUntil(() => Receives(topic), TimeSpan.FromMilliseconds(20));
+        return SpinWait.SpinUntil(() => Receives(outlet, topic), TimeSpan.FromMilliseconds(20));
     }
 
-    private bool Receives(string topic)
+    private bool Receives(ZmqFeedOutlet source, string topic)
     {
         bool found = false;
         while (_inlet.TryReceive(out FeedMessage message))
         {
             Assert.True(FeedHeader.TryDecode(message.Header, out _));
-            found |= Encoding.UTF8.GetString(message.Topic) == topic;
+            found |= message.Source == source.LocalEndpoint.ToString()
+                && Encoding.UTF8.GetString(message.Topic) == topic;
         }
         return found;
     }
