@@ -185,13 +185,14 @@ public sealed class SocketTests : IDisposable
         using PairSocket left = new(_context);
         using PairSocket right = new(_context);
         using Wakeup wakeup = new();
+        // After a timeout of the handshake, a new connection would hide that the poller has lost the first one.
+        left.Options.HandshakeTimeoutMs = right.Options.HandshakeTimeoutMs = 0;
         left.Connect(right.Bind(AnyPort));
         Poller poller = new();
         poller.Add(wakeup);
         poller.Add(right);
         left.SendFrame("x"u8);
-        // Shorter than the timeout of a handshake, after which a new connection would hide one that was lost.
-        Assert.Equal(1, poller.Wait(10_000));
+        Assert.Equal(1, poller.Wait(Waiting.PatienceMs));
         Assert.True(poller.IsReady(right));
         Assert.False(poller.IsReady(wakeup));
         poller.Remove(right);
