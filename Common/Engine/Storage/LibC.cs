@@ -24,6 +24,7 @@ internal static partial class LibC
     private const int NotSupported = 95;
     private const int LockExclusive = 2;
     private const int LockWithoutWaiting = 4;
+    private const int LockRelease = 8;
     private const int WouldBlockLinux = 11;
     private const int WouldBlockMac = 35;
     private const int CurrentDirectory = -100;
@@ -133,6 +134,18 @@ internal static partial class LibC
             return 0;
         int result = Uninterrupted(() => FileLock(file, LockExclusive | LockWithoutWaiting));
         return result == 0 ? 0 : Marshal.GetLastPInvokeError();
+    }
+
+    /// <summary>Releases the lock that was taken through this handle, if there is one, and closes the handle.</summary>
+    /// <remarks>
+    /// Closing alone is not enough. Between fork and exec a child process has a copy of the descriptor, which would
+    /// keep the lock.
+    /// </remarks>
+    public static void UnlockAndClose(SafeFileHandle file)
+    {
+        if (!OperatingSystem.IsWindows())
+            _ = Uninterrupted(() => FileLock(file, LockRelease));
+        file.Dispose();
     }
 
     /// <summary>Whether an error says that somebody else has locked a file.</summary>

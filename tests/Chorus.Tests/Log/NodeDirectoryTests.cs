@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Text;
 using Chorus.Common.Log;
 using Microsoft.Win32.SafeHandles;
@@ -128,8 +129,32 @@ public sealed class NodeDirectoryTests : IDisposable
     [Fact]
     public void A_directory_is_free_after_it_was_closed()
     {
+        NodeDirectory first = NodeDirectory.Open(Data, "n1");
+        first.Dispose();
+        first.Dispose();
         NodeDirectory.Open(Data, "n1").Dispose();
+    }
+
+    [Fact]
+    public async Task A_directory_is_free_at_once_although_child_processes_are_starting()
+    {
         NodeDirectory.Open(Data, "n1").Dispose();
+        Task children = Task.Run(() =>
+        {
+            for (int i = 0; i < 50; i++)
+            {
+                using Process child = Process.Start("true");
+                child.WaitForExit();
+            }
+        });
+        do
+        {
+            using FileLock? taken = FileLock.TryTake(Path.Combine(Data, "lock"));
+            Assert.NotNull(taken);
+            Assert.True(taken.TryTakeFolder(Data));
+        }
+        while (!children.IsCompleted);
+        await children;
     }
 
     [Fact]

@@ -16,6 +16,7 @@ internal sealed class FileLock : IDisposable
 
     private readonly SafeFileHandle _file;
     private SafeFileHandle? _folder;
+    private bool _isDisposed;
 
     private FileLock(SafeFileHandle file, bool isHeld, bool isNew) => (_file, IsHeld, IsNew) = (file, isHeld, isNew);
 
@@ -74,7 +75,10 @@ internal sealed class FileLock : IDisposable
     /// <summary>Lets others in.</summary>
     public void Dispose()
     {
-        _folder?.Dispose();
-        _file.Dispose();
+        if (Interlocked.Exchange(ref _isDisposed, true))
+            return;
+        if (_folder is not null)
+            LibC.UnlockAndClose(_folder);
+        LibC.UnlockAndClose(_file);
     }
 }
