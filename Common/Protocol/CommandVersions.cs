@@ -67,8 +67,11 @@ internal static class CommandVersions
     /// <summary>A work queue can keep the order of each partition.</summary>
     public const byte FifoQueues = 9;
 
+    /// <summary>New topics have no limits, and nothing is forgotten or given up early.</summary>
+    public const byte SafeDefaults = 10;
+
     /// <summary>The highest that this program knows.</summary>
-    public const byte Newest = 9;
+    public const byte Newest = 10;
 
     /// <summary>
     /// What a member that does not report its version is taken to support: that of 0.6.0, the last release whose

@@ -240,6 +240,9 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Version8"/>, with command version 9.</summary>
     Version9 = 12,
 
+    /// <summary>As <see cref="Version9"/>, with command version 10.</summary>
+    Version10 = 13,
+
     /// <summary>The footer, always the last piece.</summary>
     End = 255,
 }

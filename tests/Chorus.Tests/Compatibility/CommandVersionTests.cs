@@ -193,6 +193,7 @@ public sealed class CommandVersionTests : IDisposable
     [InlineData(7, SnapshotSection.Version7)]
     [InlineData(8, SnapshotSection.Version8)]
     [InlineData(9, SnapshotSection.Version9)]
+    [InlineData(10, SnapshotSection.Version10)]
     public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();

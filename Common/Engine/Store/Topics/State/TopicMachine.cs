@@ -198,7 +198,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     {
         SnapshotSection since = _state switch
         {
-            { EnabledVersion: >= CommandVersions.FifoQueues } => SnapshotSection.Version9,
+            { EnabledVersion: >= CommandVersions.SafeDefaults } => SnapshotSection.Version10,
+            { EnabledVersion: CommandVersions.FifoQueues } => SnapshotSection.Version9,
             { HasVersion8: true } => SnapshotSection.Version8,
             { HasVersion7: true } => SnapshotSection.Version7,
             { HasVersion6: true } => SnapshotSection.Version6,
