@@ -61,11 +61,11 @@ internal static class TopicRules
     /// <param name="command">The command.</param>
     /// <param name="steps">Its steps.</param>
     /// <param name="messages">Their messages.</param>
-    /// <param name="enabledVersion">The command version that is switched on; it raises the limit of a message.</param>
+    /// <param name="enabledBytesMax">The limit of a message at the command version that is switched on.</param>
     /// <param name="batches">Gets the batches of all steps as they are stored, to spare <c>Apply</c> a walk.</param>
     /// <param name="code">The code of the error.</param>
     public static string? Check(
-        in StoreCommand command, TopicSteps? steps, StepMessages messages, byte enabledVersion,
+        in StoreCommand command, TopicSteps? steps, StepMessages messages, int enabledBytesMax,
         Queue<BatchSummary> batches, out Code code)
     {
         batches.Clear();
@@ -82,9 +82,7 @@ internal static class TopicRules
         {
             TopicStep step = steps.Steps[i];
             ReadOnlySpan<byte> own = messages.Of(step);
-            int messageBytesMax = enabledVersion >= CommandVersions.LargeMessages || step.Kind == Kind.AppendLarge
-                ? TopicLimits.LargeMessageBytesMax
-                : TopicLimits.BatchBytesMax;
+            int messageBytesMax = step.Kind == Kind.AppendLarge ? TopicLimits.LargeMessageBytesMax : enabledBytesMax;
             int bytesMax = step.Kind.IsAppend() ? TopicLimits.AppendBytesMax : TopicLimits.BatchBytesMax;
             // Dead letters and their replay publish the large messages of Kafka's producers again.
             if (own.Length > bytesMax && IsLoneMessage(step))

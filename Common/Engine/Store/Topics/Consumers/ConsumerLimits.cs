@@ -56,7 +56,7 @@ internal static class ConsumerLimits
 
     private static string CureOfDeadLetters(TopicState state, Consumer replayer)
     {
-        if (!state.HasVersion8)
+        if (!state.Rules.DeadLetterCuresNameConsumer)
             return "These are dead letters: run Client consumer replay, or discard them with Client topic trim";
         string letters = $"'{replayer.Topic.Name}'";
         string discard = $"discard them with Client consumer reset {letters} '{replayer.Info.Name}' -to end";

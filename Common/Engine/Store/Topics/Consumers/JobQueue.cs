@@ -250,7 +250,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 FailedCount++;
                 KeepError(job, JobErrors.Lapsed);
             }
-            if (state.HasVersion6 && !job.Info.Excused && job.Info.Lapses > PromptLapses)
+            if (state.Rules.DelaysLapsedJobs && !job.Info.Excused && job.Info.Lapses > PromptLapses)
                 Move(job, JobState.Delayed, Deadline(timeMicros, DelayMsAfter(job.Info.Lapses)));
             else
                 Move(job, JobState.Ready, job.Info.DueMicros);
@@ -335,8 +335,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // While new jobs wait, retries get at most every second job, and half of the workers: they often fail slowly.
     private bool IsTurnOfRetry()
     {
-        if (!state.HasVersion6)
-            return true;
         if (consumer.Info.Shared.TookRetry)
             return false;
         return _leasedRetries <= _leased.Count - _leasedRetries;
@@ -385,11 +383,11 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         if (!job.Info.Excused)
             job.Info.Attempts++;
         job.Info.Excused = false;
-        if (state.HasVersion6)
+        if (state.Rules.RetriesTakeTurns)
         {
             // A job that was given back untried has not failed, so it leaves the turn to one that has. That holds only
             // once, or a worker that always gives a job back would keep the new jobs waiting.
-            bool keepsTurn = state.HasVersion7 && isRetry && job.Info is { Attempts: 1, Repeated: false };
+            bool keepsTurn = state.Rules.UntriedJobsKeepTurn && isRetry && job.Info is { Attempts: 1, Repeated: false };
             job.Info.Repeated = isRetry;
             if (!keepsTurn)
                 consumer.Info.Shared.TookRetry = isRetry;
@@ -425,7 +423,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 Close(job, Positions[(int)receipt.Partition]);
                 break;
             case Action.Extend:
-                job.Info.Excused = receipt.Stopping && state.HasVersion6;
+                job.Info.Excused = receipt.Stopping && state.Rules.ExcusesStoppingWorkers;
                 Move(job, JobState.Leased, Deadline(timeMicros, receipt.AfterMs));
                 break;
             default:
@@ -448,7 +446,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // The job must be moved afterwards, which tells the digest.
     private void KeepError(Job job, ByteString error)
     {
-        if (!state.HasVersion7)
+        if (!state.Rules.JobsKeepErrors)
             return;
         int otherBytes = state.JobErrorBytes - job.Info.Error.Length;
         int bytesMax = otherBytes < JobErrors.AllBytesMax ? JobErrors.BytesMax : JobErrors.ShortBytesMax;

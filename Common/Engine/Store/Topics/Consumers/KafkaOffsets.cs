@@ -30,8 +30,7 @@ internal static class KafkaOffsets
         lock (state.Lock)
         {
             // This also marks the snapshots, which an older program must refuse.
-            if (!state.KeepsOldestExtents)
-                state.KeepOldestExtents();
+            state.Adopt(CommandVersions.Kafka);
             if (commit.Kind == Kind.Store
                 && state.KafkaGroups?.CheckCommit(commit.Group, commit.Caller, [partitions]) is { } error)
                 (reply.Checked, reply.Error) = (true, error);
@@ -118,7 +117,7 @@ internal static class KafkaOffsets
     public static Error CheckOffsets(TopicState state, Topic topic, KafkaCommit commit)
     {
         bool isForAnother = commit.Files != 0 && commit.Files != topic.Files;
-        if (isForAnother && state.HasVersion6)
+        if (isForAnother && state.Rules.RefusesCommitsOfDeletedTopics)
             return Error.UnknownTopicOrPartition;
         ConsumerInfo? consumer = topic.Consumers.GetValueOrDefault(commit.Group)?.Info;
         if (commit.Kind is Kind.Keep or Kind.Expire)

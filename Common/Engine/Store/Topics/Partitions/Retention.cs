@@ -65,7 +65,7 @@ internal static class Retention
     public static void TrimToSize(TopicState state, Topic topic, LogIndex index, long timeMicros)
     {
         // Only a pass can tell which messages are the newest of their keys, so the leader trims after one.
-        if (topic.Settings.Compact && state.LimitsAwaitPasses)
+        if (topic.Settings.Compact && state.Rules.LimitsAwaitPasses)
             return;
         if (topic.Settings is { HasPartitionBytes: true, UntilConsumed: false })
         {
@@ -82,8 +82,9 @@ internal static class Retention
                 return;
             RetentionUnit unit = oldest.Oldest!.Value;
             // With large extents, what is older than this one may be nearly all that is left.
-            if (!topic.Settings.UntilConsumed
-                && (topic.KeepsOldestExtents || OldestBytes(topic) <= (long)topic.Settings.Bytes / Tolerance))
+            bool makesOlderDue =
+                state.Rules.LargeRemovalsMakeOlderDue || OldestBytes(topic) <= (long)topic.Settings.Bytes / Tolerance;
+            if (!topic.Settings.UntilConsumed && makesOlderDue)
                 topic.DroppedMicros = unit.LastMicros;
             Remove(state, oldest, unit.End, index, timeMicros);
         }
@@ -144,7 +145,7 @@ internal static class Retention
 
     // Only the later extents of each partition are certain to be newer than the one that would go.
     private static bool IsInDoubt(Topic topic) =>
-        topic is { KeepsOldestExtents: true, Settings.UntilConsumed: false }
+        topic is { Rules.KeepsOldestExtents: true, Settings.UntilConsumed: false }
         && (ulong)(topic.Bytes - OldestBytes(topic)) < topic.Settings.Bytes;
 
     private static bool IsAtLimit(Topic topic) =>

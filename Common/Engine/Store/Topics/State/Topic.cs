@@ -70,8 +70,8 @@ internal sealed class Topic : TopicEntry
     /// <summary>Whether its messages are removed by age.</summary>
     public bool HasAgeLimit => AgeMicros > 0 && !Settings.UntilConsumed;
 
-    /// <summary>A copy of <see cref="TopicState.KeepsOldestExtents"/>.</summary>
-    public bool KeepsOldestExtents { get; set; }
+    /// <summary>A copy of <see cref="TopicState.Rules"/>.</summary>
+    public ReplayRules Rules { get; set; }
 
     /// <summary>
     /// The time of the newest message that this node has seen removed by size; 0: none. Not replicated: it only tells
@@ -89,7 +89,7 @@ internal sealed class Topic : TopicEntry
             return Owner.Closes(extent, timeMicros);
         long bytesMax = ExtentSizes.BytesMax(Settings);
         // The extents that do not count against the limit must not exceed it.
-        if (KeepsOldestExtents && Settings.Bytes > 0)
+        if (Rules.ExtentsFitSizeLimit && Settings.Bytes > 0)
             bytesMax = Math.Min(bytesMax, (long)Settings.Bytes / Partitions.Length);
         return extent.Bytes >= bytesMax
             || (AgeMicros > 0 && timeMicros - extent.FirstMicros > AgeMicros / ExtentSizes.CountMin);

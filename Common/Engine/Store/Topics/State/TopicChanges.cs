@@ -98,7 +98,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             state.QueuesChanged?.Invoke(topic);
         Retention.TrimToSize(state, topic, index, timeMicros);
         // A leader of 0.3.0 lets a lower size remove too much; the rest must not follow it.
-        if (step.Kind == Kind.Set && !topic.KeepsOldestExtents)
+        if (step.Kind == Kind.Set && !state.Rules.OlderStayDueAfterSet)
             topic.DroppedMicros = 0;
         return result;
     }
@@ -273,7 +273,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         IList<ConsumerMember> members = consumer.Info.Members;
         int before = members.Count;
-        if (state.HasVersion6)
+        if (state.Rules.CountsMemberCrashes)
             CrashWatches.NoteLapses(consumer, leaving, timeMicros);
         for (int i = before - 1; i >= 0; i--)
         {

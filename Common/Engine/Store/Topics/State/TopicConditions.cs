@@ -164,12 +164,13 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     // Only its consumers make room in a topic that is full, so their effects must not wait for room in it.
     private bool FinishesMessageOf(string topic, TopicSteps steps) => steps.Steps.Any(step => step.Topic == topic
-        && (step.Kind == Kind.Settle || (state.HasVersion6 && step.Kind == Kind.Commit && step.Offset > step.From)));
+        && (step.Kind == Kind.Settle
+            || (state.Rules.CommitsPublishToFullTopics && step.Kind == Kind.Commit && step.Offset > step.From)));
 
     // Sessions store the response, so its text is a part of the state that older replicas must agree with.
     private TopicReply Full(Topic topic) => Fail(
         Failure.Full,
-        state.HasVersion6 && ConsumerLimits.OfSize(state, topic) is { Trouble: var trouble }
+        state.Rules.FullTopicsNameConsumer && ConsumerLimits.OfSize(state, topic) is { Trouble: var trouble }
             ? $"{trouble.Text}. {trouble.Cure}"
             : $"{TopicRules.FullText(topic.Name)}; run its consumers, delete those that are not used, or raise its "
                 + "size");
@@ -231,7 +232,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
 
     private TopicReply? CheckSettings(Topic topic, TopicStep step)
     {
-        if (state.HasVersion6 && step.Expected?.Equals(topic.Settings) == false)
+        if (state.Rules.ChecksExpectedSettings && step.Expected?.Equals(topic.Settings) == false)
             return Fail(Failure.Outdated, $"the settings of topic {topic.Name} have just changed; try again");
         if (step.Kind != Kind.Set
             && !DeclaredSettings.Fit(DeclaredSettings.Merge(topic.Settings.Declared, step.Settings.Declared)))

@@ -70,6 +70,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     private TransactionMachine Transactions => field ??= new(_state, slots);
 
+    private int MessageBytesMax =>
+        _state.Rules.AllowsLargeMessages ? TopicLimits.LargeMessageBytesMax : TopicLimits.BatchBytesMax;
+
     /// <inheritdoc/>
     public long GrowthBytes(in StoreCommand command, bool looksUp) =>
         TransactionRules.GrowthOf(command) + TimerGrowth.Of(_state, command, looksUp);
@@ -84,8 +87,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         if (command.Operation == Operation.EnableVersion)
             return ValidateSwitch(command, out message);
         TopicSteps? steps = _validated.Read(command, out StepMessages messages);
-        message =
-            TopicRules.Check(command, steps, messages, _state.EnabledVersion, _validatedBatches, out Code code) ?? "";
+        message = TopicRules.Check(command, steps, messages, MessageBytesMax, _validatedBatches, out Code code) ?? "";
         if (message.Length == 0 && steps!.Steps[0].Settings is { } settings
             && Math.Max(settings.Bytes, settings.PartitionBytes) is > 0 and var bytes
             && bytes < (ulong)options.TopicBytesMin)
@@ -109,8 +111,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             return Code.Ok;
         }
         TopicSteps? steps = _applied.Read(command, out StepMessages messages);
-        if (TopicRules.Check(command, steps, messages, _state.EnabledVersion, _appliedBatches, out Code code)
-            is not null)
+        if (TopicRules.Check(command, steps, messages, MessageBytesMax, _appliedBatches, out Code code) is not null)
             return code;
         lock (_state.Lock)
         {

@@ -13,7 +13,7 @@ internal sealed class TopicState
     private readonly SortedDictionary<string, Topic> _byName = new(StringComparer.Ordinal);
     private readonly Dictionary<ulong, Topic> _byFiles = [];
     private IdCounter _ids = new();
-    private Rules? _rules;
+    private AdoptedVersion? _rules;
 
     /// <summary>Starts without topics.</summary>
     public TopicState(KvStateMachineOptions? options = null)
@@ -41,6 +41,18 @@ internal sealed class TopicState
 
     /// <summary>The command version that is switched on. May be read without the lock.</summary>
     public byte EnabledVersion => _rules?.Version ?? CommandVersions.AlwaysEnabled;
+
+    /// <summary>What <c>Apply</c> does at the version that the log has adopted.</summary>
+    public ReplayRules Rules
+    {
+        get;
+        set
+        {
+            field = value;
+            foreach (Topic topic in StoredTopics)
+                topic.Rules = value;
+        }
+    } = new(CommandVersions.Topics);
 
     /// <summary>Whether consumers follow the rules of command version 6.</summary>
     public bool HasVersion6 => EnabledVersion >= CommandVersions.Jobs;
@@ -129,19 +141,15 @@ internal sealed class TopicState
     /// <summary>The length of the metadata of all offsets that Kafka's groups have committed.</summary>
     public long MetadataBytes { get; set; }
 
-    /// <summary>Adopts the rules of version 4, for good.</summary>
-    public void KeepOldestExtents() => Adopt(CommandVersions.Retention);
-
     /// <summary>Adopts a version from 4 on, for good. This marks snapshots, which older programs must refuse.</summary>
     public void Adopt(byte version)
     {
         if (version <= _rules?.Version)
             return;
-        _rules ??= new Rules { Version = version };
+        _rules ??= new AdoptedVersion { Version = version };
         _rules.Version = version;
         Digest.Change(_rules);
-        foreach (Topic topic in Topics)
-            topic.KeepsOldestExtents = true;
+        Rules = new ReplayRules(version);
     }
 
     /// <summary>Finds a topic.</summary>
@@ -175,7 +183,7 @@ internal sealed class TopicState
     {
         ulong id = NextId(timeMicros);
         TopicSettings all = Merge(new TopicSettings(Defaults) { Partitioner = partitioner }, settings);
-        if (EnabledVersion >= CommandVersions.Settings)
+        if (Rules.NewTopicsKeepCompression)
             all.Compression = Compression.Producer;
         return Add(new Topic(new TopicInfo { Name = name, Id = id, Files = id, Settings = all }));
     }
@@ -375,7 +383,7 @@ internal sealed class TopicState
         BatchSource inLog = partition.Topic.IsCompacted || source.IsAlwaysCopied ? default : source;
         var copies = new BatchCopies(inLog, immutableMessages) { Origin = source };
         Sink?.Append(extent.Key, extent.Bytes, header, messages, copies);
-        if (KeepsOldestExtents)
+        if (Rules.ExtentsRecordTimes)
             extent.NoteTimes(batch, timeMicros);
         if (partition.Topic.Queues.Count > 0)
             partition.Times.Note(partition.End, timeMicros);
@@ -485,6 +493,7 @@ internal sealed class TopicState
         Timers.Clear();
         JobCount = 0;
         JobErrorBytes = 0;
+        Rules = new ReplayRules(CommandVersions.Topics);
         (_ids, _rules, PartitionCount, PositionCount, MemberCount, MetadataBytes) = (new IdCounter(), null, 0, 0, 0, 0);
     }
 
@@ -597,7 +606,7 @@ internal sealed class TopicState
         _byFiles[topic.Files] = topic;
         Sink?.NoteTopicChange();
         HasSizeLimits |= SizeLimit.AppliesTo(topic.Settings);
-        topic.KeepsOldestExtents = KeepsOldestExtents;
+        topic.Rules = Rules;
         if (topic.Owner is { } owner)
         {
             owner.Companion = topic;
@@ -628,7 +637,7 @@ internal sealed class TopicState
         return _ids.Last;
     }
 
-    private sealed class Rules : TopicEntry
+    private sealed class AdoptedVersion : TopicEntry
     {
         public byte Version { get; set; }
 

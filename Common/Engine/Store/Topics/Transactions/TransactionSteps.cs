@@ -17,7 +17,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
 
     private TransactionTable Table => state.Transactions;
 
-    private Verdict LimitVerdict => state.HasVersion8 ? Verdict.TooManyBatches : Verdict.TooLarge;
+    private Verdict LimitVerdict => state.Rules.ReportsTooManyBatches ? Verdict.TooManyBatches : Verdict.TooLarge;
 
     /// <summary>Applies the step of a KAFKA_TRANSACTION.</summary>
     public TransactionReply Apply(string name, KafkaTransactionStep step)
@@ -62,7 +62,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         if (reply.Verdict != Verdict.Ok)
             return reply;
         reply.Offset = id.Open.Find(partition, batch.Sequence, batch.Count)!.Value.OffsetIn(partition);
-        if (state.HasVersion8)
+        if (state.Rules.StagesReportControlIndex)
             reply.ControlIndex = id.Info.ControlIndex;
         return reply;
     }
@@ -113,7 +113,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
             Partition = key.Number,
             Sequence = batch.Sequence,
             BatchCount = batch.Count,
-            Fingerprint = state.HasVersion8 ? step.Stage.Fingerprint : 0,
+            Fingerprint = state.Rules.KeepsFingerprints ? step.Stage.Fingerprint : 0,
         };
         foreach (BatchSummary part in parts)
         {
@@ -127,7 +127,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
 
     private bool Fits(TransactionalId id, long bytes)
     {
-        (bool fits, string limit) = state.HasVersion8
+        (bool fits, string limit) = state.Rules.LimitsTransactionsByBatches
             ? (id.Open!.Entries.Count < TransactionRules.EntriesMax, TransactionRules.TooManyBatchesText)
             : (id.Open!.Bytes + bytes <= TransactionRules.Version7BytesMax, TransactionRules.TooLargeText);
         if (!fits)
@@ -236,7 +236,7 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
     // A client sends offsets only after the response to an AddOffsetsToTxn. The connection that has opened the
     // transaction knows whether it has had that request, and any other would have moved the control index for it.
     private bool MayHaveLateOffsets(TransactionalId id, KafkaTransactionStep abort) =>
-        !(state.HasVersion8 && abort.WithoutOffsets && abort.Index == id.Info.BeginIndex);
+        !(state.Rules.AbortsKeepOffsetsIndex && abort.WithoutOffsets && abort.Index == id.Info.BeginIndex);
 
     private void Abort(TransactionalId id, bool mayHaveLateOffsets = true)
     {

@@ -58,7 +58,8 @@ internal sealed class TransactionTable(TopicState state)
             if (!isExpired && Count < TransactionRules.IdsMax)
                 break;
             // An application that fills the table must not push out the few ids of the others.
-            TransactionalId? surplus = state.HasVersion8 && !isExpired ? _series.FirstOfLongSeries(_idle) : null;
+            TransactionalId? surplus =
+                state.Rules.EvictsLongSeriesFirst && !isExpired ? _series.FirstOfLongSeries(_idle) : null;
             Remove(surplus ?? oldest);
         }
         if (Count >= TransactionRules.IdsMax)
