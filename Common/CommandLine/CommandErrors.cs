@@ -7,7 +7,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>
 /// Turns whatever went wrong into an exit code and a sentence for the cause and one for the cure.
 /// </summary>
-public static class CommandErrors
+internal static class CommandErrors
 {
     /// <summary>Code of an exception that nobody foresaw.</summary>
     public const string UnexpectedCode = Failures.UnexpectedCode;

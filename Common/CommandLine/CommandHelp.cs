@@ -7,7 +7,7 @@ using System.Runtime.CompilerServices;
 namespace Chorus.Common.Hosting;
 
 /// <summary>The help of a command: what it does, its flags with their defaults, and examples.</summary>
-public static class CommandHelp
+internal static class CommandHelp
 {
     private const int WidthMax = 100;
     private const int NameWidthMax = 24;
@@ -242,4 +242,4 @@ internal sealed record CommandGroup(string Title, params string[] Names);
 /// <summary>An example in the help of a command.</summary>
 /// <param name="Line">What to type.</param>
 /// <param name="Meaning">What it does.</param>
-public readonly record struct CommandExample(string Line, string Meaning);
+internal readonly record struct CommandExample(string Line, string Meaning);

@@ -12,7 +12,7 @@ namespace Chorus.Common.Hosting;
 /// standard error and an exit code. Ctrl-C and SIGTERM ask the command to stop; the second one ends the
 /// process.
 /// </summary>
-public static class CommandHost
+internal static class CommandHost
 {
     private const string OutputFlag = "-o";
 

@@ -11,7 +11,7 @@ namespace Chorus.Common.Hosting;
 /// Makes flags that are written <c>-id x</c>, <c>-id=x</c>, <c>--id x</c> or <c>--id=x</c>. What the command
 /// line does not give comes from the environment (<c>CHORUS_ID</c>), and then from the default.
 /// </summary>
-public static class Flag
+internal static class Flag
 {
     internal const string SecondsCure = "Write seconds, or a duration such as 500ms or 1h30m";
 
@@ -295,7 +295,7 @@ public static class Flag
 
 /// <summary>A flag as System.CommandLine knows it, with what the help says about it.</summary>
 /// <typeparam name="T">Type of its value.</typeparam>
-public sealed class FlagOption<T> : Option<T>, IFlag
+internal sealed class FlagOption<T> : Option<T>, IFlag
 {
     internal FlagOption(string name)
         : base("-" + name, "--" + name) => Variable = Flag.VariableOf(name);

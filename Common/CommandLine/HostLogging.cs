@@ -12,7 +12,7 @@ namespace Chorus.Common.Hosting;
 /// Where the lines of a process go: short ones to standard error, and everything to files that roll daily and
 /// at a size. A slow terminal or disk loses lines; it never holds up the process.
 /// </summary>
-public sealed class HostLogging : IDisposable
+internal sealed class HostLogging : IDisposable
 {
     private const long FileBytesMax = 8 << 20;
     private const int FilesMax = 10;
@@ -108,7 +108,7 @@ public sealed class HostLogging : IDisposable
 }
 
 /// <summary>How a process writes its log.</summary>
-public enum LogForm
+internal enum LogForm
 {
     /// <summary>For people.</summary>
     Text = 0,

@@ -3,7 +3,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Hosting;
 
 /// <summary>The words for how reads are answered, as flags and settings use them.</summary>
-public static class ReadModes
+internal static class ReadModes
 {
     private static readonly (string Word, ReadMode Mode)[] Words =
     [

@@ -5,7 +5,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Hosting;
 
 /// <summary>The flags that every kind of replica has.</summary>
-public sealed class ReplicaFlags
+internal sealed class ReplicaFlags
 {
     private const long SnapshotBytesMin = 1 << 20;
     internal const int TickMs = 10;

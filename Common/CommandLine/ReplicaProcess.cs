@@ -6,7 +6,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Runs a replica as a process: profiles, log of events, application-level log, and the host itself.</summary>
-public static class ReplicaProcess
+internal static class ReplicaProcess
 {
     /// <summary>Runs until stopped.</summary>
     /// <param name="options">What the command line says.</param>
@@ -114,7 +114,7 @@ public static class ReplicaProcess
 }
 
 /// <summary>What the command line of any replica says.</summary>
-public sealed record ReplicaProcessOptions
+internal sealed record ReplicaProcessOptions
 {
     /// <summary>The replica.</summary>
     public required ReplicaHostOptions Host { get; init; }
@@ -190,7 +190,7 @@ public sealed record ReplicaProcessOptions
 }
 
 /// <summary>What those see of a replica's process who run beside its loop.</summary>
-public sealed record ReplicaSurroundings
+internal sealed record ReplicaSurroundings
 {
     /// <summary>What the command line says.</summary>
     public required ReplicaProcessOptions Options { get; init; }

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace Chorus.Common.Hosting;
 
 /// <summary>Sizes as people write them: a number of bytes, or one with K, M, G or T.</summary>
-public static class SizeText
+internal static class SizeText
 {
     /// <summary>Reads a size.</summary>
     /// <param name="flag">The flag with its hyphen, for the error.</param>

@@ -9,7 +9,7 @@ namespace Chorus.Doors;
 /// The way from the front doors of a replica to the store: a client in the same process. So any replica takes any
 /// request: writes go to the leader, each made once, also over a change of the leader; this replica answers reads.
 /// </summary>
-public sealed class KeyDoor : IDisposable
+internal sealed class KeyDoor : IDisposable
 {
     private volatile bool _hasVersions;
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 
@@ -10,8 +9,7 @@ namespace Chorus.Common.Protocol;
 /// of a surrogate pair from U+DC80 to U+DCFF, which no text has. So keys and values pass through everything that knows
 /// strings only.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ByteText
+internal static class ByteText
 {
     /// <summary>Stands for bytes that the system has not handed over as they were.</summary>
     public const char Lost = '\uDC00';

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 
 namespace Chorus.Common.Protocol;
 
@@ -7,8 +6,7 @@ namespace Chorus.Common.Protocol;
 /// A <see cref="KvCommand"/> read in place: key and value are parts of the bytes that were given, valid as
 /// long as those. Reads the same commands as Google.Protobuf does, without allocating.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct KvCommandView
+internal readonly ref struct KvCommandView
 {
     private const int OperationField = 1;
     private const int KeyField = 2;

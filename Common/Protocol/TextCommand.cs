@@ -1,6 +1,5 @@
 using System.Buffers;
 using System.Buffers.Text;
-using System.ComponentModel;
 using System.Text;
 
 namespace Chorus.Common.Protocol;
@@ -15,8 +14,7 @@ namespace Chorus.Common.Protocol;
 /// key of a set ends at the first hyphen. A key that begins with a bracket must itself stand in brackets. A
 /// compare-and-set takes brackets only and expects a value; an increment is answered with the sum.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class TextCommand
+internal static class TextCommand
 {
     private const string Form = "Send get-[key], set-[key]-[value], delete-[key], cas-[key]-[expected]-[value] or "
         + "incr-[key]-[delta], in lower case";
@@ -248,8 +246,7 @@ public static class TextCommand
 }
 
 /// <summary>What a text command turned out to be.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum TextCommandKind
+internal enum TextCommandKind
 {
     /// <summary>Not a command; the error says what is wrong with it.</summary>
     Invalid,

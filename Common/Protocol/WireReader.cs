@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Runtime.CompilerServices;
 
 namespace Chorus.Common.Protocol;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Protocol;
 /// times a second. Never throws: a malformed input ends the walk with <see cref="IsMalformed"/>.
 /// </summary>
 /// <param name="bytes">A serialized message.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct WireReader(ReadOnlySpan<byte> bytes)
+internal ref struct WireReader(ReadOnlySpan<byte> bytes)
 {
     private const int GroupStart = 3;
     private const int GroupEnd = 4;

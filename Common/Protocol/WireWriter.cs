@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Numerics;
 using System.Text;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Protocol;
 /// <summary>
 /// Writes the Protocol Buffers wire format straight into a buffer; the counterpart of <see cref="WireReader"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class WireWriter
+internal static class WireWriter
 {
     /// <summary>Bytes that a varint takes.</summary>
     public static int VarintLength(ulong value) => (BitOperations.Log2(value | 1) / 7) + 1;

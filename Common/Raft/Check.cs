@@ -6,7 +6,7 @@ namespace Chorus.Raft;
 /// <summary>
 /// Assertions that stay on in Release: a broken invariant stops the process with the log intact.
 /// </summary>
-public static class Check
+internal static class Check
 {
     /// <summary>
     /// Stops with <see cref="InvariantViolationException"/> when a condition that must hold does not.
@@ -33,4 +33,4 @@ public static class Check
 /// A programmer's error: an invariant of the code does not hold. Never caught; the process stops.
 /// </summary>
 /// <param name="message">The invariant and what its breach means.</param>
-public sealed class InvariantViolationException(string message) : Exception(message);
+internal sealed class InvariantViolationException(string message) : Exception(message);

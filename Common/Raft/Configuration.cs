@@ -8,7 +8,7 @@ namespace Chorus.Raft;
 /// force, a majority of the voters of each of the two is needed for every decision, counted apart. Members are kept
 /// ordered by id: nothing replicated depends on hash order.
 /// </remarks>
-public sealed class Configuration
+internal sealed class Configuration
 {
     /// <summary>Nobody: a node that has not heard of a cluster yet.</summary>
     public static readonly Configuration Empty = new([]);
@@ -121,4 +121,4 @@ public sealed class Configuration
 /// <summary>A configuration and where it stands in the log.</summary>
 /// <param name="Index">Index of its entry.</param>
 /// <param name="Configuration">The value.</param>
-public readonly record struct ConfigurationEntry(LogIndex Index, Configuration Configuration);
+internal readonly record struct ConfigurationEntry(LogIndex Index, Configuration Configuration);

@@ -7,7 +7,7 @@ namespace Chorus.Raft;
 /// <remarks>
 /// Disk operations are handed to the disk in exactly this order and become durable in it: the term first.
 /// </remarks>
-public sealed class Effects
+internal sealed class Effects
 {
     /// <summary>
     /// Hard state to make durable before anything that follows; null when it has not changed.
@@ -80,12 +80,12 @@ public sealed class Effects
 /// everything else by which others count on the term. Entries need no such flag: the node speaks of an entry
 /// of its own only after <see cref="RaftNode.LogDurable"/>.
 /// </param>
-public readonly record struct Outgoing(Message Message, bool AfterHardState);
+internal readonly record struct Outgoing(Message Message, bool AfterHardState);
 
 /// <summary>An entry that the leader makes up itself.</summary>
 /// <param name="Index">Where it stands.</param>
 /// <param name="Configuration">Its configuration; null for a no-op.</param>
-public readonly record struct OwnEntry(LogIndex Index, Configuration? Configuration);
+internal readonly record struct OwnEntry(LogIndex Index, Configuration? Configuration);
 
 /// <summary>A linearizable read that may be answered.</summary>
 /// <param name="Kind">Each kind has tickets of its own.</param>
@@ -94,4 +94,4 @@ public readonly record struct OwnEntry(LogIndex Index, Configuration? Configurat
 /// </param>
 /// <param name="Index">Apply up to here, then read.</param>
 /// <remarks>Raft dissertation §6.4.</remarks>
-public readonly record struct ReadGrant(ReadKind Kind, ulong Ticket, LogIndex Index);
+internal readonly record struct ReadGrant(ReadKind Kind, ulong Ticket, LogIndex Index);

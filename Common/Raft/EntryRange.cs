@@ -10,7 +10,7 @@ namespace Chorus.Raft;
 /// Runs that cover the range: the first begins at From, indexes and terms rise strictly.
 /// </param>
 /// <param name="Configurations">The configuration entries inside the range, by rising index.</param>
-public sealed record EntryRange(
+internal sealed record EntryRange(
     LogIndex From,
     LogIndex Until,
     IReadOnlyList<TermRun> Terms,
@@ -26,4 +26,4 @@ public sealed record EntryRange(
 /// <summary>A stretch of the log in one term: from <paramref name="First"/> up to the next run.</summary>
 /// <param name="First">Index of the first entry of the run.</param>
 /// <param name="Term">Term of every entry in it.</param>
-public readonly record struct TermRun(LogIndex First, Term Term);
+internal readonly record struct TermRun(LogIndex First, Term Term);

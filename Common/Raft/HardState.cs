@@ -13,7 +13,7 @@ namespace Chorus.Raft;
 /// Whether the log has lost entries, nobody knows how many, and the node has not been made whole since.
 /// </param>
 /// <remarks>Raft figure 2, persistent state.</remarks>
-public readonly record struct HardState(Term Term, NodeId VotedFor, LogIndex Commit, bool HasLostEntries = false)
+internal readonly record struct HardState(Term Term, NodeId VotedFor, LogIndex Commit, bool HasLostEntries = false)
 {
     /// <summary>The state of a node that has never run.</summary>
     public static readonly HardState Empty = new(Term.Zero, NodeId.None, LogIndex.Zero);

@@ -4,7 +4,7 @@ namespace Chorus.Raft;
 /// The two questions about bytes that the core may ask: how many entries fit into a message, and whether they are
 /// at hand. Answered by the log; pure: two calls with the same arguments and the same log give the same answer.
 /// </summary>
-public interface ILogSizes
+internal interface ILogSizes
 {
     /// <summary>
     /// Finds how far a message that starts at <paramref name="from"/> reaches.

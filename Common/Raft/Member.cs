@@ -19,7 +19,7 @@ namespace Chorus.Raft;
 /// <c>host:port</c> of its feed; empty: the host of <paramref name="PeerAddress"/>, its port + 4000.
 /// </param>
 /// <param name="IsHeld">Whether a learner stays one although it has caught up, until it is promoted by name.</param>
-public sealed record Member(
+internal sealed record Member(
     NodeId Id,
     ulong Incarnation,
     MemberKind Kind,
@@ -43,7 +43,7 @@ public sealed record Member(
 }
 
 /// <summary>How a member takes part.</summary>
-public enum MemberKind : byte
+internal enum MemberKind : byte
 {
     /// <summary>Receives the log, counts for every quorum, may campaign.</summary>
     Voter = 1,

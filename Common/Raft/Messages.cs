@@ -11,7 +11,7 @@ namespace Chorus.Raft;
 /// <param name="Term">
 /// Sender's term, except in <see cref="PreVoteRequest"/>: the term it would campaign in.
 /// </param>
-public abstract record Message(NodeId From, ulong FromIncarnation, NodeId To, Term Term);
+internal abstract record Message(NodeId From, ulong FromIncarnation, NodeId To, Term Term);
 
 /// <summary>"Would you vote for me?", asked before the term is raised.</summary>
 /// <param name="From">Sender.</param>
@@ -21,7 +21,7 @@ public abstract record Message(NodeId From, ulong FromIncarnation, NodeId To, Te
 /// <param name="LastIndex">Last index of the sender's log.</param>
 /// <param name="LastTerm">Term of that entry.</param>
 /// <remarks>Raft dissertation §9.6.</remarks>
-public sealed record PreVoteRequest(
+internal sealed record PreVoteRequest(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, LogIndex LastIndex, Term LastTerm)
     : Message(From, FromIncarnation, To, Term);
 
@@ -31,7 +31,7 @@ public sealed record PreVoteRequest(
 /// <param name="To">Receiver.</param>
 /// <param name="Term">When granted the term asked for; when refused the sender's own.</param>
 /// <param name="Granted">Whether the sender would vote for the asker.</param>
-public sealed record PreVoteResponse(
+internal sealed record PreVoteResponse(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, bool Granted)
     : Message(From, FromIncarnation, To, Term);
 
@@ -46,7 +46,7 @@ public sealed record PreVoteResponse(
 /// Whether the leader itself has asked for this election (<see cref="TimeoutNow"/>): nobody is loyal to it then.
 /// </param>
 /// <remarks>Raft §5.2, §5.4.1; disruption on purpose: dissertation §4.2.3.</remarks>
-public sealed record VoteRequest(
+internal sealed record VoteRequest(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, LogIndex LastIndex, Term LastTerm,
     bool ByTransfer = false)
     : Message(From, FromIncarnation, To, Term);
@@ -57,7 +57,7 @@ public sealed record VoteRequest(
 /// <param name="To">Who is to lead next.</param>
 /// <param name="Term">Leader's term; in another one it means nothing.</param>
 /// <remarks>Raft dissertation §3.10.</remarks>
-public sealed record TimeoutNow(NodeId From, ulong FromIncarnation, NodeId To, Term Term)
+internal sealed record TimeoutNow(NodeId From, ulong FromIncarnation, NodeId To, Term Term)
     : Message(From, FromIncarnation, To, Term);
 
 /// <summary>Answer to <see cref="VoteRequest"/>; leaves only after the vote is durable.</summary>
@@ -66,7 +66,7 @@ public sealed record TimeoutNow(NodeId From, ulong FromIncarnation, NodeId To, T
 /// <param name="To">Receiver.</param>
 /// <param name="Term">Sender's term.</param>
 /// <param name="Granted">Whether the sender voted for the asker in this term.</param>
-public sealed record VoteResponse(
+internal sealed record VoteResponse(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, bool Granted)
     : Message(From, FromIncarnation, To, Term);
 
@@ -80,7 +80,7 @@ public sealed record VoteResponse(
 /// <param name="Entries">The entries; empty in a probe.</param>
 /// <param name="Commit">Leader's commit index.</param>
 /// <remarks>Raft §5.3.</remarks>
-public sealed record AppendRequest(
+internal sealed record AppendRequest(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term,
     LogIndex PreviousIndex, Term PreviousTerm, EntryRange Entries, LogIndex Commit)
     : Message(From, FromIncarnation, To, Term);
@@ -93,7 +93,7 @@ public sealed record AppendRequest(
 /// Term in which the match was found: an acknowledgement of another term is dropped.
 /// </param>
 /// <param name="Match">Last index that is durable here and known to equal the leader's log.</param>
-public sealed record AppendAccepted(
+internal sealed record AppendAccepted(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, LogIndex Match)
     : Message(From, FromIncarnation, To, Term);
 
@@ -106,7 +106,7 @@ public sealed record AppendAccepted(
 /// <param name="ConflictTerm">Term that stands there in the sender's log; 0 when its log is shorter.</param>
 /// <param name="ConflictFirst">First index of that term, or the index behind the sender's last entry.</param>
 /// <remarks>Raft §5.3, fast backtracking.</remarks>
-public sealed record AppendRejected(
+internal sealed record AppendRejected(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term,
     LogIndex RejectedIndex, Term ConflictTerm, LogIndex ConflictFirst)
     : Message(From, FromIncarnation, To, Term);
@@ -125,7 +125,7 @@ public sealed record AppendRejected(
 /// Raft §7 has the leader push the snapshot. Here it says only that one is needed: the receiver pulls it from any
 /// member.
 /// </remarks>
-public sealed record SnapshotRequired(
+internal sealed record SnapshotRequired(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, LogIndex First, LogIndex Commit)
     : Message(From, FromIncarnation, To, Term);
 
@@ -138,7 +138,7 @@ public sealed record SnapshotRequired(
 /// <param name="Term">Leader's term.</param>
 /// <param name="Commit">Commit index as far as the receiver is known to match: min(commit, match).</param>
 /// <param name="Round">Number of the heartbeat round; rises within a term.</param>
-public sealed record HeartbeatRequest(
+internal sealed record HeartbeatRequest(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, LogIndex Commit, ulong Round)
     : Message(From, FromIncarnation, To, Term);
 
@@ -150,7 +150,7 @@ public sealed record HeartbeatRequest(
 /// <param name="Kind"><see cref="ReadKind.Index"/> or <see cref="ReadKind.Lease"/>.</param>
 /// <param name="Ticket">Echoed; covers all reads of the kind that the sender had taken in.</param>
 /// <remarks>Raft dissertation §6.4.</remarks>
-public sealed record ReadIndexRequest(
+internal sealed record ReadIndexRequest(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, ReadKind Kind, ulong Ticket)
     : Message(From, FromIncarnation, To, Term);
 
@@ -162,7 +162,7 @@ public sealed record ReadIndexRequest(
 /// <param name="Kind">As asked.</param>
 /// <param name="Ticket">As asked.</param>
 /// <param name="Index">A committed index; who has applied it may answer.</param>
-public sealed record ReadIndexResponse(
+internal sealed record ReadIndexResponse(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, ReadKind Kind, ulong Ticket, LogIndex Index)
     : Message(From, FromIncarnation, To, Term);
 
@@ -175,7 +175,7 @@ public sealed record ReadIndexResponse(
 /// <param name="LastIndex">
 /// Last index of the sender's log, durable or not: lets the leader see what got lost.
 /// </param>
-public sealed record HeartbeatResponse(
+internal sealed record HeartbeatResponse(
     NodeId From, ulong FromIncarnation, NodeId To, Term Term, ulong Round, LogIndex LastIndex)
     : Message(From, FromIncarnation, To, Term)
 {

@@ -10,7 +10,7 @@ namespace Chorus.Raft;
 /// Whether nothing can be said of it yet: it has not answered, but has not had an election timeout to do so either.
 /// </param>
 /// <param name="Wait">Why it is not a voter yet, if it is a learner.</param>
-public readonly record struct PeerStatus(
+internal readonly record struct PeerStatus(
     NodeId Id, LogIndex Match, LogIndex Next, ProgressState State, bool RecentlyActive, bool IsAwaited,
     PromotionWait Wait)
 {
@@ -22,7 +22,7 @@ public readonly record struct PeerStatus(
 }
 
 /// <summary>What a learner waits for before it becomes a voter.</summary>
-public enum PromotionWait : byte
+internal enum PromotionWait : byte
 {
     /// <summary>Nothing: it is no learner, or its promotion is due.</summary>
     None,
@@ -44,7 +44,7 @@ public enum PromotionWait : byte
 }
 
 /// <summary>How a leader replicates to one member.</summary>
-public enum ProgressState : byte
+internal enum ProgressState : byte
 {
     /// <summary>Looks for the last entry that both logs share: one message at a time.</summary>
     Probe,

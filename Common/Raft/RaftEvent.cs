@@ -5,10 +5,10 @@ namespace Chorus.Raft;
 /// <param name="Node">The node that it is about, often this one.</param>
 /// <param name="Term">Term in which it happened.</param>
 /// <param name="Index">Index that it is about; 0 when none.</param>
-public readonly record struct RaftEvent(RaftEventKind Kind, NodeId Node, Term Term, LogIndex Index);
+internal readonly record struct RaftEvent(RaftEventKind Kind, NodeId Node, Term Term, LogIndex Index);
 
 /// <summary>Kinds of <see cref="RaftEvent"/>.</summary>
-public enum RaftEventKind : byte
+internal enum RaftEventKind : byte
 {
     /// <summary>This node became follower.</summary>
     BecameFollower,

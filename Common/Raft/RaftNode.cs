@@ -24,7 +24,7 @@ namespace Chorus.Raft;
 /// <see cref="Receive"/> needs the effects of earlier proposals and messages to have been taken: the entries
 /// to append come from one source only.
 /// </remarks>
-public sealed class RaftNode
+internal sealed class RaftNode
 {
     private readonly NodeState _state;
     private readonly FarTermGate _far;
@@ -517,7 +517,7 @@ public sealed class RaftNode
 }
 
 /// <summary>What became of a proposed configuration.</summary>
-public enum ConfigurationProposal : byte
+internal enum ConfigurationProposal : byte
 {
     /// <summary>It stands in the log and is active here.</summary>
     Accepted,
@@ -544,7 +544,7 @@ public enum ConfigurationProposal : byte
 }
 
 /// <summary>What became of the wish that another node should lead.</summary>
-public enum TransferProposal : byte
+internal enum TransferProposal : byte
 {
     /// <summary>
     /// It is under way: within an election timeout another node leads, or this one goes on and says so

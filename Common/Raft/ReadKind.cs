@@ -2,7 +2,7 @@ namespace Chorus.Raft;
 
 /// <summary>By what a read knows that no newer state than the one it sees has been acknowledged to anybody.</summary>
 /// <remarks>Raft dissertation §6.4.</remarks>
-public enum ReadKind : byte
+internal enum ReadKind : byte
 {
     /// <summary>
     /// ReadIndex: a quorum answers, in a heartbeat round begun after the read, that it still follows the leader.

@@ -14,7 +14,7 @@ namespace Chorus.Raft;
 /// <param name="CommittedUpTo">
 /// So much was committed once, as something says that is of no other use: a log that ends before has lost entries.
 /// </param>
-public sealed record RecoveredState(
+internal sealed record RecoveredState(
     HardState HardState, EntryRange Log, bool IsFirstStart = false, Term Before = default,
     SnapshotMark? Snapshot = null, LogIndex CommittedUpTo = default)
 {

@@ -1,7 +1,7 @@
 namespace Chorus.Raft;
 
 /// <summary>What a node is doing at the moment.</summary>
-public enum Role : byte
+internal enum Role : byte
 {
     /// <summary>Follows a leader, or waits for one. Learners are always followers.</summary>
     Follower = 0,

@@ -4,7 +4,7 @@ namespace Chorus.Raft;
 /// <param name="Index">Last index whose effect is in it.</param>
 /// <param name="Term">Term of that entry.</param>
 /// <param name="Configuration">The configuration in force there.</param>
-public sealed record SnapshotMark(LogIndex Index, Term Term, ConfigurationEntry Configuration)
+internal sealed record SnapshotMark(LogIndex Index, Term Term, ConfigurationEntry Configuration)
 {
     /// <summary>
     /// Whether a log may go on behind the snapshot: it holds the snapshot's own last entry, so everything before is
@@ -21,7 +21,7 @@ public sealed record SnapshotMark(LogIndex Index, Term Term, ConfigurationEntry 
 }
 
 /// <summary>What a snapshot that was fetched is worth to a node.</summary>
-public enum SnapshotOutcome
+internal enum SnapshotOutcome
 {
     /// <summary>
     /// Nothing: everything in it is committed here already, or no leader that this node follows has named so much as

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Net;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 /// <param name="Host">A name or address; <c>0.0.0.0</c> for every address. IPv6 without brackets.</param>
 /// <param name="Port">0 lets the system choose a free one when listening.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct Endpoint(string Host, int Port)
+internal readonly record struct Endpoint(string Host, int Port)
 {
     /// <summary>The host meant by <c>:port</c>.</summary>
     public const string Loopback = "127.0.0.1";

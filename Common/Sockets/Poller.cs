@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 
@@ -14,8 +13,7 @@ namespace Chorus.Common.Messaging;
 /// empty is not looked at again before (<see cref="ZmqSocket.IsQuiet"/>). zmq_poll looks at every one, twice, with two
 /// system calls each. Sockets without a library move their bytes in here: then epoll waits for everything.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed unsafe partial class Poller : IWatched
+internal sealed unsafe partial class Poller : IWatched
 {
     private const long NanosPerMicro = 1_000;
 

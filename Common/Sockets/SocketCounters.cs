@@ -1,12 +1,9 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// What has been counted on the listening sockets of a context since it was made. Thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SocketCounters
+internal sealed class SocketCounters
 {
     private long _gone;
     private long _foreign;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.Messaging;
@@ -6,8 +5,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>Something that happened on a connection.</summary>
 /// <param name="Kind">What.</param>
 /// <param name="Value">A descriptor or error number, by kind.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SocketEvent(SocketEventKind Kind, int Value)
+internal readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 {
     /// <summary>Whether a connection cannot come to stand without somebody doing something.</summary>
     public bool IsTrouble => Kind
@@ -57,8 +55,7 @@ public readonly record struct SocketEvent(SocketEventKind Kind, int Value)
 
 /// <summary>What happened on a connection; libzmq's numbers.</summary>
 [Flags]
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum SocketEventKind
+internal enum SocketEventKind
 {
     /// <summary>Nothing.</summary>
     None = 0,

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 
 namespace Chorus.Common.Messaging;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Messaging;
 /// Watches the connections of one socket. Owned by the socket's thread; disposed before the socket. Made
 /// before the socket binds or connects, so that nothing is missed.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SocketMonitor : IDisposable
+internal sealed class SocketMonitor : IDisposable
 {
     // Those that say something: a connection came in, came to stand, cannot come to stand, or ended.
     private const SocketEventKind Watched =

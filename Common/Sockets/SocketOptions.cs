@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Options of one socket. Set before the first bind or connect, on the thread that owns the socket. Chorus's
 /// defaults, set when a socket is made: no linger, connect quickly again, four seconds for a connect.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SocketOptions
+internal sealed class SocketOptions
 {
     private const long SharedThreadMask = 0b01;
     private const long PeerThreadMask = 0b10;

@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Wakes a thread that waits in a <see cref="Poller"/>, from any thread. Many signals between two rounds of
 /// the waiting thread cost one system call.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Wakeup : IDisposable
+internal sealed class Wakeup : IDisposable
 {
     private readonly Lock _disposal = new();
     private readonly IWakeupChannel? _channel;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 
 namespace Chorus.Common.Messaging;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Messaging;
 /// The implementation of ZeroMQ that this process uses: the one that was chosen; else Chorus's own on Linux, NetMQ
 /// on Windows, and elsewhere libzmq if it can be loaded and NetMQ if not. Thread-safe.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ZeroMq
+internal static class ZeroMq
 {
     /// <summary>
     /// Environment variable that chooses, where nothing else does: <c>direct</c>, <c>native</c> or <c>managed</c>.
@@ -107,8 +105,7 @@ public static class ZeroMq
 }
 
 /// <summary>The implementations of ZeroMQ that Chorus runs over. They understand each other.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum ZmqLibrary
+internal enum ZmqLibrary
 {
     /// <summary>libzmq, which has to be installed: faster, and has every option. Not on Windows.</summary>
     Native,

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Messaging;
 /// The home of a process's ZeroMQ sockets and of the I/O thread that moves their bytes. Thread-safe; the
 /// sockets made from it are not. Dispose every socket first.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqContext : IDisposable
+internal sealed class ZmqContext : IDisposable
 {
     private const int IoThreadsOption = 1;
     private const int MaxSocketsOption = 2;

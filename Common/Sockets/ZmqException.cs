@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Runtime.InteropServices;
 
 namespace Chorus.Common.Messaging;
@@ -6,8 +5,7 @@ namespace Chorus.Common.Messaging;
 /// <summary>
 /// A call of the ZeroMQ library failed in a way that its caller cannot go on from. The message is a sentence.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqException : Exception
+internal sealed class ZmqException : Exception
 {
     /// <summary>Makes an exception with a sentence of one's own.</summary>
     internal ZmqException(string message, int errno)

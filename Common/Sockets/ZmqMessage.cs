@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Messaging;
 /// One received frame, in the memory of the ZeroMQ library where there is one. Made once and received into again and
 /// again; each receive releases what was there before. Used by one thread at a time.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed unsafe class ZmqMessage : IDisposable
+internal sealed unsafe class ZmqMessage : IDisposable
 {
     // sizeof(zmq_msg_t), and its alignment.
     private const nuint NativeSize = 64;

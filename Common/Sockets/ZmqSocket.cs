@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// A ZeroMQ socket. Owned by one thread: every call, the disposal too, comes from it. The Try methods never
 /// block.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public abstract class ZmqSocket : IDisposable
+internal abstract class ZmqSocket : IDisposable
 {
     /// <summary>Longer than a slow round trip, but so short that TCP's retries do not back off far.</summary>
     internal const int ConnectTimeoutMs = 4_000;
@@ -334,33 +331,27 @@ public abstract class ZmqSocket : IDisposable
 
 /// <summary>Talks to the peers that it is connected to, in any order of asking and answering.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DealerSocket(ZmqContext context) : ZmqSocket(context, SocketType.Dealer);
+internal sealed class DealerSocket(ZmqContext context) : ZmqSocket(context, SocketType.Dealer);
 
 /// <summary>Talks to exactly one other socket; inside one process.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PairSocket(ZmqContext context) : ZmqSocket(context, SocketType.Pair);
+internal sealed class PairSocket(ZmqContext context) : ZmqSocket(context, SocketType.Pair);
 
 /// <summary>Sends to whoever subscribed; loses frames for those who are too slow.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.Publisher);
+internal sealed class PublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.Publisher);
 
 /// <summary>Answers one question at a time.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplySocket(ZmqContext context) : ZmqSocket(context, SocketType.Reply);
+internal sealed class ReplySocket(ZmqContext context) : ZmqSocket(context, SocketType.Reply);
 
 /// <summary>Asks one question at a time, with an empty frame before it on the wire.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RequestSocket(ZmqContext context) : ZmqSocket(context, SocketType.Request);
+internal sealed class RequestSocket(ZmqContext context) : ZmqSocket(context, SocketType.Request);
 
 /// <summary>Talks to many peers, each frame preceded by the name of the peer.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, SocketType.Router)
+internal sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, SocketType.Router)
 {
     /// <summary>Answers a peer, if there is room for it at once.</summary>
     /// <param name="peer">Its name.</param>
@@ -381,8 +372,7 @@ public sealed class RouterSocket(ZmqContext context) : ZmqSocket(context, Socket
 
 /// <summary>Receives frames whose first bytes are a topic that it subscribed to.</summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, SocketType.Subscriber)
+internal sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, SocketType.Subscriber)
 {
     /// <summary>Asks for frames that begin with the topic; the empty topic is everything.</summary>
     public void Subscribe(ReadOnlySpan<byte> topic) => Options.Set(SocketOption.Subscribe, topic);
@@ -395,8 +385,7 @@ public sealed class SubscriberSocket(ZmqContext context) : ZmqSocket(context, So
 /// A publisher that also receives the subscriptions: a byte 1 (subscribe) or 0, then the topic.
 /// </summary>
 /// <param name="context">Outlives the socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class XPublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.XPublisher);
+internal sealed class XPublisherSocket(ZmqContext context) : ZmqSocket(context, SocketType.XPublisher);
 
 /// <summary>libzmq's numbers of the socket types.</summary>
 internal enum SocketType

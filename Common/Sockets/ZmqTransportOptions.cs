@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>Limits of a transport over ZeroMQ.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ZmqTransportOptions
+internal sealed record ZmqTransportOptions
 {
     /// <summary>
     /// Largest frame accepted, in bytes; who sends a larger one is disconnected. Default 8 MiB.

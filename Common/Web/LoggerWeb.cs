@@ -10,7 +10,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Web;
 
 /// <summary>What a logger serves by HTTP, where <c>-http</c> asks for it.</summary>
-public static class LoggerWeb
+internal static class LoggerWeb
 {
     /// <summary>Starts the server.</summary>
     /// <param name="name">Of the process, for people.</param>

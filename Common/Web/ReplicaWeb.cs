@@ -8,7 +8,7 @@ using Microsoft.AspNetCore.Routing;
 namespace Chorus.Web;
 
 /// <summary>What a replica serves by HTTP, where <c>-http</c> asks for it.</summary>
-public static class ReplicaWeb
+internal static class ReplicaWeb
 {
     /// <summary>Starts the server; for <see cref="ReplicaProcessOptions.Beside"/>.</summary>
     /// <param name="replica">The process.</param>

@@ -33,7 +33,7 @@ namespace Chorus.Web;
 /// machines, for probes and Prometheus, when nothing else is. With <c>-auth</c>, a route that <c>Permissions</c> does
 /// not list is refused.
 /// </remarks>
-public sealed class WebServer : IDisposable
+internal sealed class WebServer : IDisposable
 {
     /// <summary>
     /// Most connections at the same time, unless memory and file descriptors allow more. Further ones are closed at

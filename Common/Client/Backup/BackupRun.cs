@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -22,8 +21,7 @@ namespace Chorus.Common.Backup;
 /// </remarks>
 /// <param name="options">What to do.</param>
 /// <param name="stop">Ends it early; the next run continues with what is missing.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class BackupRun(BackupOptions options, CancellationToken stop)
+internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
 {
     /// <summary>Name in the identity of every backup.</summary>
     public const string NodeName = "backup";
@@ -289,8 +287,7 @@ public sealed class BackupRun(BackupOptions options, CancellationToken stop)
 }
 
 /// <summary>What to back up, and where to.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record BackupOptions
+internal sealed record BackupOptions
 {
     /// <summary>Transfer addresses of replicas or loggers.</summary>
     public required IReadOnlyList<HostEndpoint> Sources { get; init; }
@@ -330,8 +327,7 @@ internal enum BackupStep
 }
 
 /// <summary>What a backup holds, and what was done for it.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record BackupResult
+internal sealed record BackupResult
 {
     /// <summary>The cluster.</summary>
     public required Guid ClusterId { get; init; }

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -15,8 +14,7 @@ namespace Chorus.Common.Backup;
 /// node. The cluster has another id than the one that the state comes from, so that no member, observer or client of
 /// the old one takes it for that one.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RestoredDirectory
+internal static class RestoredDirectory
 {
     private const int PieceBytes = 256 << 10;
 

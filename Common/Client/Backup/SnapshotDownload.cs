@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Recovery;
@@ -18,8 +17,7 @@ namespace Chorus.Common.Backup;
 /// <param name="storage">The directory.</param>
 /// <param name="clusterId">The cluster.</param>
 /// <param name="atLeast">Index that the snapshot must have at least; not 0.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotDownload(
+internal sealed class SnapshotDownload(
     ITransferClientTransport transport, IClock clock, IStorage storage, Guid clusterId, LogIndex atLeast) : IDisposable
 {
     private readonly SnapshotStream _stream = new(transport);

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -16,8 +15,7 @@ namespace Chorus.Common.Backup;
 /// Makes the state of a backup, of a logger's folder, or of a stopped replica's data directory: the newest sound
 /// snapshot, and the log behind it. Only reads; every byte is verified.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StateReplay
+internal sealed class StateReplay
 {
     private const int StopCheckMask = 0xFFF;
 
@@ -230,8 +228,7 @@ public sealed class StateReplay
 }
 
 /// <summary>A state that was made of a directory's snapshot and log.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ReplayedState
+internal sealed record ReplayedState
 {
     /// <summary>The cluster that the data is of.</summary>
     public required Guid ClusterId { get; init; }

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Hosting;
 
 /// <summary>How every executable of the project ends.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ExitCodes
+internal static class ExitCodes
 {
     /// <summary>Done.</summary>
     public const int Ok = 0;

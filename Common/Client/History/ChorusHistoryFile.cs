@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.History;
 
 /// <summary>Reads the file that <c>Client history</c> writes.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ChorusHistoryFile
+internal static class ChorusHistoryFile
 {
     /// <summary>Its first line.</summary>
     public const string Title = "chorus-history 1";

@@ -1,12 +1,9 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.History;
 
 /// <summary>A file is no history.</summary>
 /// <param name="message">The cause, with the line.</param>
 /// <param name="cure">What belongs there.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class HistoryFormatException(string message, string cure) : Exception(message)
+internal sealed class HistoryFormatException(string message, string cure) : Exception(message)
 {
     /// <summary>What belongs there.</summary>
     public string Cure { get; } = cure;

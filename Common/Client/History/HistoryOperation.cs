@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.History;
 
 /// <summary>What a client asks a key for.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum HistoryAction
+internal enum HistoryAction
 {
     /// <summary>Tell the value.</summary>
     Read,
@@ -26,8 +23,7 @@ public enum HistoryAction
 }
 
 /// <summary>How an operation ended, as its client knows.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum HistoryOutcome
+internal enum HistoryOutcome
 {
     /// <summary>Without an answer: a change may have happened, may still happen, or never will.</summary>
     Unknown,
@@ -41,8 +37,7 @@ public enum HistoryOutcome
 
 /// <summary>One operation of a history: what was asked, what was answered, and when.</summary>
 /// <remarks>Values are texts; null is "nothing there".</remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record HistoryOperation
+internal sealed record HistoryOperation
 {
     /// <summary>Who asked. It has one operation under way at a time.</summary>
     public required string Process { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
@@ -9,8 +8,7 @@ namespace Chorus.Common.History;
 /// Reads the history of any system: a line of JSON for each call and each answer, such as
 /// <c>{"process":0,"type":"invoke","op":"write","key":"k","value":1,"time":100}</c>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class HistoryReader
+internal sealed class HistoryReader
 {
     private const string Example = """
         A line looks like {"process":0,"type":"invoke","op":"write","key":"k","value":1,"time":100}

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.History;
 
 /// <summary>What a checker says of the history of one key.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum Linearizability
+internal enum Linearizability
 {
     /// <summary>Some order of the operations explains all answers.</summary>
     Linearizable,
@@ -27,7 +24,6 @@ public enum Linearizability
 /// <param name="Explicable">
 /// If that was a read: what it could have answered instead. Null is "nothing there".
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record KeyVerdict(
+internal sealed record KeyVerdict(
     string Key, Linearizability Result, IReadOnlyList<HistoryOperation> Evidence, HistoryOperation? Contradiction,
     IReadOnlyList<string?> Explicable);

@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.History;
 
 /// <summary>
 /// Decides whether the answers of a store could have come from one that does one operation at a time, each at some
 /// moment between its call and its answer.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class LinearizabilityChecker
+internal static class LinearizabilityChecker
 {
     /// <summary>Judges each key of a history.</summary>
     /// <param name="history">The operations of any number of keys, in any order.</param>

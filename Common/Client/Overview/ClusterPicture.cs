@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
@@ -9,8 +8,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Overview;
 
 /// <summary>A cluster at one moment, as people look at it: who leads, who follows whom, how fast it goes.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ClusterPicture
+internal sealed record ClusterPicture
 {
     private const string CommitDuration = "chorus_commit_duration_seconds";
 
@@ -241,8 +239,7 @@ public sealed record ClusterPicture
 }
 
 /// <summary>A member in a picture.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record PictureNode
+internal sealed record PictureNode
 {
     /// <summary>Its name; its address where nobody knows the name.</summary>
     public required string Id { get; init; }
@@ -298,8 +295,7 @@ public sealed record PictureNode
 /// <param name="At">When it was noticed.</param>
 /// <param name="Kind"><c>good</c>, <c>bad</c> or <c>plain</c>.</param>
 /// <param name="Text">A sentence.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record PictureEvent(DateTimeOffset At, string Kind, string Text)
+internal sealed record PictureEvent(DateTimeOffset At, string Kind, string Text)
 {
     /// <summary><see cref="Text"/> for a caller with a prefix limit; null if it is the same.</summary>
     internal string? TextWithoutTopics { get; init; }

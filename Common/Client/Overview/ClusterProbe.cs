@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -10,8 +9,7 @@ using Google.Protobuf;
 namespace Chorus.Common.Overview;
 
 /// <summary>Asks all members and loggers of a cluster how they are, again and again. One question at a time.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ClusterProbe : IAsyncDisposable
+internal sealed class ClusterProbe : IAsyncDisposable
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Grace = TimeSpan.FromMilliseconds(400);

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -8,8 +7,7 @@ using Chorus.Common.Transfer;
 namespace Chorus.Common.Overview;
 
 /// <summary>What the members of a cluster say of themselves, put together.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ClusterStatus
+internal sealed record ClusterStatus
 {
     private static readonly TimeSpan GraceDefault = TimeSpan.FromSeconds(1);
 
@@ -263,8 +261,7 @@ public sealed record ClusterStatus
 /// <param name="Id">Its name; null when it did not answer and nobody knows its address.</param>
 /// <param name="Address">Where it was asked.</param>
 /// <param name="Status">What it answered; null when it did not.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record NodeStatus(string? Id, string Address, Status? Status)
+internal sealed record NodeStatus(string? Id, string Address, Status? Status)
 {
     /// <summary>Why what listens there is no replica's port for clients; null: nobody has said so.</summary>
     public ChorusException? Objection { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Google.Protobuf;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Overview;
 /// <param name="Id">Its name; null when it did not answer and nobody knows its address.</param>
 /// <param name="Address">Its transfer address.</param>
 /// <param name="Description">What it answered; null when it did not.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LoggerStatus(string? Id, string Address, LogDescription? Description)
+internal sealed record LoggerStatus(string? Id, string Address, LogDescription? Description)
 {
     /// <summary>The counter of message files that are damaged or missing.</summary>
     internal const string DamagedFiles = "chorus_archive_damaged_files";

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Health;
 using Chorus.Common.Protocol;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Overview;
 /// <param name="Kind"><c>good</c>, <c>warn</c> while it works but somebody should act, or <c>bad</c>.</param>
 /// <param name="Text">How it is, in a sentence.</param>
 /// <param name="Detail">What that means, or what to do; empty: nothing.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record PictureSummary(string Kind, string Text, string Detail)
+internal sealed record PictureSummary(string Kind, string Text, string Detail)
 {
     /// <summary>The most severe finding of a picture, or how much the cluster can tolerate if it has only notices.
     /// </summary>

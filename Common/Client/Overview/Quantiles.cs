@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Overview;
 
 /// <summary>Reads durations that were counted by limits.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Quantiles
+internal static class Quantiles
 {
     /// <summary>What was counted between two answers of a node; null: nothing, or it has begun anew.</summary>
     public static Durations? Between(Durations before, Durations now)

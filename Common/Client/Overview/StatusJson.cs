@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.Health;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Overview;
 
 /// <summary>The state of a cluster as JSON: what <c>Client status -o json</c> prints and <c>/status</c> answers.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class StatusJson
+internal static class StatusJson
 {
     /// <summary>A whole cluster.</summary>
     public static JsonObject Of(ClusterStatus status) => new()

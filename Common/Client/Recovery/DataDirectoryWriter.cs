@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Transfer;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Hosting;
 /// Makes a data directory out of received records, from which a replica can start: a new node with a new incarnation,
 /// a member of no configuration yet, that has the log already. Used by one thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DataDirectoryWriter : IDisposable
+internal sealed class DataDirectoryWriter : IDisposable
 {
     private readonly NodeDirectory _directory;
     private readonly string _path;

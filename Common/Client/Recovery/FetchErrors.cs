@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Common.Transfer;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>A failed fetch in words, with its exit code.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FetchErrors
+internal static class FetchErrors
 {
     /// <summary>Explains a failure.</summary>
     public static ChorusException Explain(FetchFailure failure)

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Hosting;
 
@@ -9,8 +8,7 @@ namespace Chorus.Common.KeyValue;
 /// </summary>
 /// <param name="Count">How many keys.</param>
 /// <param name="ValueBytes">Length of each value.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct Preload(int Count, int ValueBytes)
+internal readonly record struct Preload(int Count, int ValueBytes)
 {
     private const int CountMax = 100_000_000;
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
@@ -8,8 +7,7 @@ using Chorus.Common.Transfer;
 namespace Chorus.Common.Recovery;
 
 /// <summary>Runs a fetch on the calling thread, and installs on another one what it brings.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Pump : IDisposable
+internal sealed class Pump : IDisposable
 {
     // A server notices a newly trusted key within this time.
     private const long KeyPatienceMicros = 2_000_000;
@@ -131,8 +129,7 @@ public sealed class Pump : IDisposable
 /// <param name="Install">Time spent in installing.</param>
 /// <param name="Wall">From the first request until everything was installed.</param>
 /// <param name="Sources">What each source brought.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record Pumped(
+internal sealed record Pumped(
     TimeSpan Transfer, TimeSpan Install, TimeSpan Wall, IReadOnlyList<FetchSourceReport> Sources)
 {
     /// <summary>One fetch behind another.</summary>

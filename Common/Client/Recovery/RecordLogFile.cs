@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Hosting;
 /// The log of a directory that no node uses meanwhile: takes verified records as fast as the disk does. Used by one
 /// thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RecordLogFile : IDisposable
+internal sealed class RecordLogFile : IDisposable
 {
     private static readonly TimeSpan DiskPatience = TimeSpan.FromSeconds(30);
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -12,8 +11,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>Applies the commands among received records to a store.</summary>
 /// <param name="store">Defers its digest meanwhile.</param>
 /// <param name="image">The image that the store was loaded from; null: there was none.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null) : IChunkTarget
+internal sealed class RecordTarget(KvStateMachine store, SlotTarget? image = null) : IChunkTarget
 {
     // Another core has written the chunk. This is further ahead than Lookahead reads in records of up to 512 bytes.
     private const int PrefetchDistanceBytes = 16 << 10;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Recovery;
 
 /// <summary>Asks replicas for the digests of their states, and chooses the index at which to compare.</summary>
 /// <param name="ask">Asks all replicas at once; those that do not answer are left out.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
+internal sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
 {
     private static readonly TimeSpan AnswerTimeout = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(5);
@@ -128,8 +126,7 @@ public sealed class ReplicaDigests(Func<IReadOnlyList<Status>> ask)
 /// <param name="Digest">The replicas' digest at that index; null: nothing to compare with.</param>
 /// <param name="Replicas">Who told it.</param>
 /// <param name="WhyNot">Why nothing is compared; empty otherwise.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record Comparison(LogIndex Index, string? Digest, IReadOnlyList<string> Replicas, string WhyNot)
+internal sealed record Comparison(LogIndex Index, string? Digest, IReadOnlyList<string> Replicas, string WhyNot)
 {
     /// <summary>Nothing is compared.</summary>
     public static Comparison None(LogIndex index, string why) => new(index, null, [], why);

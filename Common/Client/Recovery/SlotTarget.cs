@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Hosting;
 /// <summary>Loads the slots of an image into a store.</summary>
 /// <param name="store">Starts empty; defers its digest meanwhile.</param>
 /// <param name="geometry">Shape of the file.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SlotTarget(KvStateMachine store, SlotGeometry geometry) : IChunkTarget
+internal sealed class SlotTarget(KvStateMachine store, SlotGeometry geometry) : IChunkTarget
 {
     private readonly ulong[] _written = new ulong[geometry.Slots];
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Transfer;
@@ -7,8 +6,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Recovery;
 
 /// <summary>What the sources that answered have in common.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SourceChoice
+internal sealed record SourceChoice
 {
     private const string PreloadWord = "preload ";
 

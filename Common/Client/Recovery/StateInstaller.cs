@@ -1,5 +1,4 @@
 using System.Collections.Concurrent;
-using System.ComponentModel;
 using System.Diagnostics;
 using Chorus.Common.Transfer;
 
@@ -9,8 +8,7 @@ namespace Chorus.Common.Hosting;
 /// Installs received chunks on a thread of its own, while others are still on their way. Its members are called by one
 /// other thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StateInstaller : IDisposable
+internal sealed class StateInstaller : IDisposable
 {
     /// <summary>Chunks that may wait.</summary>
     public const int WaitingMax = 32;
@@ -103,8 +101,7 @@ public sealed class StateInstaller : IDisposable
 }
 
 /// <summary>Makes a state of received chunks. Called by one thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IChunkTarget
+internal interface IChunkTarget
 {
     /// <summary>Takes the next chunk.</summary>
     void Install(FetchedRecords chunk);

@@ -24,8 +24,11 @@ internal sealed class ShardRebind(ShardCalls calls)
     /// <summary>Whether the groups are to be a store of their own, beside the original.</summary>
     public bool IsCopy { get; init; }
 
-    /// <summary>How long running groups get to call a new home: see <see cref="ShardSentry"/>.</summary>
-    public long ListenMs { get; init; } = 3 * ShardSentry.IntervalMs;
+    /// <summary>How often each replica checks whether a rebind has left its cluster out.</summary>
+    public const long SentryIntervalMs = 1_000;
+
+    /// <summary>How long running groups get to call a new home.</summary>
+    public long ListenMs { get; init; } = 3 * SentryIntervalMs;
 
     /// <summary>The refusal to replace a cluster that answers.</summary>
     public static ShardException StillRuns(string group, string addresses) => new(

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Feed;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Messaging;
 /// </summary>
 /// <param name="context">Outlives the inlet.</param>
 /// <param name="logger">Hears of connections made and lost; nobody when null.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : IFeedInlet, IDisposable
+internal sealed class ZmqFeedInlet(ZmqContext context, ILogger? logger = null) : IFeedInlet, IDisposable
 {
     /// <summary>Most sources at once; more are not followed.</summary>
     public const int SourcesMax = 128;

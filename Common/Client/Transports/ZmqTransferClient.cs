@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Transfer;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Messaging;
 /// connection, and what a broken connection still held is lost with it. Owned by the thread that uses it, which may be
 /// another one than the one that makes it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
+internal sealed class ZmqTransferClient : ITransferClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the thread.
     private const int GarbagePerCallMax = 64;

@@ -6,7 +6,7 @@ namespace Chorus.Common.Hosting;
 /// What <c>-cpuprofile</c> and <c>-memprofile</c> ask for: a profile of where the process spends its time, and one of
 /// its heap, both written when this is disposed.
 /// </summary>
-public sealed class Profiler : IDisposable
+internal sealed class Profiler : IDisposable
 {
     private ProfileFile? _cpuFile;
     private ProfileFile? _memoryFile;

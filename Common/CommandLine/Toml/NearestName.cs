@@ -1,7 +1,7 @@
 namespace Chorus.Common.Toml;
 
 /// <summary>Finds what somebody meant who wrote a name that does not exist.</summary>
-public static class NearestName
+internal static class NearestName
 {
     /// <summary>The known name with the fewest typing mistakes, or null when none is near.</summary>
     /// <param name="name">What was written.</param>

@@ -4,7 +4,7 @@ using Chorus.Common.Messaging;
 namespace Chorus.Common.Toml;
 
 /// <summary>A document in TOML 1.0, read completely, with the place of every key and value.</summary>
-public sealed class TomlDocument
+internal sealed class TomlDocument
 {
     /// <summary>Longest file that is read, in bytes: a configuration, not a data set.</summary>
     public const int FileBytesMax = 16 << 20;

@@ -4,4 +4,4 @@ namespace Chorus.Common.Toml;
 /// <param name="Key">The key, without quotes and dots.</param>
 /// <param name="Position">Where the key stands.</param>
 /// <param name="Value">The value.</param>
-public readonly record struct TomlEntry(string Key, TomlPosition Position, TomlValue Value);
+internal readonly record struct TomlEntry(string Key, TomlPosition Position, TomlValue Value);

@@ -3,7 +3,7 @@ namespace Chorus.Common.Toml;
 /// <summary>
 /// A file that is not TOML, or not what its reader expects. The message begins with file, line and column.
 /// </summary>
-public sealed class TomlException : Exception
+internal sealed class TomlException : Exception
 {
     /// <summary>Makes one.</summary>
     /// <param name="file">The file as the user named it.</param>

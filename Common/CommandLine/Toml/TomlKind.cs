@@ -1,7 +1,7 @@
 namespace Chorus.Common.Toml;
 
 /// <summary>What a value is.</summary>
-public enum TomlKind
+internal enum TomlKind
 {
     /// <summary>Text: <see cref="string"/>.</summary>
     String,

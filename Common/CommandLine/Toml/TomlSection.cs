@@ -4,7 +4,7 @@ namespace Chorus.Common.Toml;
 /// Takes values out of a table, strictly: every value must have the expected type, and a key that nobody
 /// asked for is an error. Ask for all keys that may stand there, then call <see cref="Finish"/>.
 /// </summary>
-public sealed class TomlSection
+internal sealed class TomlSection
 {
     private readonly string _file;
     private readonly TomlTable _table;

@@ -1,7 +1,7 @@
 namespace Chorus.Common.Toml;
 
 /// <summary>Keys and values, in the order of the file.</summary>
-public sealed class TomlTable
+internal sealed class TomlTable
 {
     private readonly List<TomlEntry> _entries = [];
     private readonly Dictionary<string, int> _places = new(StringComparer.Ordinal);

@@ -1,7 +1,7 @@
 namespace Chorus.Common.Toml;
 
 /// <summary>A value and where it stands.</summary>
-public sealed class TomlValue
+internal sealed class TomlValue
 {
     private readonly object _content;
 

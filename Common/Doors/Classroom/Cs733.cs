@@ -12,7 +12,7 @@ namespace Chorus.Doors;
 /// The store in the dialect of the classroom project cs733: <c>set</c>, <c>get</c>, <c>getm</c>, <c>cas</c>,
 /// <c>delete</c>. Only the leader answers; another replica names it.
 /// </summary>
-public static class Cs733
+internal static class Cs733
 {
     private const int LineBytesMax = 2_048;
 

@@ -16,7 +16,7 @@ namespace Chorus.Doors;
 /// <summary>
 /// The store by HTTP: <c>/key</c> as hraftd has it, with versions as entity tags, expiry, ranges, and <c>/watch</c>.
 /// </summary>
-public sealed class KeyRoutes
+internal sealed class KeyRoutes
 {
     private const int ConditionTries = 8;
 

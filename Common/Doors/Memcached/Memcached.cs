@@ -5,7 +5,7 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Doors;
 
 /// <summary>The store as a memcached server: its text protocol, with the meta commands.</summary>
-public static class Memcached
+internal static class Memcached
 {
     /// <summary>Starts to listen.</summary>
     /// <param name="options">Where, and what is allowed.</param>

@@ -3,7 +3,7 @@ using Chorus.Common.Hosting;
 namespace Chorus.Doors;
 
 /// <summary>What the memcached port is told.</summary>
-public sealed record MemcachedOptions
+internal sealed record MemcachedOptions
 {
     /// <summary>Where it listens.</summary>
     public required HostEndpoint Endpoint { get; init; }

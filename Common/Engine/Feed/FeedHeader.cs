@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
@@ -18,8 +17,7 @@ namespace Chorus.Common.Feed;
 /// <param name="Commit">Last index that the publisher knows to be committed (a logger: has made durable).</param>
 /// <param name="PreviousChain">Chain of the record before <paramref name="First"/>; 0 before index 1.</param>
 /// <param name="CommitTimeMicros">Time of the record at <paramref name="Commit"/>; 0 where there is none.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct FeedHeader(
+internal readonly record struct FeedHeader(
     FeedMessageKind Kind, FeedRole Role, Guid ClusterId, Term Term, LogIndex First, uint Count, LogIndex Commit,
     ulong PreviousChain, long CommitTimeMicros)
 {
@@ -78,8 +76,7 @@ public readonly record struct FeedHeader(
 }
 
 /// <summary>What a message of the feed carries.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FeedMessageKind : byte
+internal enum FeedMessageKind : byte
 {
     /// <summary>Committed records, contiguous, each once (topic <c>log</c>).</summary>
     Batch = 1,
@@ -91,23 +88,8 @@ public enum FeedMessageKind : byte
     Key = 3,
 }
 
-/// <summary>What a publisher is, so that observers can spare the leader.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FeedRole : byte
-{
-    /// <summary>A replica that does not lead.</summary>
-    Follower = 0,
-
-    /// <summary>The replica that leads, as it believes.</summary>
-    Leader = 1,
-
-    /// <summary>An observer that publishes what it has made durable.</summary>
-    Logger = 2,
-}
-
 /// <summary>First frames of the feed's messages; ZeroMQ compares them with what a subscriber asked for.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FeedTopics
+internal static class FeedTopics
 {
     /// <summary>All committed records.</summary>
     public static ReadOnlySpan<byte> Log => "log"u8;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -9,8 +8,7 @@ namespace Chorus.Common.Feed;
 /// never waits, never reads the disk: what memory no longer holds is left out, which subscribers see by the index and
 /// fetch by Transfer. Nothing is read or copied while nobody subscribes to it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FeedPublisher
+internal sealed class FeedPublisher
 {
     /// <summary>Most bytes of records in one message; a single record may be longer.</summary>
     public const int BatchBytesMax = 128 << 10;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 
@@ -25,8 +24,7 @@ public sealed record FollowSource(string Id, string FeedAddress, string Transfer
 }
 
 /// <summary>Whom to follow, as a cluster's members say.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FollowSources
+internal static class FollowSources
 {
     /// <summary>The members that publish a feed: replicas, and other observers as the last resort.</summary>
     /// <param name="members">Members, the ones that count more first; a feed that is named twice counts once.</param>

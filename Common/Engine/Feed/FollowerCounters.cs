@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Feed;
 
 /// <summary>What a subscriber has counted since its start. Written by its own thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FollowerCounters
+internal sealed class FollowerCounters
 {
     /// <summary>Records taken.</summary>
     public long Records { get; internal set; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -16,8 +15,7 @@ namespace Chorus.Common.Feed;
 /// Owned by one thread; no call waits. Where it stands is the header of the last record taken, so whoever stores that
 /// with the records goes on exactly there. It never goes back, whatever a source says.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogFollower
+internal sealed class LogFollower
 {
     // Beyond this the process was not running, or not able to: no conclusions are drawn from silence in that time.
     private const long PauseMicros = 500_000;
@@ -421,7 +419,6 @@ public sealed class LogFollower
 }
 
 /// <summary>Where a subscriber of a log stands.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public enum FollowerState : byte
 {
     /// <summary>No source answers, or none that can be used.</summary>
@@ -456,8 +453,7 @@ public enum FollowerState : byte
 public sealed record FollowerGap(LogIndex LostFrom, LogIndex KeptFrom, string KeptBy);
 
 /// <summary>What a subscriber hands records to. Called by the subscriber's own thread, within its rounds.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface ILogSink
+internal interface ILogSink
 {
     /// <summary>
     /// Whether so many bytes of records can be taken now. Without room nothing more is asked for; what was asked for

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
 
 /// <summary>What a subscriber follows, and its limits. Times are in microseconds.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LogFollowerOptions
+internal sealed record LogFollowerOptions
 {
     /// <summary>The cluster.</summary>
     public required Guid ClusterId { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -16,8 +15,7 @@ namespace Chorus.Common.Feed;
 /// Called by one owner, a thread in production and the simulator's event loop in tests; no call blocks. What it records
 /// is committed, so it never truncates.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Recorder : ILogSink
+internal sealed class Recorder : ILogSink
 {
     private const long MaintainMicros = 50_000;
     private const long RetentionMicros = 1_000_000;

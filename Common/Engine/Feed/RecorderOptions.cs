@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Feed;
 
 /// <summary>Who records, and limits. Times are in microseconds.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RecorderOptions
+internal sealed record RecorderOptions
 {
     internal const long DefaultFlushPauseMicros = 1_000;
 

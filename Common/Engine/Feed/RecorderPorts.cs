@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -7,8 +6,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Feed;
 
 /// <summary>What a recorder speaks to the world through.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record RecorderPorts
+internal sealed record RecorderPorts
 {
     /// <summary>The feeds that it follows.</summary>
     public required IFeedInlet Inlet { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Log;
 /// The replicated log of one node: in memory at its end, in segment files on disk; hard state beside it. Owned by the
 /// loop's thread; disk work goes to the executor in the order in which it is asked for here.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RecordLog : ILogSizes, IDisposable
+internal sealed class RecordLog : ILogSizes, IDisposable
 {
     // What the mark of a batch takes.
     private const long NothingReserved = BatchMark.SizeBytes;
@@ -680,5 +678,4 @@ public sealed class RecordLog : ILogSizes, IDisposable
 /// <param name="LastTerm">Term of that entry as written.</param>
 /// <param name="HardStates">How many hard states, of all handed over since the start, are durable now.</param>
 /// <param name="Error">Null, or why the node must stop.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct LogCompletion(LogIndex LastIndex, Term LastTerm, long HardStates, Exception? Error);
+internal readonly record struct LogCompletion(LogIndex LastIndex, Term LastTerm, long HardStates, Exception? Error);

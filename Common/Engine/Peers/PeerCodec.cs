@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Chorus.Common.Log;
@@ -12,8 +11,7 @@ namespace Chorus.Common.Protocol;
 /// type u8, cluster id 16 bytes, incarnation u64, term u64, then four strings (length u8 + UTF-8: from, to, peer
 /// address, client address), then the fields of the type. docs/wire-protocol.md holds the table.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class PeerCodec
+internal static class PeerCodec
 {
     /// <summary>First two bytes behind the crc: "Ch".</summary>
     public const ushort Magic = 0x6843;

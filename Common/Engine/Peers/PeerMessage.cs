@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Protocol;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Protocol;
 /// <param name="Type">Which kind it is.</param>
 /// <param name="Message">The core's message; null for a join passed on.</param>
 /// <param name="Correlation">For a join passed on: ties the reply to the request.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct PeerMessage(
+internal readonly record struct PeerMessage(
     PeerEnvelope Envelope, PeerMessageType Type, Message? Message, ulong Correlation);
 
 /// <summary>What stands around every message between replicas.</summary>
@@ -19,13 +17,11 @@ public readonly record struct PeerMessage(
 /// <param name="To">Receiver.</param>
 /// <param name="PeerAddress">Where the sender's peer socket can be reached, <c>host:port</c>.</param>
 /// <param name="ClientAddress">Where the sender's client socket can be reached, <c>host:port</c>.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record PeerEnvelope(
+internal sealed record PeerEnvelope(
     Guid ClusterId, NodeId From, ulong FromIncarnation, NodeId To, string PeerAddress, string ClientAddress);
 
 /// <summary>Kinds of messages between replicas, as numbered on the wire.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum PeerMessageType : byte
+internal enum PeerMessageType : byte
 {
     /// <summary><see cref="Chorus.Raft.PreVoteRequest"/>.</summary>
     PreVoteRequest = 1,

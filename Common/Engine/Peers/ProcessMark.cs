@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Protocol;
@@ -14,8 +13,7 @@ namespace Chorus.Common.Protocol;
 /// <param name="Newest">
 /// Number of the newest one that is durable now, above <paramref name="Found"/>: every start writes one.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct ProcessMark(ulong Process, ulong Found, ulong Newest)
+internal readonly record struct ProcessMark(ulong Process, ulong Found, ulong Newest)
 {
     /// <summary>Bytes of the frame.</summary>
     public const int SizeBytes = 32;

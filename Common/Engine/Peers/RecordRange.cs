@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
 namespace Chorus.Common.Protocol;
 
 /// <summary>The core's picture of records that came from a leader.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RecordRange
+internal static class RecordRange
 {
     /// <summary>
     /// The last time that a record from a peer may bear, in microseconds since 1970: the end of the year 9999. Times

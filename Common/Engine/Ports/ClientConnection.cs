@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Replica;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Replica;
 /// <summary>Somebody who asked and to whom answers go. Made by the transport, used by the loop's thread only.</summary>
 /// <param name="identity">The transport's name of the peer: for ZeroMQ the routing id.</param>
 /// <param name="delimited">Whether the peer is a REQ socket, whose frames carry an empty delimiter.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ClientConnection(byte[] identity, bool delimited)
+internal sealed class ClientConnection(byte[] identity, bool delimited)
 {
     /// <summary>The transport's name of the peer.</summary>
     public byte[] Identity { get; } = identity;

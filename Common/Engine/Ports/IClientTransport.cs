@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>
 /// A socket on which others ask and the loop answers: the client socket and the join socket. Owned by the loop's
 /// thread; no call blocks.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IClientTransport
+internal interface IClientTransport
 {
     /// <summary>Takes the next frame that arrived.</summary>
     /// <param name="connection">

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>The loop's port to time.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IClock
+internal interface IClock
 {
     /// <summary>
     /// Monotonic time in microseconds from an arbitrary start; for intervals. Goes on while the machine sleeps, where

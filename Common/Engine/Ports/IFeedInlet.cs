@@ -1,12 +1,9 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Feed;
 
 /// <summary>
 /// The subscriber's port: a SUB socket for each source, or the simulator's. Owned by one thread; nothing waits.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IFeedInlet
+internal interface IFeedInlet
 {
     /// <summary>Connects to a source, changes what is wanted from it, or (with none) leaves it.</summary>
     /// <param name="address"><c>host:port</c> of a feed.</param>
@@ -21,8 +18,7 @@ public interface IFeedInlet
 }
 
 /// <summary>What a subscriber wants from one source.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FeedInterest : byte
+internal enum FeedInterest : byte
 {
     /// <summary>Nothing: no connection is kept.</summary>
     None = 0,
@@ -35,8 +31,7 @@ public enum FeedInterest : byte
 }
 
 /// <summary>A message as it came, unchecked; valid until the next call of the inlet.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct FeedMessage
+internal readonly ref struct FeedMessage
 {
     /// <summary>Address of the source, as given to <see cref="IFeedInlet.Follow"/>.</summary>
     public required string Source { get; init; }

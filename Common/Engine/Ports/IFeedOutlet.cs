@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Feed;
 
 /// <summary>
 /// The publisher's port: an XPUB socket, or the simulator's. Sending never waits; a subscriber that does not keep up
 /// loses messages, and finds out by the next index. Owned by one thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IFeedOutlet
+internal interface IFeedOutlet
 {
     /// <summary>Takes the next change: the first subscriber of a topic, or the loss of the last.</summary>
     /// <param name="isAdded">Whether somebody subscribes now; otherwise nobody does any more.</param>

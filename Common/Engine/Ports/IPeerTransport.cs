@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>The loop's port to its peers. Owned by the loop's thread; no call blocks.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IPeerTransport
+internal interface IPeerTransport
 {
     /// <summary>Takes the next frame pair that arrived, from whomever.</summary>
     /// <param name="frame">Valid until the next call.</param>
@@ -29,8 +26,7 @@ public interface IPeerTransport
 }
 
 /// <summary>A message between replicas as it came from the wire; nothing in it has been checked.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly ref struct PeerFrame(ReadOnlySpan<byte> header, ReadOnlySpan<byte> records)
+internal readonly ref struct PeerFrame(ReadOnlySpan<byte> header, ReadOnlySpan<byte> records)
 {
     /// <summary>The encoded message.</summary>
     public ReadOnlySpan<byte> Header { get; } = header;

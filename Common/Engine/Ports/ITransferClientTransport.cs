@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Transfer;
 
 /// <summary>
 /// The receiver's port: a DEALER socket for each source, or the simulator's. Owned by one thread; nothing waits, and
 /// nothing is promised: what is not answered in time is asked for again.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface ITransferClientTransport
+internal interface ITransferClientTransport
 {
     /// <summary>Sends to a source, connecting at the first message; false when it cannot be sent now.</summary>
     /// <param name="address"><c>host:port</c> of a transfer socket.</param>

@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>The source's port: a ROUTER socket, or the simulator's. Owned by one thread; nothing waits.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface ITransferServerTransport
+internal interface ITransferServerTransport
 {
     /// <summary>Takes the next message of any receiver.</summary>
     /// <param name="connection">Where an answer goes.</param>

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
 
 /// <summary>Where a member's other sockets are: as the configuration says, or else at fixed distances.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MemberAddresses
+internal static class MemberAddresses
 {
     /// <summary>Port of the transfer socket minus that of the peer socket, unless the member says otherwise.</summary>
     public const int TransferPortOffset = 2000;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Replica;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Replica;
 /// What observers have said about how far their records are durable. No commit depends on it: a leader shows it, and
 /// keeps log for it. Written by the transfer thread, read by the loop.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ObserverReports
+internal sealed class ObserverReports
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<NodeId, ObserverReport> _reports = [];
@@ -51,8 +49,7 @@ public sealed class ObserverReports
 /// <param name="DurableIndex">Last index that it has made durable.</param>
 /// <param name="DurableTimeMicros">Time of that record, the leader's clock at append.</param>
 /// <param name="ReceivedAtMicros">When the report came, on the receiver's monotonic clock.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct ObserverReport(
+internal readonly record struct ObserverReport(
     NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros)
 {
     /// <summary>It has copied all messages that were trimmed before this index; 0 before 0.6.0.</summary>

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Runtime.InteropServices;
 using Chorus.Common.Replica;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Hosting;
 /// Leases need a monotonic clock that goes on while the machine sleeps. On Linux that is CLOCK_BOOTTIME, on macOS
 /// CLOCK_MONOTONIC_RAW, and on Windows what <see cref="Stopwatch"/> reads.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed partial class SystemClock : IClock, IUptimeClock
+internal sealed partial class SystemClock : IClock, IUptimeClock
 {
     private const long TicksPerMicrosecond = 10;
     private const int BootTimeLinux = 7;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -14,8 +13,7 @@ namespace Chorus.Common.KeyValue;
 /// The crc guards the header, the hash guards the value: so a write needs to read no more than the header of what stood
 /// there before to keep the digest of the state. The header lies within one sector.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class SlotCodec
+internal static class SlotCodec
 {
     private const int KindAt = 4;
     private const int IndexAt = 8;
@@ -105,8 +103,7 @@ public static class SlotCodec
 }
 
 /// <summary>What a slot holds.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum SlotKind : byte
+internal enum SlotKind : byte
 {
     /// <summary>Nothing was ever written: zeros.</summary>
     Empty = 0,
@@ -126,8 +123,7 @@ public enum SlotKind : byte
 /// <param name="Index">Index of the entry that wrote it; 0 where nothing was written.</param>
 /// <param name="Length">Bytes of the value, which stand behind the header.</param>
 /// <param name="Hash">Hash of key and value as the digest of the state counts it; 0 without a value.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SlotHeader(SlotKind Kind, LogIndex Index, int Length, ulong Hash)
+internal readonly record struct SlotHeader(SlotKind Kind, LogIndex Index, int Length, ulong Hash)
 {
     /// <summary>Bytes of an encoded header.</summary>
     public const int SizeBytes = 40;

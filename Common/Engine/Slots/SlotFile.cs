@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -11,8 +10,7 @@ namespace Chorus.Common.KeyValue;
 /// checkpoints only, each of which is there whole or not at all (<see cref="SlotJournal"/>). One thread makes them;
 /// another one may read meanwhile what they leave alone, and any may call <see cref="ReadImage"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SlotFile : IDisposable
+internal sealed class SlotFile : IDisposable
 {
     /// <summary>Name of the file where nobody gives it another one.</summary>
     public const string DefaultName = "slots";
@@ -427,8 +425,7 @@ public sealed class SlotFile : IDisposable
 /// <summary>A file of slots cannot be used, although nothing in it is damaged.</summary>
 /// <param name="message">Why.</param>
 /// <param name="cure">What to do.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SlotFileException(string message, string cure) : Exception(message)
+internal sealed class SlotFileException(string message, string cure) : Exception(message)
 {
     /// <summary>What to do.</summary>
     public string Cure { get; } = cure;
@@ -441,5 +438,4 @@ public sealed class SlotFileException(string message, string cure) : Exception(m
 /// <param name="IsVolatile">
 /// Whether the node keeps its log in memory only: then the next start makes the file anew.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SlotFileOwner(SlotGeometry Geometry, Guid ClusterId, ulong Incarnation, bool IsVolatile);
+internal sealed record SlotFileOwner(SlotGeometry Geometry, Guid ClusterId, ulong Incarnation, bool IsVolatile);

@@ -1,5 +1,4 @@
 using System.Buffers.Text;
-using System.ComponentModel;
 using System.Globalization;
 
 namespace Chorus.Common.KeyValue;
@@ -12,8 +11,7 @@ namespace Chorus.Common.KeyValue;
 /// <param name="SlotBytes">
 /// Bytes of a slot with its header: a multiple of <see cref="SlotBytesUnit"/>, at most <see cref="SlotBytesMax"/>.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SlotGeometry(long Slots, int SlotBytes)
+internal readonly record struct SlotGeometry(long Slots, int SlotBytes)
 {
     /// <summary>Slots are whole sectors, so that no write touches a sector of a neighbour.</summary>
     public const int SlotBytesUnit = 512;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.KeyValue;
 /// <param name="Count">Keys with a value.</param>
 /// <param name="Digest">Sum of their hashes: the digest of the state.</param>
 /// <param name="Newest">Newest entry that wrote one of them.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
+internal sealed record SlotScan(long Count, ulong Digest, LogIndex Newest)
 {
     private const int PieceBytes = 1 << 20;
 

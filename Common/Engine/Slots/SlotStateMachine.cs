@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -22,8 +21,7 @@ namespace Chorus.Common.KeyValue;
 /// all (<see cref="SlotJournal"/>). So a start finds the state of one index, with the sessions of clients as of then,
 /// and what is applied from there on meets what it met the first time, whatever a crash did.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SlotStateMachine : IStateMachine, IImageSource, IKeyValueState, IDisposable
+internal sealed class SlotStateMachine : IStateMachine, IImageSource, IKeyValueState, IDisposable
 {
 
     private readonly SlotFile _file;
@@ -381,8 +379,7 @@ public sealed class SlotStateMachine : IStateMachine, IImageSource, IKeyValueSta
 }
 
 /// <summary>When the slots are made durable, and by whom. Decides nothing about the state.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SlotStateMachineOptions
+internal sealed record SlotStateMachineOptions
 {
     private const int SessionsBytes = 16 << 20;
 

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -19,8 +18,7 @@ namespace Chorus.Common.KeyValue;
 /// u64, 24 cluster (16 bytes), 40 incarnation u64, 48 slots u64, 56 bytes of a slot u32, 60 zeros u32, 64 applied
 /// index u64, 72 count u64, 80 digest u64; the rest of the block is zeros.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SlotSuperblock(SlotFileOwner Owner, ulong Sequence, LogIndex Applied, long Count, ulong Digest)
+internal sealed record SlotSuperblock(SlotFileOwner Owner, ulong Sequence, LogIndex Applied, long Count, ulong Digest)
 {
     /// <summary>Bytes of a block.</summary>
     public const int BlockBytes = 4096;

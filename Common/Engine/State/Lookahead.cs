@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -7,8 +6,7 @@ namespace Chorus.Common.Replica;
 /// <summary>
 /// Walks over the same records as who applies them, some ahead, and tells the state machine what is coming.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct Lookahead
+internal ref struct Lookahead
 {
     private readonly IStateMachine _machine;
     private readonly bool _isWanted;

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
@@ -15,7 +14,6 @@ namespace Chorus.Common.Replica;
 /// Sessions stand in the order of their last activity in the log, which is also that of its time: what expires, or must
 /// make room, stands at the front.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class SessionTable
 {
     private readonly Dictionary<ulong, Session> _sessions = [];
@@ -271,7 +269,6 @@ public sealed class SessionTable
 }
 
 /// <summary>What a table of sessions says to a command.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SessionVerdict
 {
     /// <summary>The session is there and has not sent this command before: it is to be applied.</summary>
@@ -295,8 +292,7 @@ public enum SessionVerdict
 /// When sessions end without being closed. A leader writes them into the log with each session that it opens, so that
 /// they hold on every replica from the same entry on, whatever each was started with.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SessionLimits
+internal sealed record SessionLimits
 {
     /// <summary>Most commands of a session whose answers the client has not acknowledged.</summary>
     public const int SequencesMax = 8_192;
@@ -327,7 +323,6 @@ public sealed record SessionLimits
 /// <param name="Index">Index of its entry.</param>
 /// <param name="Code">How it ended.</param>
 /// <param name="Payload">What the state machine answered; null while the command is under way.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct KeptAnswer(ulong Sequence, LogIndex Index, Code Code, byte[]? Payload)
 {
     /// <summary>Whether the command has not been applied yet.</summary>

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Chorus.Common.Log;
@@ -14,8 +13,7 @@ namespace Chorus.Common.Snapshots;
 /// bytes of the configuration u32, 84 bytes of the state base u32; then the configuration as <see
 /// cref="ConfigurationCodec"/> writes it, and the state base in UTF-8.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SnapshotHeader
+internal sealed record SnapshotHeader
 {
     /// <summary>The format that this version writes, and the newest that it reads.</summary>
     public const uint Format = 1;
@@ -192,67 +190,11 @@ internal readonly record struct SnapshotFrame(int Length, uint Crc, uint Number,
     }
 }
 
-/// <summary>What a piece of a snapshot belongs to. Sections come in any order and may be left out.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum SnapshotSection : byte
-{
-    /// <summary>The state machine's; what is in a piece, it alone knows.</summary>
-    State = 1,
-
-    /// <summary>
-    /// Sessions of clients: opaque here, but that their format stands in the first four bytes (<see
-    /// cref="SnapshotReader.SessionsFormat"/>).
-    /// </summary>
-    Sessions = 2,
-
-    /// <summary>
-    /// The state machine's, as <see cref="State"/>, in a form that versions before 0.2.0 do not know, and so refuse.
-    /// </summary>
-    Versions = 3,
-
-    /// <summary>As <see cref="Versions"/>, of a group of a sharded store. Versions before 0.3.0 refuse it.</summary>
-    Shards = 4,
-
-    /// <summary>As <see cref="Shards"/>, of a cluster that has had topics, sharded or not.</summary>
-    Topics = 5,
-
-    /// <summary>As <see cref="Topics"/>, with the retention of 0.4.0. Earlier versions refuse it.</summary>
-    Retention = 6,
-
-    /// <summary>As <see cref="Retention"/>, with the members of Kafka's consumer groups.</summary>
-    Kafka = 7,
-
-    /// <summary>
-    /// As <see cref="Kafka"/>, of a store that has switched command version 5 on. The sections from here to 127 store
-    /// keys and shards in the same way, so programs that need only those read them all.
-    /// </summary>
-    Version5 = 8,
-
-    /// <summary>As <see cref="Version5"/>, with command version 6.</summary>
-    Version6 = 9,
-
-    /// <summary>As <see cref="Version6"/>, with command version 7.</summary>
-    Version7 = 10,
-
-    /// <summary>As <see cref="Version7"/>, with command version 8.</summary>
-    Version8 = 11,
-
-    /// <summary>As <see cref="Version8"/>, with command version 9.</summary>
-    Version9 = 12,
-
-    /// <summary>As <see cref="Version9"/>, with command version 10.</summary>
-    Version10 = 13,
-
-    /// <summary>The footer, always the last piece.</summary>
-    End = 255,
-}
-
 /// <summary>The last piece of a snapshot; without it the file is none.</summary>
 /// <param name="Pieces">Pieces before it, of all sections.</param>
 /// <param name="Bytes">Bytes of those, without what frames them.</param>
 /// <param name="Digest">Digest of the state machine at the snapshot's index.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SnapshotFooter(ulong Pieces, ulong Bytes, ulong Digest)
+internal readonly record struct SnapshotFooter(ulong Pieces, ulong Bytes, ulong Digest)
 {
     /// <summary>Bytes of the piece.</summary>
     public const int SizeBytes = 24;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Snapshots;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Snapshots;
 /// <summary>
 /// Reads a snapshot from its beginning to its end, piece by piece, and verifies each before it hands it out. Blocks.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotReader : ISnapshotPieces, IDisposable
+internal sealed class SnapshotReader : ISnapshotPieces, IDisposable
 {
     /// <summary>The highest section that this version knows, apart from the footer.</summary>
     internal const SnapshotSection NewestSection = SnapshotSection.Version10;

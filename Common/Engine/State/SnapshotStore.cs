@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Snapshots;
 /// The snapshots in a data directory: the newest two are kept, so that one that rots leaves another to start from.
 /// Found and verified at the start, told of each new one later; owned by the loop's thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotStore
+internal sealed class SnapshotStore
 {
     /// <summary>Snapshots that are kept.</summary>
     public const int KeptCount = 2;
@@ -205,16 +203,14 @@ public sealed class SnapshotStore
 /// <param name="Name">Name of its file in the data directory.</param>
 /// <param name="LengthBytes">Length of the file.</param>
 /// <param name="HeaderCrc">Checksum over the whole header: names this very file among those of one index.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SnapshotInfo(SnapshotHeader Header, string Name, long LengthBytes, uint HeaderCrc)
+internal sealed record SnapshotInfo(SnapshotHeader Header, string Name, long LengthBytes, uint HeaderCrc)
 {
     /// <summary>The last index whose effect is in it.</summary>
     public LogIndex Index => Header.Index;
 }
 
 /// <summary>Names of the files of snapshots in a data directory.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class SnapshotNames
+internal static class SnapshotNames
 {
     /// <summary>A snapshot that is being written; worth nothing after a crash.</summary>
     public const string Temp = "snapshot.tmp";

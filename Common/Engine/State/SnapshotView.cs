@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Snapshots;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Snapshots;
 /// have a newer one. Shown by the owner's thread, read by any. The file may be gone: then a newer one is shown.
 /// </summary>
 /// <param name="newest">The newest snapshot at the beginning.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
+internal sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
 {
     private volatile SnapshotInfo? _newest = newest;
     private volatile SnapshotUnderWay? _underWay;
@@ -85,8 +83,7 @@ public sealed class SnapshotView(SnapshotInfo? newest = null) : IDisposable
 /// Told by its writer and its owner, read by any thread.
 /// </summary>
 /// <param name="header">What it is of.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotUnderWay(SnapshotHeader header)
+internal sealed class SnapshotUnderWay(SnapshotHeader header)
 {
     private long _writtenBytes;
     private volatile SnapshotInfo? _finished;

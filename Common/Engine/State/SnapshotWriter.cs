@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Snapshots;
 /// Writes one snapshot: under a temporary name, then synced, renamed, and the directory synced. Everything blocks: used
 /// by a thread that may.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotWriter : IDisposable
+internal sealed class SnapshotWriter : IDisposable
 {
     private readonly IStorage _storage;
     private readonly SnapshotHeader _header;

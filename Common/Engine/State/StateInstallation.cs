@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -14,8 +13,7 @@ namespace Chorus.Common.Snapshots;
 /// Whoever verifies the pieces adds them, and waits while too many have not been restored. What goes wrong is no harm:
 /// the start restores from the file then.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StateInstallation : ISnapshotPieces, IDisposable
+internal sealed class StateInstallation : ISnapshotPieces, IDisposable
 {
     private const long WaitingBytesMax = 16 << 20;
 

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Log;
 
 /// <summary>Work that stands back while the processors are busy with what somebody waits for.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Background
+internal static class Background
 {
     /// <summary>How far work in the background stands back: a nice value.</summary>
     public const int Nice = 10;

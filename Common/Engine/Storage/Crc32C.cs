@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -16,8 +15,7 @@ namespace Chorus.Common.Log;
 /// Some processors multiply at half the rate at which they can begin that instruction. So the longest runs use the
 /// instruction after all, on three stripes side by side, and multiply only to join those.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class Crc32C
+internal static class Crc32C
 {
     private const int LaneBytes = 16;
     private const int Lanes = 4;

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Log;
 
 /// <summary>One thread for all disk work of a node.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DiskThread : IDiskExecutor, IDisposable
+internal sealed class DiskThread : IDiskExecutor, IDisposable
 {
     private readonly Queue<IDiskJob> _jobs = new();
     private readonly object _gate = new(); // a Lock has no Wait

@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Log;
 
 /// <summary>
 /// Where disk work runs: a thread of its own in production, scheduled events in the simulator. Jobs run one at a
 /// time, in the order in which they were posted.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IDiskExecutor
+internal interface IDiskExecutor
 {
     /// <summary>Hands over a job. Called by the loop's thread.</summary>
     void Post(IDiskJob job);
@@ -20,8 +17,7 @@ public interface IDiskExecutor
 }
 
 /// <summary>A piece of disk work.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IDiskJob
+internal interface IDiskJob
 {
     /// <summary>Writes. What it leaves unsynced may be lost or torn by a crash before <see cref="Sync"/>.</summary>
     void Write();
@@ -36,8 +32,7 @@ public interface IDiskJob
 }
 
 /// <summary>Does disk work at once, on the caller's thread: for storage in memory, which nothing waits for.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class InlineDiskExecutor : IDiskExecutor
+internal sealed class InlineDiskExecutor : IDiskExecutor
 {
     /// <inheritdoc/>
     public void Post(IDiskJob job) => DiskWork.Run(job);

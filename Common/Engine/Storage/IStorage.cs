@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Log;
 
 /// <summary>
@@ -11,8 +9,7 @@ namespace Chorus.Common.Log;
 /// rename, removal of names). Every call may throw <see cref="IOException"/>; a failed sync is final: never retried.
 /// Lack of space in any other call is a <see cref="DiskFullException"/>, the only failure that may be retried.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IStorage
+internal interface IStorage
 {
     /// <summary>Names in the directory, ordered by their bytes.</summary>
     IReadOnlyList<string> List();
@@ -132,8 +129,7 @@ internal enum LinkOutcome
 }
 
 /// <summary>One open file. Calls from two threads at once are allowed when they touch different ranges.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IStorageFile : IDisposable
+internal interface IStorageFile : IDisposable
 {
     /// <summary>Name within its directory.</summary>
     string Name { get; }
@@ -164,5 +160,4 @@ public interface IStorageFile : IDisposable
 
 /// <summary>The device has no room. Thrown by any call of an <see cref="IStorage"/> but a sync.</summary>
 /// <param name="message">What did not fit, and where.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DiskFullException(string message) : IOException(message);
+internal sealed class DiskFullException(string message) : IOException(message);

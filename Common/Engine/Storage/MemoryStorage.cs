@@ -1,5 +1,3 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Log;
 
 /// <summary>
@@ -7,8 +5,7 @@ namespace Chorus.Common.Log;
 /// take memory only where something other than zeros was written.
 /// </summary>
 /// <param name="capacityBytes">Room on the pretended device, counted by lengths of files.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class MemoryStorage(long capacityBytes = long.MaxValue) : IStorage
+internal sealed class MemoryStorage(long capacityBytes = long.MaxValue) : IStorage
 {
     private readonly SortedDictionary<string, MemoryContents> _files = new(StringComparer.Ordinal);
     private readonly Lock _gate = new();

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Storage;
 using Microsoft.Win32.SafeHandles;
 
 namespace Chorus.Common.Log;
 
 /// <summary>A real directory.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class PosixStorage : IStorage
+internal sealed class PosixStorage : IStorage
 {
     private const int NoSpaceLeft = 28;
     private const int ReadOnlyFileSystem = 30;

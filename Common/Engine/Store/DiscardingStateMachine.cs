@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.State;
@@ -13,8 +12,7 @@ namespace Chorus.Common.KeyValue;
 /// <remarks>
 /// It has no snapshots, so the log is kept whole, and no digest, so states are not compared.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DiscardingStateMachine : IStateMachine, IKeyValueState
+internal sealed class DiscardingStateMachine : IStateMachine, IKeyValueState
 {
     /// <summary>What it begins with, in words: replicas that keep something do not join its cluster.</summary>
     public const string Base = "discard";

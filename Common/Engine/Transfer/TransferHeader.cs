@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Transfer;
 /// snapshot is wanted, 4: one may come while it is taken, 8: one is demanded). The second frame is the body, where the
 /// type has one. What a type does not use is zero.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct TransferHeader
+internal readonly record struct TransferHeader
 {
     /// <summary>Bytes of an encoded header.</summary>
     public const int SizeBytes = 88;
@@ -173,8 +171,7 @@ public readonly record struct TransferHeader
 }
 
 /// <summary>Messages of Transfer; below 16 from the receiver, from 16 on from the source.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum TransferMessageType : byte
+internal enum TransferMessageType : byte
 {
     /// <summary>Begins a stream and gives its first credit.</summary>
     Open = 1,
@@ -216,8 +213,7 @@ public enum TransferMessageType : byte
 }
 
 /// <summary>What a stream carries.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum TransferContent : byte
+internal enum TransferContent : byte
 {
     /// <summary>Every record of a range, in order.</summary>
     Log = 1,
@@ -241,8 +237,7 @@ public enum TransferContent : byte
 }
 
 /// <summary>Why a source does not serve a stream.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum TransferRefusal : byte
+internal enum TransferRefusal : byte
 {
     /// <summary>It does.</summary>
     None = 0,

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -7,8 +6,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Transfer;
 
 /// <summary>The single messages of Transfer, beside its streams.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class TransferRequests
+internal static class TransferRequests
 {
     /// <summary>Asks a source what it has; the answer is read by <see cref="TryReadDescription"/>.</summary>
     /// <param name="transport">Sends.</param>

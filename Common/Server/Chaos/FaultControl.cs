@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
 
 namespace Chorus.Common.Chaos;
 
 /// <summary>Answers requests for faults.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class FaultControl
+internal static class FaultControl
 {
     /// <summary>Takes a request; the answer bears what is in force then.</summary>
     /// <param name="faults">The faults of this node.</param>

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Chaos;
 /// The faults that a node makes up, for all its transports. Any thread may read them, and replace them.
 /// </summary>
 /// <param name="id">The node.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FaultSwitch(string id)
+internal sealed class FaultSwitch(string id)
 {
     /// <summary>Most members of a matrix.</summary>
     public const int MembersMax = 256;
@@ -91,8 +89,7 @@ public sealed class FaultSwitch(string id)
 /// <param name="DelayToMs">How long the rest takes.</param>
 /// <param name="LossFrom">Share of what it is told that is lost.</param>
 /// <param name="DelayFromMs">How long the rest takes.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct LinkFaults(double LossTo, uint DelayToMs, double LossFrom, uint DelayFromMs)
+internal readonly record struct LinkFaults(double LossTo, uint DelayToMs, double LossFrom, uint DelayFromMs)
 {
     /// <summary>Decides on the next message to the other member.</summary>
     public bool LosesTo() => LossTo > 0 && Random.Shared.NextDouble() < LossTo;

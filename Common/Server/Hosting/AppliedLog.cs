@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -19,8 +18,7 @@ namespace Chorus.Common.Hosting;
 /// is applied again, from its start or from where the state in a file or a snapshot ends; what this file already
 /// holds is not written twice. Commands that only the state holds are recorded as a hole.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLog : IStateMachine, IStateParts, IDisposable
+internal sealed class AppliedLog : IStateMachine, IStateParts, IDisposable
 {
     private const string Extension = ".log";
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 using Microsoft.Win32.SafeHandles;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Hosting;
 /// Reads a file of an <see cref="AppliedLog"/> from its beginning and verifies every record. Its process may go on
 /// writing meanwhile. Used by one thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class AppliedLogReader : IDisposable
+internal sealed class AppliedLogReader : IDisposable
 {
     private const int ReadBytes = 1 << 20;
     private const string Pattern = "*-applied-*.log";

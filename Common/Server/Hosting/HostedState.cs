@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Hosting;
 
 /// <summary>The state machine of a replica process, and what belongs to it.</summary>
 /// <param name="machine">What is replicated.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class HostedState(IStateMachine machine) : IDisposable
+internal sealed class HostedState(IStateMachine machine) : IDisposable
 {
     /// <summary>What is replicated.</summary>
     public IStateMachine Machine { get; } = machine;
@@ -49,8 +47,7 @@ public sealed class HostedState(IStateMachine machine) : IDisposable
 /// The state of that snapshot, where it was restored while it came (<see cref="ReplicaHost.MakeState"/>): to be used
 /// as it is. Null: there is none.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record StateSetting(
+internal sealed record StateSetting(
     IStorage? Storage, Guid ClusterId, ulong Incarnation, LogIndex LogEnd, bool HasLogLostEntries = false,
     bool HasSnapshot = false, IStateMachine? Restored = null)
 {

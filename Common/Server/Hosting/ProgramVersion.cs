@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using System.Reflection;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>The version that the program calls itself.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ProgramVersion
+internal static class ProgramVersion
 {
     /// <summary>For example 0.2.0.</summary>
     public static string Text { get; } =

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 using Chorus.Common.Store;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Replica;
 /// One replica: the loop, and the services that its state machine needs. Called by one owner, a thread in production
 /// and the simulator's event loop in tests; no call blocks.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Replica
+internal sealed class Replica
 {
     /// <summary>Puts a replica together from its ports.</summary>
     /// <param name="options">Who it is.</param>

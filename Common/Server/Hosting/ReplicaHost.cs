@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics;
 using System.Security.Cryptography;
 using Chorus.Common.Chaos;
@@ -28,8 +27,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="options">What to run.</param>
 /// <param name="open">Opens what is replicated, once the log is recovered; closed when the node stops.</param>
 /// <param name="loggers">Where lines go.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaHost(
+internal sealed class ReplicaHost(
     ReplicaHostOptions options, Func<StateSetting, HostedState> open, ILoggerFactory loggers)
 {
     private const int DrainTimeoutMs = 2_000;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
 using Chorus.Common.Transfer;
@@ -9,15 +8,13 @@ namespace Chorus.Common.Hosting;
 /// <summary>A transfer service and the socket on which it is asked.</summary>
 /// <param name="Server">The service, over <paramref name="Socket"/>.</param>
 /// <param name="Socket">Its socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TransferService(TransferServer Server, ZmqTransferServer Socket);
+internal sealed record TransferService(TransferServer Server, ZmqTransferServer Socket);
 
 /// <summary>
 /// One thread that runs transfer services: a replica has one of them, a logger one for each cluster. Nobody else waits
 /// for this thread, and it waits for nobody.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class TransferThread : IDisposable
+internal sealed class TransferThread : IDisposable
 {
     // A stream may wait for something that wakes no thread, such as room in its socket.
     private const long ServingWaitMicrosMax = 20_000;

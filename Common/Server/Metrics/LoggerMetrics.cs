@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -6,8 +5,7 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The metrics of a logger, from what its loop shows.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class LoggerMetrics
+internal static class LoggerMetrics
 {
     /// <summary>Adds them.</summary>
     /// <param name="set">Gets them.</param>

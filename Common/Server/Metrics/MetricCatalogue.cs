@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Metrics;
 
 /// <summary>
 /// Every metric, as <c>docs/metrics.md</c> lists them. Names and limits stay as they are: dashboards, alerts and stored
 /// data count on them.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class MetricCatalogue
+internal static class MetricCatalogue
 {
     private static readonly MetricFamily[] Families =
     [

@@ -1,9 +1,6 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Metrics;
 
 /// <summary>What a metric does.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public enum MetricKind
 {
     /// <summary>Rises and falls.</summary>
@@ -21,5 +18,4 @@ public enum MetricKind
 /// <param name="Kind">What it does.</param>
 /// <param name="Labels">Names of its labels, with commas between; empty: none.</param>
 /// <param name="Help">What it means, in a sentence.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record MetricFamily(string Name, MetricKind Kind, string Labels, string Help);

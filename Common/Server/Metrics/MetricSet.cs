@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using System.Text;
 using Chorus.Common.Protocol;
@@ -6,7 +5,6 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The samples of all metrics at one moment.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class MetricSet
 {
     private readonly Dictionary<string, List<MetricSample>> _samples = [];
@@ -108,6 +106,5 @@ public sealed class MetricSet
 /// <param name="Value">Its value; without meaning where there are durations.</param>
 /// <param name="Durations">Of a histogram; null: it is none.</param>
 /// <param name="Labels">Names and values.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record MetricSample(
     double Value, Durations? Durations, IReadOnlyList<(string Name, string Value)> Labels);

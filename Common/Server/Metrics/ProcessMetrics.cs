@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using System.Globalization;
 using Chorus.Common.Storage;
 
 namespace Chorus.Common.Metrics;
 
 /// <summary>What the system knows of this process and of its disk.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ProcessMetrics
+internal static class ProcessMetrics
 {
     private static readonly double StartSeconds = new DateTimeOffset(
         System.Diagnostics.Process.GetCurrentProcess().StartTime.ToUniversalTime()).ToUnixTimeMilliseconds() / 1e3;

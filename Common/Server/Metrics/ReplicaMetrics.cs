@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Health;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -7,8 +6,7 @@ using Chorus.Common.Replica;
 namespace Chorus.Common.Metrics;
 
 /// <summary>The metrics of a replica, from what its loop shows.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ReplicaMetrics
+internal static class ReplicaMetrics
 {
     private const string RefusedPrefix = "chorus_requests_refused_";
     private const string TotalSuffix = "_total";

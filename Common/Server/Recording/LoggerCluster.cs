@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Messaging;
 using Chorus.Common.Replica;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>One cluster that a logger observes, and who it is there.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LoggerCluster
+internal sealed record LoggerCluster
 {
     /// <summary>Name of the observer, unique in the cluster, and among those of the process.</summary>
     public required string Id { get; init; }

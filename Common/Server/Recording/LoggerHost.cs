@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 using Microsoft.Extensions.Logging;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Hosting;
 /// </summary>
 /// <param name="options">What to record.</param>
 /// <param name="loggers">Where lines go.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers)
+internal sealed class LoggerHost(LoggerHostOptions options, ILoggerFactory loggers)
 {
     private const long DrainSecondsMax = 5;
     private const int DrainWaitMs = 10;

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Hosting;
 
 /// <summary>What a logger's process is told at its start.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LoggerHostOptions
+internal sealed record LoggerHostOptions
 {
     private const int PayloadBytesMost = (8 << 20) - 1024;
 

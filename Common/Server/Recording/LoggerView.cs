@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Client;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Hosting;
 /// Where a logger shows other threads how it is. Who looks never touches its loop. Written by the loop's thread, read
 /// by any.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LoggerView
+internal sealed class LoggerView
 {
     private readonly LongestRound _longestRound = new();
     private readonly LoggerView _whole;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="folder">Folder of the record.</param>
 /// <param name="storage">The files of the record; only to be read.</param>
 /// <param name="view">What of it may be read: all that is durable.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class RecordedLog(string id, string folder, IStorage storage, LogView view)
+internal sealed class RecordedLog(string id, string folder, IStorage storage, LogView view)
 {
     private long _commands;
 

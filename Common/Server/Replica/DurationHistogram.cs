@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Numerics;
 using Chorus.Common.Protocol;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Replica;
 /// Counts how long things took, by limits that double from one to the next. Used by one thread. The limits never
 /// change: other ones would spoil what has been stored of them.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DurationHistogram
+internal sealed class DurationHistogram
 {
     /// <summary>First limit for what a disk or a network does, in microseconds; the last one is 1.6 s.</summary>
     public const long ShortMicros = 50;

@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>
 /// Longest time that the loop has spent in one round lately: nobody is answered meanwhile. Looks back ten to twenty
 /// seconds, so that an old pause does not hide what happens now.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LongestRound
+internal sealed class LongestRound
 {
     private const long SlotMicros = 10_000_000;
 

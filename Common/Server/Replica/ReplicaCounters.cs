@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica has counted since its start. Written by the loop's thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaCounters
+internal sealed class ReplicaCounters
 {
     /// <summary>Messages from peers that were malformed.</summary>
     public long PeerFramesMalformed { get; internal set; }

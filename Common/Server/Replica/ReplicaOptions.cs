@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
@@ -6,8 +5,7 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica needs to know about itself, and its limits.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ReplicaOptions
+internal sealed record ReplicaOptions
 {
     /// <summary>Name, unique in the cluster.</summary>
     public required NodeId Id { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Feed;
 using Chorus.Common.Log;
 using Chorus.Common.Transfer;
@@ -6,8 +5,7 @@ using Chorus.Common.Transfer;
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica speaks to the world through.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ReplicaPorts
+internal sealed record ReplicaPorts
 {
     /// <summary>Messages between replicas.</summary>
     public required IPeerTransport Peers { get; init; }

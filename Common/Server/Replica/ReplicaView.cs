@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Replica;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Replica;
 /// Where the loop of a replica shows other threads how the node is: a few times a second, all figures at once. Who
 /// looks never touches the loop. Written by the loop's thread, read by any.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ReplicaView
+internal sealed class ReplicaView
 {
     private volatile ReplicaFigures? _newest;
     private volatile string _pause = "it is opening its data";
@@ -32,8 +30,7 @@ public sealed class ReplicaView
 }
 
 /// <summary>How a replica is at one moment. Never changes.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record ReplicaFigures
+internal sealed record ReplicaFigures
 {
     /// <summary>What the node answers to those who ask for its status; not to be changed.</summary>
     public required Status Status { get; init; }

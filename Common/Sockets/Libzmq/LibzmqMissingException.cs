@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Messaging;
 
 /// <summary>
 /// Native libzmq is not there. The message is one sentence that says how to get it: executables print it,
 /// without a stack trace, and exit with code 1.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LibzmqMissingException : Exception
+internal sealed class LibzmqMissingException : Exception
 {
     /// <summary>Joins cause and cure.</summary>
     /// <param name="cause">What is wrong, without a full stop.</param>

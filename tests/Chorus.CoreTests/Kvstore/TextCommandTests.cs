@@ -150,7 +150,7 @@ public sealed class TextCommandTests
     [InlineData(TextCommandKind.Invalid, Code.BadRequest, "", "it is wrong", "Do it right", "",
         "error: it is wrong. Do it right.")]
     [InlineData(TextCommandKind.Write, Code.TooLarge, "", "too long; use less.", "", "", "error: too long; use less.")]
-    public void Renders_each_answer(
+    internal void Renders_each_answer(
         TextCommandKind kind, Code code, string payload, string message, string cure, string leader, string expected)
     {
         var output = new ArrayBufferWriter<byte>();

@@ -36,7 +36,7 @@ public sealed class PeerCodecTests
 
     [Theory]
     [MemberData(nameof(Messages))]
-    public void Every_message_comes_back_as_it_was(Message message)
+    internal void Every_message_comes_back_as_it_was(Message message)
     {
         byte[] bytes = Encode(message);
         Assert.True(PeerCodec.TryDecode(bytes, default, out PeerMessage decoded, out string? error), error);
@@ -55,7 +55,7 @@ public sealed class PeerCodecTests
 
     [Theory]
     [MemberData(nameof(Messages))]
-    public void A_flipped_bit_anywhere_or_a_cut_is_noticed(Message message)
+    internal void A_flipped_bit_anywhere_or_a_cut_is_noticed(Message message)
     {
         byte[] bytes = Encode(message);
         for (int bit = 0; bit < bytes.Length * 8; bit++)

@@ -7,8 +7,8 @@ public sealed class FarTermTests
 {
     private const ulong Last = long.MaxValue;
 
-    public static TheoryData<Message> Messages() =>
-    [
+    public static IEnumerable<object[]> Messages() => new TheoryData<Message>
+    {
         Say.Vote("b", "a", Last, 1, 1),
         Say.Vote("b", "a", Last, 1, 1) with { ByTransfer = true },
         Say.Beat("b", "a", Last, 1),
@@ -16,11 +16,11 @@ public sealed class FarTermTests
         new VoteResponse(Say.Node("b"), 101, Say.Node("a"), Say.In(Last), false),
         new PreVoteResponse(Say.Node("b"), 101, Say.Node("a"), Say.In(Last), false),
         new HeartbeatResponse(Say.Node("b"), 101, Say.Node("a"), Say.In(Last), 1, Say.At(1)),
-    ];
+    };
 
     [Theory]
     [MemberData(nameof(Messages))]
-    public void A_cluster_elects_and_commits_after_a_message_of_the_last_term(Message message)
+    internal void A_cluster_elects_and_commits_after_a_message_of_the_last_term(Message message)
     {
         var cluster = new TestCluster(3);
         cluster.Elect("a");

@@ -7,7 +7,7 @@ public sealed class MessageCheckTests
 {
     private const ulong Huge = ulong.MaxValue;
 
-    public static TheoryData<string, Message> Nonsense()
+    public static IEnumerable<object[]> Nonsense()
     {
         (AppendRequest good, _) = Say.Append("a", "b", 5, 1, 1, [2, 3]);
         EntryRange e = good.Entries;
@@ -54,7 +54,7 @@ public sealed class MessageCheckTests
 
     [Theory]
     [MemberData(nameof(Nonsense))]
-    public void Nonsense_is_dropped_and_counted(string what, Message message)
+    internal void Nonsense_is_dropped_and_counted(string what, Message message)
     {
         TestNode b = new TestCluster(3)["b"];
         Term term = b.Node.Term;

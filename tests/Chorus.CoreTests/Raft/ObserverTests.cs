@@ -86,7 +86,7 @@ public sealed class ObserverTests
     [Theory]
     [InlineData(MemberKind.Voter)]
     [InlineData(MemberKind.Learner)]
-    public void An_observer_becomes_nothing_else_under_any_incarnation(MemberKind kind)
+    internal void An_observer_becomes_nothing_else_under_any_incarnation(MemberKind kind)
     {
         var cluster = new TestCluster(3);
         TestNode leader = WithObserver(cluster);

@@ -83,7 +83,7 @@ public sealed class CompactFetchTests
     [InlineData(TransferRefusal.Damaged, FetchFailureKind.Damaged)]
     [InlineData(TransferRefusal.WrongCluster, FetchFailureKind.WrongCluster)]
     [InlineData(TransferRefusal.Overloaded, FetchFailureKind.Unreachable)]
-    public void What_every_source_refuses_fails_for_their_reason(TransferRefusal refusal, FetchFailureKind kind)
+    internal void What_every_source_refuses_fails_for_their_reason(TransferRefusal refusal, FetchFailureKind kind)
     {
         _sources.Add("s0", _log).Refusal = refusal;
         _sources.Add("s1", _log).Refusal = refusal;

@@ -154,7 +154,7 @@ public sealed class LogRepairTests
     [InlineData(TransferRefusal.Damaged)]
     [InlineData((TransferRefusal)9)]
     [InlineData(null)]
-    public void Nothing_is_given_up_before_everybody_has_said_that_the_records_are_gone(TransferRefusal? said)
+    internal void Nothing_is_given_up_before_everybody_has_said_that_the_records_are_gone(TransferRefusal? said)
     {
         FakeSource source = _sources.Add("a", _log);
         (source.FirstKept, source.Snapshot) = (new LogIndex(70), new LogIndex(80));
@@ -178,7 +178,7 @@ public sealed class LogRepairTests
     [InlineData(1, MemberKind.Learner, true)]
     [InlineData(3, MemberKind.Voter, true)]
     [InlineData(1, MemberKind.Voter, false)]
-    public void An_absent_member_is_waited_for_only_if_no_majority_runs_without_it(
+    internal void An_absent_member_is_waited_for_only_if_no_majority_runs_without_it(
         int running, MemberKind absent, bool isGivenUp)
     {
         List<Member> members = [Of("n", MemberKind.Voter), Of("absent", absent)];

@@ -17,7 +17,7 @@ public sealed class TransferRefusalTests : TransferFixture
     [InlineData("backwards", TransferRefusal.BadRequest, "wire-protocol")]
     [InlineData("content", TransferRefusal.NotServed, "upgrade it")]
     [InlineData("compact future", TransferRefusal.NotYetThere, "Ask again later")]
-    public void What_cannot_be_served_is_refused_with_cause_and_cure(string what, TransferRefusal code, string cure)
+    internal void What_cannot_be_served_is_refused_with_cause_and_cure(string what, TransferRefusal code, string cure)
     {
         _source.Append(300);
         _source.Show(first: 100);

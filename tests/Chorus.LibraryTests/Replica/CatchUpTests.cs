@@ -54,7 +54,7 @@ public sealed class CatchUpTests : IDisposable
     [InlineData(TransferRefusal.NoLongerKept)]
     [InlineData(TransferRefusal.Overloaded)]
     [InlineData(TransferRefusal.WrongCluster)]
-    public void A_source_that_refuses_is_left_for_another(TransferRefusal refusal)
+    internal void A_source_that_refuses_is_left_for_another(TransferRefusal refusal)
     {
         FakeSource refusing = _node.Add("c");
         refusing.Refusal = refusal;

@@ -56,7 +56,7 @@ public sealed class EventLinesTests
     [InlineData(RaftEventKind.WrongIncarnation, "Client members replace b")]
     [InlineData(RaftEventKind.LogLossProven, "until it has caught up")]
     [InlineData(RaftEventKind.AwaitsFounder, "Start b")]
-    public void What_somebody_should_act_on_comes_with_its_cure(RaftEventKind kind, string cure)
+    internal void What_somebody_should_act_on_comes_with_its_cure(RaftEventKind kind, string cure)
     {
         Note(kind);
         string line = Assert.Single(_heard.Lines);

@@ -20,7 +20,7 @@ public sealed partial class LayerTests
         "Engine/Store/KafkaGroups", "Engine/Store", "Engine/Slots",
         "Client/History", "Client/Transports", "Client/Errors", "Client/Health", "Client/Shards",
         "Client/Recovery", "Client/Backup", "Client/Changes", "Client/Locks", "Client/Services", "Client/Overview",
-        "Server/Chaos", "Server/Replica", "Server/Store",
+        "Server/Transports", "Server/Shards", "Server/Chaos", "Server/Replica", "Server/Store",
         "Server/Relaying", "Server/Hosting", "Server/Recording", "Server/Reading", "Server/Metrics",
         "CommandLine/Toml", "CommandLine", "Web", "Doors",
         "Kafka/Wire", "Kafka/Port", "Kafka/Topics", "Kafka/Groups", "Kafka/Transactions", "Kafka/Hosts",
@@ -72,8 +72,7 @@ public sealed partial class LayerTests
     [Fact]
     public void Every_folder_of_Common_has_its_place_in_the_order() => Repository.Expect(
         "Add the folder to the order here and in ARCHITECTURE.md.",
-        Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null
-            && Path.GetFileName(file) != "TypeForwarders.cs"));
+        Repository.Sources.Where(file => Repository.IsIn(file, "Common") && FolderOf(file) is null));
 
     [GeneratedRegex(@"[Tt]opic|[Ss]hard|\bKv[A-Z]|KeyValue(?!Pair)|Store(Command|Part)|CommandVersions|RouteStamp")]
     private static partial Regex StoreNamePattern();

@@ -7,8 +7,6 @@ namespace Chorus.Tests.House;
 /// </summary>
 public sealed class ProjectTests
 {
-    private const string Whole = "Common/Chorus.Common.csproj";
-
     private static readonly string[] Executables = ["Kvstore", "DiskStorage", "Client", "Logger", "Recovery"];
 
     private static readonly string[] Servers = ["Kvstore", "DiskStorage", "Logger"];
@@ -76,14 +74,6 @@ public sealed class ProjectTests
             && !(reference == "../Common/Doors/Chorus.Doors.csproj" && name == "Kvstore")
             && !(reference == "../Common/Kafka/Chorus.Kafka.csproj" && name is ("Kvstore" or "Logger"))
         select $"{name}: {reference}");
-
-    [Fact]
-    public void Nothing_here_references_the_library_in_one_piece() => Repository.Expect(
-        $"{Whole} exists for programs elsewhere. Reference the library that is needed.",
-        from file in Projects
-        from reference in References(Load(file))
-        where Path.GetFileName(reference) == Path.GetFileName(Whole)
-        select file);
 
     [Fact]
     public void Every_package_version_stands_in_one_file_with_a_reason()

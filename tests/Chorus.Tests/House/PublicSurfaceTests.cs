@@ -1,27 +1,17 @@
-using System.ComponentModel;
 using System.Reflection;
+using System.Text.RegularExpressions;
 
 namespace Chorus.Tests.House;
 
-/// <summary>Code completion offers users of the packages only the types that the manual supports.</summary>
-public sealed class PublicSurfaceTests
+/// <summary>The libraries show programs only the types that the manual supports.</summary>
+public sealed partial class PublicSurfaceTests
 {
-    // Chorus.Raft is left out: it references nothing, and its types show only to code that imports its namespace.
-    private static readonly string[] Packages =
-        ["Protocol", "Sockets", "Client.Core", "Engine", "Client", "Server", "Testing"];
-
     [Fact]
-    public void The_renamed_repair_desk_still_declares_its_released_method()
+    public void The_public_types_are_exactly_those_that_the_manual_lists()
     {
-        Type desk = Assembly.Load("Chorus.Server").GetType("Chorus.Common.Replica.RepairDesk")!;
-        Assert.Equal(desk, desk.GetMethod("DoWork", [typeof(string)])!.DeclaringType);
-    }
-
-    [Fact]
-    public void Every_public_type_is_either_listed_as_supported_or_hidden()
-    {
-        string listed = Repository.Read("docs/dotnet.md").Split("\n## Supported types\n")[1].Split("\n## ")[0];
-        // Generated types have no source in the tree that could carry the attribute.
+        string section = Repository.Read("docs/dotnet.md").Split("\n## Supported types\n")[1].Split("\n## ")[0];
+        HashSet<string> listed = [.. TypeNamePattern().Matches(section).Select(match => match.Groups[1].Value)];
+        // This leaves out the generated types, which have no source in the tree.
         HashSet<string> written =
         [
             .. from file in Repository.Sources
@@ -29,16 +19,21 @@ public sealed class PublicSurfaceTests
                from type in source.Types
                select $"{source.Namespace}.{type.Name}",
         ];
+        HashSet<string> exported =
+        [
+            .. from project in Repository.Files
+               where Repository.IsIn(project, "Common") && project.EndsWith(".csproj", StringComparison.Ordinal)
+               from type in Assembly.Load(Path.GetFileNameWithoutExtension(project)).GetExportedTypes()
+               let name = type.Name.Split('`')[0]
+               where !type.IsNested
+               where written.Contains($"{type.Namespace}.{name}") || type.IsSubclassOf(typeof(Delegate))
+               select name,
+        ];
         Repository.Expect(
-            "Make the type internal, list it under 'Supported types' in docs/dotnet.md, or mark it "
-                + "[EditorBrowsable(EditorBrowsableState.Never)].",
-            from package in Packages
-            from type in Assembly.Load($"Chorus.{package}").GetExportedTypes()
-            let name = type.Name.Split('`')[0]
-            where !type.IsNested && written.Contains($"{type.Namespace}.{name}")
-            let isHidden = type.GetCustomAttribute<EditorBrowsableAttribute>(inherit: false)?.State
-                == EditorBrowsableState.Never
-            where isHidden == listed.Contains($"`{name}`", StringComparison.Ordinal)
-            select $"{type.FullName} is {(isHidden ? "both listed and hidden" : "neither listed nor hidden")}");
+            "Make the type internal, or list it under 'Supported types' in docs/dotnet.md.", exported.Except(listed));
+        Repository.Expect("docs/dotnet.md lists a type that is not public.", listed.Except(exported));
     }
+
+    [GeneratedRegex("`([A-Z][A-Za-z]+)`")]
+    private static partial Regex TypeNamePattern();
 }

@@ -9,7 +9,7 @@ public sealed class ShapeTests
     private static readonly string[] SimulatedFolders =
         ["Common/Raft", "Common/Protocol", "Common/Engine", "Common/Server/Replica", "Common/Server/Store"];
 
-    // Programs name public types in full, so a released type keeps its namespace when its file moves.
+    // Programs name public types in full, so a namespace stays when its files move.
     private static readonly Dictionary<string, string[]> ReleasedNamespaces = new()
     {
         ["Common/Protocol"] = ["Transfer"],
@@ -27,6 +27,7 @@ public sealed class ShapeTests
         ["Common/Client/Locks"] = ["Client"],
         ["Common/Client/Services"] = ["Client"],
         ["Common/Client/Recovery"] = ["Hosting", "KeyValue"],
+        ["Common/Server/Transports"] = ["Messaging"],
         ["Common/Server/Hosting"] = ["Replica"],
         ["Common/Server/Recording"] = ["Hosting"],
         ["Common/CommandLine"] = ["Hosting", "Toml"],
@@ -56,12 +57,12 @@ public sealed class ShapeTests
         let expected = NamespaceOf(file)
         let actual = CSharpSource.Of(file).Namespace
         where expected is not null && actual != expected && !(actual.Length == 0 && file.EndsWith("/Program.cs"))
-            && !IsReleased(file, actual) && !file.EndsWith("/TypeForwarders.cs")
+            && !IsReleased(file, actual)
         select $"{file}: {actual}, not {expected}");
 
     [Fact]
     public void What_the_simulator_runs_knows_neither_sockets_nor_flags_nor_clients() => Repository.Expect(
-        "Ports belong in Common/Engine/Ports, their implementations in Common/Client/Transports.",
+        "Ports belong in Common/Engine/Ports, their implementations in a folder named Transports.",
         from file in Repository.Sources.Where(file => Repository.IsIn(file, SimulatedFolders))
         from line in Repository.Lines(file).Index()
         where line.Item.StartsWith("using Chorus.Common.Messaging", StringComparison.Ordinal)

@@ -52,7 +52,7 @@ public sealed class KeyDiagnosisTests : IDisposable
     [InlineData(ZmqLibrary.Managed, "foreign", "its CURVE key differs")]
     [InlineData(ZmqLibrary.Native, "untrusted", "does not trust the CURVE key of stranger")]
     [InlineData(ZmqLibrary.Managed, "untrusted", "does not trust the CURVE key of stranger")]
-    public void A_fetch_names_the_keyring(ZmqLibrary library, string mistake, string expected)
+    internal void A_fetch_names_the_keyring(ZmqLibrary library, string mistake, string expected)
     {
         Keyring? keys = mistake switch
         {

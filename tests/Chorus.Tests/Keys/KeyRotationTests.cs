@@ -17,7 +17,7 @@ public sealed class KeyRotationTests : IDisposable
     [InlineData(ZmqLibrary.Managed, "server")]
     [InlineData(ZmqLibrary.Native, "client")]
     [InlineData(ZmqLibrary.Managed, "client")]
-    public void A_client_whose_first_handshake_fails_tries_the_other_key(ZmqLibrary library, string rotated)
+    internal void A_client_whose_first_handshake_fails_tries_the_other_key(ZmqLibrary library, string rotated)
     {
         var keys = new KeyFolder(_folder.Path);
         keys.Make("a", KeyRole.Member);

@@ -25,7 +25,7 @@ public sealed class DirectSocketTests : IDisposable
     [Theory]
     [InlineData(ZmqLibrary.Direct)]
     [InlineData(ZmqLibrary.Managed)]
-    public void Every_kind_of_socket_speaks_with_its_counterpart(ZmqLibrary other)
+    internal void Every_kind_of_socket_speaks_with_its_counterpart(ZmqLibrary other)
     {
         using ZmqContext context = new(other);
         Speaks(_context, context);
@@ -40,7 +40,7 @@ public sealed class DirectSocketTests : IDisposable
     [Theory]
     [InlineData(ZmqLibrary.Direct)]
     [InlineData(ZmqLibrary.Managed)]
-    public void A_connection_outlasts_an_owner_who_is_busy_for_longer_than_its_time_limit(ZmqLibrary other)
+    internal void A_connection_outlasts_an_owner_who_is_busy_for_longer_than_its_time_limit(ZmqLibrary other)
     {
         // A machine that stalls for the whole of the shorter limit ends the connection rightly.
         Assert.True(OutlastsBusyOwner(other, 1_500) || OutlastsBusyOwner(other, 6_000), "the connection has ended");

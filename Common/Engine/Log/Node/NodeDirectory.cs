@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
@@ -12,8 +11,7 @@ namespace Chorus.Common.Log;
 /// Files: <c>node</c> (identity), <c>lock</c>, <c>pid</c>, <c>hard-state</c>, <c>segment-*</c>, <c>snapshot-*</c>. The
 /// incarnation is made once, with the directory: a node whose directory was wiped comes back with another one.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class NodeDirectory : IDisposable
+internal sealed class NodeDirectory : IDisposable
 {
     internal const string IdentityName = "node";
     private const string IdentityTempName = "node.tmp";
@@ -278,8 +276,7 @@ public sealed class NodeDirectory : IDisposable
 /// <summary>A data directory that this node cannot use.</summary>
 /// <param name="message">The cause.</param>
 /// <param name="cure">What to do about it.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class NodeDirectoryException(string message, string cure) : Exception(message)
+internal sealed class NodeDirectoryException(string message, string cure) : Exception(message)
 {
     /// <summary>What to do about it.</summary>
     public string Cure { get; } = cure;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 using System.Text;
@@ -18,8 +17,7 @@ namespace Chorus.Common.Log;
 /// <param name="IsObserver">
 /// Whether the node observes its cluster: its log holds nothing but committed records, and is never a replica's.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record NodeIdentity(
+internal sealed record NodeIdentity(
     string NodeId, ulong Incarnation, Guid ClusterId, string StateBase, bool IsFounder, DateTime CreatedUtc,
     bool IsObserver = false)
 {

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -14,8 +13,7 @@ namespace Chorus.Common.Log;
 /// The segments, by rising first index; each counts up to where the next begins. A file may be gone: then a newer
 /// extent no longer names it.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LogExtent(
+internal sealed record LogExtent(
     Guid ClusterId, LogIndex First, RecordHeader Limit, IReadOnlyList<SegmentPlace> Segments)
 {
     /// <summary>See <see cref="LagSkip"/>; 0 if none is known.</summary>
@@ -25,5 +23,4 @@ public sealed record LogExtent(
 /// <summary>A segment file as readers on other threads know it.</summary>
 /// <param name="Sequence">Number of the file; names it.</param>
 /// <param name="First">Index of its first record.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public readonly record struct SegmentPlace(ulong Sequence, ulong First);
+internal readonly record struct SegmentPlace(ulong Sequence, ulong First);

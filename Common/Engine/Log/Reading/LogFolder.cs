@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Raft;
 
@@ -15,8 +14,7 @@ namespace Chorus.Common.Log;
 /// asked what it stands for. Entries of a replica are among it that no leader has committed; <see cref="Commit"/> says
 /// up to where they are known to be.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogFolder
+internal sealed class LogFolder
 {
     private const int AttemptsMax = 5;
     private const int FoldersNamedMax = 5;

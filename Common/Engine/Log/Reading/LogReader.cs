@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -16,8 +15,7 @@ namespace Chorus.Common.Log;
 /// changes takes another handle and 2 MiB, with which the next block is read meanwhile.
 /// </remarks>
 /// <param name="storage">The directory of the log; only read.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogReader(IStorage storage) : IDisposable
+internal sealed class LogReader(IStorage storage) : IDisposable
 {
     private const int FilesMax = 16;
     private const int CursorsMax = 8;

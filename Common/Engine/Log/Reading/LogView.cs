@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -6,8 +5,7 @@ namespace Chorus.Common.Log;
 /// <summary>
 /// Where the owner of a log shows other threads what they may read. Written by the owner's thread, read by any.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogView
+internal sealed class LogView
 {
     private volatile LogExtent? _extent;
     private volatile Configuration _configuration = Configuration.Empty;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -7,8 +6,7 @@ namespace Chorus.Common.Log;
 /// Walks over the records of an extent in order, one at a time, and verifies the chain from one segment to the next as
 /// well. For tools; a stream takes the batches of <see cref="LogReader.Read"/> as they come.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct LogWalk
+internal ref struct LogWalk
 {
     private const int BatchBytes = 256 << 10;
 

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Text;
 using Chorus.Raft;
@@ -13,8 +12,7 @@ namespace Chorus.Common.Log;
 /// behind the members, how many the previous half of a joint configuration has (u8, 0: not joint) and these. It is
 /// written only where version 2 cannot say it. Version 1, still read, has the first three texts.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class ConfigurationCodec
+internal static class ConfigurationCodec
 {
     /// <summary>Most bytes of an address.</summary>
     public const int AddressBytesMax = 255;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using System.Numerics;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -17,8 +16,7 @@ namespace Chorus.Common.Log;
 /// (padded with zeros to a whole word): <c>p = (h ^ w ^ K2) * K1</c>, 128 bits wide, and
 /// <c>h = rotateLeft(h, 29) + (low(p) ^ high(p))</c>.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class RecordCodec
+internal static class RecordCodec
 {
     /// <summary>Multiplier of the chain.</summary>
     public const ulong ChainMultiplier = 0x9E3779B97F4A7C15;

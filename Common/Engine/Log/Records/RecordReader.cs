@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Log;
 /// The chain of the first record depends on the one before it, which is not here: it is taken as it stands, and
 /// <see cref="RecordLog.AppendRecords"/> checks it against the log that it continues.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public ref struct RecordReader
+internal ref struct RecordReader
 {
     private readonly ReadOnlySpan<byte> _records;
     private readonly bool _verify;

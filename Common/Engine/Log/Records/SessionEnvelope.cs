@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 
 namespace Chorus.Common.Log;
 
@@ -13,7 +12,6 @@ namespace Chorus.Common.Log;
 /// The client has the answers to all sequences below this one and will never ask for them again; not above
 /// <paramref name="Sequence"/>.
 /// </param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SessionEnvelope(ulong Session, ulong Sequence, ulong AcknowledgedBelow)
 {
     /// <summary>Bytes before the command.</summary>

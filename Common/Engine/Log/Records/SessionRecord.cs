@@ -1,10 +1,8 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 
 namespace Chorus.Common.Log;
 
 /// <summary>What a record of kind <see cref="RecordKind.Session"/> does.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public enum SessionAction : byte
 {
     /// <summary>Opens a session, whose id is the index of the record; carries the limits that hold from here on.
@@ -34,7 +32,6 @@ public enum SessionAction : byte
 /// Otherwise the session.
 /// </param>
 /// <param name="Second">Open: most sessions. Keep: all answers below this sequence are with the client.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct SessionRecord(SessionAction Action, ulong First, ulong Second)
 {
     /// <summary>Bytes of the payload.</summary>

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Log;
 /// The chain covers all that stands before a record. So records that continue the one before a hole, and are continued
 /// by the one behind it, are the ones that were there, whoever brings them.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class DamagedLog
+internal sealed class DamagedLog
 {
     private readonly IStorage _storage;
 
@@ -54,8 +52,7 @@ public sealed class DamagedLog
 }
 
 /// <summary>Records <c>[From, Until)</c> that were durable and that the disk does not give back.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LogHole
+internal sealed record LogHole
 {
     /// <summary>First index that is missing.</summary>
     public required LogIndex From { get; init; }

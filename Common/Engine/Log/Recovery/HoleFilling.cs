@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Log;
 /// they are found to be the ones that stood there. Until then nothing of the log has changed.
 /// </summary>
 /// <remarks>Used by one thread; writes to the disk. Every call may throw <see cref="IOException"/>.</remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class HoleFilling : IDisposable
+internal sealed class HoleFilling : IDisposable
 {
     private readonly IStorage _storage;
     private readonly LogHole _hole;

@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Log;
 
 /// <summary>What is expected of a log that is opened.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record LogOpening
+internal sealed record LogOpening
 {
     /// <summary>The cluster; a directory of another one is refused.</summary>
     public required Guid ClusterId { get; init; }

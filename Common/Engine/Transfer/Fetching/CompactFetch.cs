@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -13,8 +12,7 @@ namespace Chorus.Common.Transfer;
 /// Used as <see cref="StripedFetch"/>. Every record's checksum is verified; that none is missing only the digest of the
 /// state can tell.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class CompactFetch : SingleFetch
+internal sealed class CompactFetch : SingleFetch
 {
     private readonly FetchPlan _plan;
     private readonly CompactStream _stream;

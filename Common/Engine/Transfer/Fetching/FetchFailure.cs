@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Why a fetch ended without everything that it was to bring.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FetchFailureKind
+internal enum FetchFailureKind
 {
     /// <summary>Nobody answers, or nobody has answered with anything new for too long.</summary>
     Unreachable,
@@ -35,5 +33,4 @@ public enum FetchFailureKind
 /// <param name="At">Index that could not be had.</param>
 /// <param name="FirstKept">With a gap: the first index that somebody still keeps.</param>
 /// <param name="Text">What happened and at which source, for people; one sentence or more.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record FetchFailure(FetchFailureKind Kind, LogIndex At, LogIndex FirstKept, string Text);
+internal sealed record FetchFailure(FetchFailureKind Kind, LogIndex At, LogIndex FirstKept, string Text);

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>What a fetch is to bring, and from where.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record FetchPlan
+internal sealed record FetchPlan
 {
     /// <summary>Transfer addresses, <c>host:port</c>; the first ones are asked first.</summary>
     public required IReadOnlyList<string> Sources { get; init; }

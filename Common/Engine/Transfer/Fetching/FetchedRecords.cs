@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Transfer;
 /// A chunk of verified records in a buffer of its own, which whoever took it may read on any thread until it is given
 /// back.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FetchedRecords
+internal sealed class FetchedRecords
 {
     internal FetchedRecords(byte[] buffer) => Buffer = buffer;
 

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Brings records from whichever source has them. Single-threaded; never waits.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IRecordFetch
+internal interface IRecordFetch
 {
     /// <summary>Where it stands.</summary>
     FetchState State { get; }
@@ -44,8 +42,7 @@ public interface IRecordFetch
 }
 
 /// <summary>Where a fetch stands.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum FetchState
+internal enum FetchState
 {
     /// <summary>Records are on their way, or waited for.</summary>
     Running,
@@ -62,5 +59,4 @@ public enum FetchState
 /// <param name="Bytes">Bytes of verified records that came from it.</param>
 /// <param name="Trouble">The last thing that went wrong with it, for people; empty: nothing.</param>
 /// <param name="IsExcluded">Whether it is not asked any more.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record FetchSourceReport(string Address, long Bytes, string Trouble, bool IsExcluded);
+internal sealed record FetchSourceReport(string Address, long Bytes, string Trouble, bool IsExcluded);

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Replica;
 using Chorus.Raft;
 
@@ -8,8 +7,7 @@ namespace Chorus.Common.Transfer;
 /// Brings a state machine's file while it changes, piece by piece, from one source at a time. It is a state only once
 /// the log has been applied to it from <see cref="ApplyFrom"/> up to <see cref="ApplyUntil"/>.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ImageFetch : SingleFetch
+internal sealed class ImageFetch : SingleFetch
 {
     private readonly Guid _clusterId;
     private readonly long _lengthBytes;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -20,8 +19,7 @@ namespace Chorus.Common.Transfer;
 /// has lost entries, and votes for nobody until it has caught up. Single-threaded; a call may take as long as one
 /// segment takes to be written.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogRepair : IDisposable
+internal sealed class LogRepair : IDisposable
 {
     private const int MessagesPerRound = 256;
     private const long BackOffMicros = 500_000;
@@ -261,8 +259,7 @@ public sealed class LogRepair : IDisposable
 }
 
 /// <summary>Where a repair stands.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum RepairState : byte
+internal enum RepairState : byte
 {
     /// <summary>It asks, fetches or waits.</summary>
     Running,

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -9,8 +8,7 @@ namespace Chorus.Common.Transfer;
 /// <summary>
 /// A fetch of what comes from one source at a time. When the source fails, another one goes on from where it was.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public abstract class SingleFetch : IRecordFetch
+internal abstract class SingleFetch : IRecordFetch
 {
     private const int MessagesPerRound = 64;
     private const long RoundMicros = 20_000;

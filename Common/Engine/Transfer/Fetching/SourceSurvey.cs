@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Transfer;
 /// Over when all have answered, when the others had a second after the first answer, or when nobody has answered for
 /// five seconds, unless its owner says otherwise. A slow link adds to these times. Single-threaded; never waits.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SourceSurvey
+internal sealed class SourceSurvey
 {
     private const long PatienceMicros = 5_000_000;
     private const long GraceMicros = 1_000_000;
@@ -101,8 +99,7 @@ public sealed class SourceSurvey
 /// <summary>What a source says of itself.</summary>
 /// <param name="Address">Its transfer address.</param>
 /// <param name="Description">Its answer; null: none came.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SurveyedSource(string Address, LogDescription? Description)
+internal sealed record SurveyedSource(string Address, LogDescription? Description)
 {
     /// <summary>Whether all that it has answered is that it has no log yet.</summary>
     public bool HasRefused { get; init; }

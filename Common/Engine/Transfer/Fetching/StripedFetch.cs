@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using Chorus.Common.Log;
 using Chorus.Common.Replica;
@@ -22,8 +21,7 @@ namespace Chorus.Common.Transfer;
 /// it does not, one of the two sources holds another log: what most sources hold counts, and without a majority the
 /// fetch fails. With one source it is a plain stream. Single-threaded.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class StripedFetch : IRecordFetch
+internal sealed class StripedFetch : IRecordFetch
 {
     private const int MessagesPerRound = 64;
     private const long RoundMicros = 20_000;

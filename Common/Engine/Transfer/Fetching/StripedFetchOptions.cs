@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Limits of a fetch from several sources.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record StripedFetchOptions
+internal sealed record StripedFetchOptions
 {
     /// <summary>Limits of each stream; its window of chunks is also the size at which stripes are cut.</summary>
     public TransferStreamOptions Stream { get; init; } = new();

@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Where an observer shows how it follows its cluster. Written by its loop, read by any thread.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class FollowingView
+internal sealed class FollowingView
 {
     /// <summary>The time between two reports.</summary>
     internal const long IntervalMicros = 250_000;
@@ -20,8 +18,7 @@ public sealed class FollowingView
 }
 
 /// <summary>How an observer follows its cluster, for operators. Never changes.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record FollowingReport
+internal sealed record FollowingReport
 {
     /// <summary>Where it stands, in words: <c>live</c>, <c>catching up</c>, <c>removed</c>.</summary>
     public required string State { get; init; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
@@ -8,8 +7,7 @@ namespace Chorus.Common.Transfer;
 /// it changes. What was copied becomes the state at an index by applying to each slot the log from behind its entry up
 /// to that index. Read by the transfer thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public interface IImageSource
+internal interface IImageSource
 {
     /// <summary>Length of the image in bytes; offset 0 is its first slot.</summary>
     long LengthBytes { get; }

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
@@ -21,8 +20,7 @@ namespace Chorus.Common.Transfer;
 /// Reads only files of the log that no longer change, so it holds nobody up and may be run on any thread. Whatever
 /// arrives, it goes on: what makes no sense is refused or counted.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class TransferServer : IDisposable
+internal sealed class TransferServer : IDisposable
 {
     private const int LinesMax = 16;
     private const int StepCostBytes = 256;

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Storage;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Limits of a transfer service.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TransferServerOptions
+internal sealed record TransferServerOptions
 {
     /// <summary>Streams at a time; further ones are refused as overloaded. Default 64.</summary>
     public int StreamsMax { get; init; } = 64;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -8,8 +7,7 @@ using Google.Protobuf;
 namespace Chorus.Common.Transfer;
 
 /// <summary>What one transfer service serves.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TransferSource
+internal sealed record TransferSource
 {
     /// <summary>Name of the node.</summary>
     public required string Id { get; init; }

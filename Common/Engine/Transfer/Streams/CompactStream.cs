@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -9,8 +8,7 @@ namespace Chorus.Common.Transfer;
 /// key, in the order of the log. Used like <see cref="LogStream"/>. Every record's checksum is verified; that none is
 /// missing only the digest of the state can tell.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class CompactStream : TransferStream
+internal sealed class CompactStream : TransferStream
 {
     private LogIndex _until;
 

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -14,8 +13,7 @@ namespace Chorus.Common.Transfer;
 /// <see cref="LogStream"/> from there, so that the source keeps that part of its log. A copy that broke off can go on
 /// at <see cref="Position"/>, also from another source: then the smallest beginning and the largest end count.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ImageStream : TransferStream
+internal sealed class ImageStream : TransferStream
 {
     /// <summary>Makes a stream that is not open.</summary>
     /// <param name="transport">Sends; what it receives, the caller hands to <see cref="TryAccept"/>.</param>

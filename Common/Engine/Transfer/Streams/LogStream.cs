@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -20,8 +19,7 @@ namespace Chorus.Common.Transfer;
 /// What was handed out is verified and counts, however the stream ends: opened again with <see cref="Last"/>, at this
 /// source or another, it goes on with the very next record. Owned by the thread that owns the transport.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class LogStream : TransferStream
+internal sealed class LogStream : TransferStream
 {
     private readonly int _chunkBytes;
     private LogIndex _until;

@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Raft;
 
@@ -12,8 +11,7 @@ namespace Chorus.Common.Transfer;
 /// <remarks>
 /// A copy that broke off goes on where it was, at whoever has the very same file: index and maker name it.
 /// </remarks>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class SnapshotStream : TransferStream
+internal sealed class SnapshotStream : TransferStream
 {
     private const int MakerAt = 64;
 

@@ -1,13 +1,10 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Transfer;
 
 /// <summary>
 /// What the receiving sides of all streams share: one stream at a time from one source, with credit, and an end that
 /// says why. Owned by the thread that owns the transport.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public abstract class TransferStream
+internal abstract class TransferStream
 {
     /// <summary>Makes a stream that is not open.</summary>
     /// <param name="transport">Sends; what it receives, the caller hands to the stream.</param>
@@ -69,8 +66,7 @@ public abstract class TransferStream
 /// <summary>
 /// Where a receiver's stream stands. Everything behind <see cref="Open"/> is final until it is opened again.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum TransferStreamState
+internal enum TransferStreamState
 {
     /// <summary>Not opened yet, or closed by its owner.</summary>
     Idle,

@@ -1,11 +1,9 @@
-using System.ComponentModel;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>Limits of one stream at its receiver.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record TransferStreamOptions
+internal sealed record TransferStreamOptions
 {
     /// <summary>Most bytes of a chunk, unless a single record or slot is longer. Default 256 KiB.</summary>
     public int ChunkBytes { get; init; } = 256 << 10;

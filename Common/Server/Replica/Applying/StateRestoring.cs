@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Snapshots;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Replica;
 /// Makes a state from a snapshot, at the start, before the log is applied to it; and the sessions of clients beside it,
 /// for every state machine: none has to keep them.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public static class StateRestoring
+internal static class StateRestoring
 {
     private const long BytesPerStep = 4 << 20;
 

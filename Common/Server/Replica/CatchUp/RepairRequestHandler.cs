@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Google.Protobuf;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Replica;
 /// <param name="options">Who it is.</param>
 /// <param name="damaged">What was found.</param>
 /// <param name="clients">The client socket.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
+internal class RepairRequestHandler(ReplicaOptions options, DamagedLog damaged, IClientTransport clients)
 {
     private const int FramesPerRound = 256;
     private const string Cure = "Ask another member; this one rejoins when its log is repaired";

@@ -1,10 +1,7 @@
-using System.ComponentModel;
-
 namespace Chorus.Common.Replica;
 
 /// <summary>What is open on behalf of a replica, to be closed when none of its threads works any more.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class OpenFiles : IDisposable
+internal sealed class OpenFiles : IDisposable
 {
     private readonly List<IDisposable> _files = [];
 

@@ -1,12 +1,10 @@
-using System.ComponentModel;
 using Chorus.Common.Log;
 using Chorus.Common.Snapshots;
 
 namespace Chorus.Common.Replica;
 
 /// <summary>What a replica needs to take snapshots and to install others'.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed record SnapshotPort
+internal sealed record SnapshotPort
 {
     /// <summary>The snapshots of its data directory.</summary>
     public required SnapshotStore Store { get; init; }

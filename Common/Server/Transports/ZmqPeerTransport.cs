@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Microsoft.Extensions.Logging;
@@ -12,8 +11,7 @@ namespace Chorus.Common.Messaging;
 /// dropped and counted, and what a broken connection still held is lost with it, so nothing stale arrives
 /// after it is back. Owned by the loop's thread, which may be another one than the one that makes it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqPeerTransport : IPeerTransport, IDisposable
+internal sealed class ZmqPeerTransport : IPeerTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the loop.
     private const int GarbagePerCallMax = 64;

@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
@@ -15,8 +14,7 @@ namespace Chorus.Common.Messaging;
 /// has another shape is dropped and counted. Owned by the thread that serves, which may be another one than the one
 /// that makes it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
+internal sealed class ZmqTransferServer : ITransferServerTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the thread.
     private const int GarbagePerCallMax = 64;

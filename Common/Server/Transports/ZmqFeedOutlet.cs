@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Numerics;
 using Chorus.Common.Feed;
 using Microsoft.Extensions.Logging;
@@ -11,8 +10,7 @@ namespace Chorus.Common.Messaging;
 /// reads nothing for 5 s loses its connection, and with it what was queued for it. libzmq remembers topics without
 /// a limit; at one of its own the outlet closes all connections. Owned by one thread.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
+internal sealed class ZmqFeedOutlet : IFeedOutlet, IDisposable
 {
     /// <summary>Messages kept for one subscriber: 64 MiB at most, of batches of 128 KiB.</summary>
     public const int SendQueueFrames = 512;

@@ -16,9 +16,6 @@ namespace Chorus.Common.Shards;
 internal sealed partial class ShardSentry(
     IShardNetwork network, Func<ShardTable?> table, ShardPermit permit, ILogger logger)
 {
-    /// <summary>Pause between two checks.</summary>
-    public const long IntervalMs = 1_000;
-
     /// <summary>How long a check waits for a silent group, and so holds writes.</summary>
     public const long PatienceMs = 3_000;
 
@@ -50,7 +47,7 @@ internal sealed partial class ShardSentry(
             permit.NoteChecked(own.Layout);
             if (_replacedBy != 0)
                 await FenceAsync(self, cancellation).ConfigureAwait(false);
-            dueMs = network.NowMs + IntervalMs;
+            dueMs = network.NowMs + ShardRebind.SentryIntervalMs;
         }
     }
 

@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.ComponentModel;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -15,8 +14,7 @@ namespace Chorus.Common.Messaging;
 /// and REQ sockets (<c>[empty][payload]</c>), also through proxies (<see cref="Envelope"/>). Everything else that
 /// arrives is dropped and counted. Owned by the loop's thread, which may be another one than the one that makes it.
 /// </summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class ZmqClientTransport : IClientTransport, IDisposable
+internal sealed class ZmqClientTransport : IClientTransport, IDisposable
 {
     // So many bad messages in a row end a call, so that a flood of them cannot hold the loop.
     private const int GarbagePerCallMax = 64;

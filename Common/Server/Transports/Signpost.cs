@@ -1,4 +1,3 @@
-using System.ComponentModel;
 using System.Text;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
@@ -9,8 +8,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace Chorus.Common.Messaging;
 
 /// <summary>What a port of a node is for. Each speaks a protocol of its own.</summary>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public enum PortUse
+internal enum PortUse
 {
     /// <summary>Requests of clients: <c>-port</c>.</summary>
     Clients,
@@ -33,8 +31,7 @@ public enum PortUse
 /// <param name="here">What this port is for.</param>
 /// <param name="addresses">The node's ports as others reach them, <c>host:port</c>; those that it has.</param>
 /// <param name="logger">Hears of it once for each kind; nobody when null.</param>
-[EditorBrowsable(EditorBrowsableState.Never)]
-public sealed class Signpost(
+internal sealed class Signpost(
     string node, PortUse here, IReadOnlyDictionary<PortUse, string> addresses, ILogger? logger = null)
 {
     // Whoever asks for more at once learns it from the first answers.
