@@ -55,9 +55,8 @@ internal sealed class KvstoreCommand
         text => SizeText.Parse("-kafka-transaction-memory", text, 1 << 20, "1M"), null, null);
     private readonly FlagOption<bool> _history = Flag.Switch(
         "history", "serve trimmed messages at -kafka and -http from the Loggers, and wait for one that is down");
-    private readonly FlagOption<bool> _initNewest = Flag.Switch(
-        "init-newest", "begin a new cluster with the newest command version, which programs of earlier releases "
-            + "cannot read; give it to all founders; it does nothing in a cluster that exists");
+    // Stored plans and units have this flag.
+    private readonly FlagOption<bool> _initNewest = Flag.Switch("init-newest", "has no effect");
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(
         "cs733", "serve the protocol of the cs733 course project at this address (default: off)");
 
@@ -66,6 +65,7 @@ internal sealed class KvstoreCommand
     public static RootCommand Create(Func<KvstoreOptions, CancellationToken, int> run)
     {
         var command = new KvstoreCommand();
+        command._initNewest.Hidden = true;
         RootCommand root = command._replica.Declare(
             "Kvstore", "Kvstore: one replica of a replicated key-value store.",
             command._preload, command._discard, command._keyMax, command._valueMax, command._maxMemory,
@@ -101,7 +101,6 @@ internal sealed class KvstoreCommand
                 StateBase = discards ? DiscardingStateMachine.Base : preload.Base,
                 MemoryQuotaBytes = parsed.GetValue(_maxMemory),
                 TransactionMemoryBytes = parsed.GetValue(_kafkaTransactionMemory),
-                FoundsAtNewestVersion = parsed.GetValue(_initNewest),
                 // Not what this replica's limits say: others may propose longer ones, which must still be stored.
                 Log = new LogOptions { PayloadBytesMax = KeyBytesMost + ValueBytesMost + CommandOverheadBytes },
             }),

@@ -13,15 +13,6 @@ internal static class ShardInitCommand
     private const string TagRule =
         "All keys and topics of a transaction must have the same tag, as in {order7}/state and {order7}/total.";
 
-    private static readonly string[] OldProgramNotes =
-    [
-        "Clients older than 0.3.0 get an error for keys that have moved to another group, and for listings. Upgrade "
-            + "them, or let them use an HTTP or memcached port.",
-        "Subscribers and Loggers older than 0.3.0 see this group only, and are not told what they miss. Upgrade them "
-            + "before another group joins.",
-        "The members can no longer go back to 0.2.0.",
-    ];
-
     public static Command Create(CommandContext context)
     {
         var name = new Argument<string>("NAME")
@@ -73,11 +64,7 @@ internal static class ShardInitCommand
 
     private static void Tell(Answer answer, ShardLayout layout, InitVerdict verdict, bool isDryRun)
     {
-        // A cluster that was founded by 0.5.0 or later has never had programs that are so old.
-        var clusterId = new Guid(layout.Home.ClusterId.Span);
-        bool isOld = ClusterIds.FoundingVersionOf(clusterId) <= CommandVersions.AlwaysEnabled;
-        string[] notes = isOld ? [TagRule, .. OldProgramNotes] : [TagRule];
-        string rules = string.Concat(notes.Select(line => $"- {line}\n")) + verdict.Scope;
+        string rules = $"- {TagRule}\n{verdict.Scope}";
         string text = isDryRun
             ? $"{layout.Home.Name} would become the home of a sharded store; nothing was changed. Afterwards:\n{rules}"
             : $"{layout.Home.Name} is the home of a sharded store, and serves all {ShardSlots.Count} slots. "
@@ -87,7 +74,7 @@ internal static class ShardInitCommand
         {
             ["version"] = layout.Map.Version,
             ["group"] = layout.Home.Name,
-            ["notes"] = new JsonArray([.. notes.Select(line => (JsonNode)line)]),
+            ["notes"] = new JsonArray((JsonNode)TagRule),
             ["warnings"] = new JsonArray([.. warnings.Select(line => (JsonNode)line)]),
             ["dry_run"] = isDryRun,
         });

@@ -22,7 +22,7 @@ internal static class ServerHelp
     public static CommandGroup[] OfReplica =>
     [
         new("flags for starting a cluster",
-            "-id", "-port", "-raft", "-hjoin", "-join", "-peer", "-advertise", "-data", "-founded", "-init-newest"),
+            "-id", "-port", "-raft", "-hjoin", "-join", "-peer", "-advertise", "-data", "-founded"),
         Access,
         Protocols,
         new("flags for memory and disk",

@@ -25,7 +25,7 @@ internal static class CommandVersions
     /// <summary>The commands for Kafka's producers and consumer groups, and more partitions.</summary>
     public const byte Kafka = 4;
 
-    /// <summary>The highest that a leader appends without a switch.</summary>
+    /// <summary>The version of a log that has no switch.</summary>
     public const byte AlwaysEnabled = Kafka;
 
     /// <summary>Kafka's settings of a topic, compressed batches, work queues, and resumed producers.</summary>
@@ -74,13 +74,10 @@ internal static class CommandVersions
     public const byte Newest = 10;
 
     /// <summary>
-    /// What a member that does not report its version is taken to support: that of 0.6.0, the last release whose
-    /// Loggers report none.
+    /// The newest version of the previous release. A leader switches to it by itself, so the rules of earlier versions
+    /// serve only to replay stored logs.
     /// </summary>
-    public const byte PreviousRelease = 6;
-
-    /// <summary>A cluster that was founded with this version or a later one skips the versions between.</summary>
-    public const byte SingleSwitch = 7;
+    public const byte Automatic = 9;
 
     private const Operation FirstKeyless = (Operation)30;
     private const Operation LastKeyless = (Operation)99;
@@ -114,24 +111,6 @@ internal static class CommandVersions
 
     /// <summary>The version that introduced a kind of step; null if it is unknown.</summary>
     public static byte? Of(Kind kind) => kind.Row()?.Version;
-
-    /// <summary>What a cluster does worse before it has the newest version, with the cure; null if nothing.</summary>
-    public static string? LossesAt(uint enabled)
-    {
-        // Versions 8 and 9 only add requests, whose refusals name the version.
-        if (enabled >= JobErrors)
-            return null;
-        string compression = enabled < Settings ? "new topics drop the compression of Kafka's producers, " : "";
-        string retries = enabled < Jobs
-            ? "retries can take all workers of a queue for a while, a worker that is killed while it stops costs its "
-                + "jobs an attempt, a message that crashes an ordered consumer never becomes a dead letter, and "
-            : "";
-        string limits = enabled >= Compaction
-            ? "the size limit of a compacted topic can remove keys that compaction would have saved, and "
-            : "";
-        return $"{compression}{retries}{limits}a job that waits for its retry does not show its error. "
-            + $"Client command-version {Newest} changes that";
-    }
 
     /// <summary>Encodes the command that switches a version on.</summary>
     public static byte[] Enable(byte version) =>

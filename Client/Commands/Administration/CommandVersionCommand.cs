@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Shards;
@@ -16,42 +17,18 @@ internal static class CommandVersionCommand
 {
     private const byte Newest = CommandVersions.Newest;
 
-    private const string ConsequencesOf5 =
-        "Programs of 0.4.0 and earlier then stop working with this cluster's log: replicas cannot go back, change "
-        + "readers (Client watch, KeyChangeLog) end with unknown_command, Client backup, Client restore and Recovery "
-        + "refuse the data, and a Logger can neither begin at a snapshot nor copy compressed messages. Other clients "
-        + "are not affected.";
+    private const string ConsequencesOfAutomatic =
+        "Programs before 0.11.0 then refuse the cluster's data. A leader of 0.12.0 makes this switch by itself.";
 
-    private const string ConsequencesOf6 =
-        "Replicas then cannot go back to 0.5.0. Its Client backup, Client restore and Recovery refuse the data, and "
-        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. They "
-        + "also stop copying a partition at a message above 1 MiB. Change readers of 0.5.0 and other clients go on. "
-        + "Version 6 includes version 5, which stops those of 0.4.0.";
-
-    private const string ConsequencesOf7 =
-        "Replicas then cannot go back to 0.6.0. Its Client backup, Client restore and Recovery refuse the data, and "
-        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
-        + "readers and other clients of 0.5.0 and later go on. Version 7 includes versions 5 and 6, so the same holds "
-        + "for the programs of earlier releases, and change readers of 0.4.0 stop.";
-
-    private const string ConsequencesOf8 =
-        "Replicas then cannot go back to 0.7.0. Its Client backup, Client restore and Recovery refuse the data, and "
-        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Change "
-        + "readers and other clients of 0.5.0 and later go on. Version 8 includes versions 5 to 7, so the same holds "
-        + "for the programs of earlier releases, and change readers of 0.4.0 stop. The limits of Kafka's transactions "
-        + "then follow the free part of the memory quota.";
-
-    private const string ConsequencesOf9 =
-        "Replicas then cannot go back to 0.10.0. Its Client backup, Client restore and Recovery refuse the data, and "
-        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Workers, "
-        + "change readers and other clients of 0.5.0 and later go on. If the cluster lacks version 8, this also "
-        + "switches on versions 5 to 8: the same then holds for the programs of earlier releases, change readers of "
-        + "0.4.0 stop, and the limits of Kafka's transactions follow the free part of the memory quota.";
+    private const string ConsequencesOfNewest =
+        "Replicas then cannot go back to 0.11.0. Its Client backup, Client restore and Recovery refuse the data, and "
+        + "its Loggers refuse the snapshots: they cannot begin at one, and their buckets get no new bases. Its "
+        + "workers, change readers and other clients go on.";
 
     /// <summary>Makes the command.</summary>
     public static Command Create(CommandContext context)
     {
-        Argument<string?> wanted = CommandParts.Optional("VERSION", "the version to switch on: 5 to 9");
+        Argument<string?> wanted = CommandParts.Optional("VERSION", $"the version to switch on, such as {Newest}");
         FlagOption<bool> confirmed = Flag.Switch("yes", "switch it on; without this, print what would stop working")
             .WithoutVariable();
         return new Command(
@@ -100,26 +77,25 @@ internal static class CommandVersionCommand
             return "";
         if (enabled >= status.CommandVersion)
             return $"command version {enabled}";
-        // After its one switch, ordinary use takes a cluster no further.
-        return enabled == CommandVersions.AlwaysEnabled
-            && ClusterIds.FoundingVersionOf(new Guid(status.ClusterId.Span)) >= status.CommandVersion
-            ? $"command version {enabled}; {status.CommandVersion} is switched on at its first use"
-            : $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
+        if (enabled < CommandVersions.Automatic)
+        {
+            return $"command version {enabled}; the switch to {CommandVersions.Automatic} is outstanding: "
+                + $"Client command-version {CommandVersions.Automatic} -yes makes it, or says why it cannot";
+        }
+        return $"command version {enabled}; Client command-version {status.CommandVersion} switches the newer one on";
     }
 
     private static (byte? Target, string Consequences) TargetOf(string? version, bool isConfirmed)
     {
         if (version is null && !isConfirmed)
             return (null, "");
-        return version switch
-        {
-            "5" => (CommandVersions.Settings, ConsequencesOf5),
-            "6" => (CommandVersions.Jobs, ConsequencesOf6),
-            "7" => (CommandVersions.JobErrors, ConsequencesOf7),
-            "8" => (CommandVersions.ReopenedJobs, ConsequencesOf8),
-            "9" => (CommandVersions.FifoQueues, ConsequencesOf9),
-            _ => throw ChorusException.Usage("this program can switch on the versions 5 to 9", "Name one"),
-        };
+        if (!byte.TryParse(version, CultureInfo.InvariantCulture, out byte wanted)
+            || wanted is < CommandVersions.Settings or > Newest)
+            throw ChorusException.Usage($"this program can switch on the versions up to {Newest}", "Name one");
+        // No cluster stays below the automatic version, and scripts name the least that they need.
+        return wanted == Newest
+            ? (Newest, ConsequencesOfNewest)
+            : (CommandVersions.Automatic, ConsequencesOfAutomatic);
     }
 
     private static async Task TryWarnAsync(ClusterAccess cluster, TextWriter warnings, CancellationToken stop)
@@ -148,18 +124,6 @@ internal static class CommandVersionCommand
         }
     }
 
-    private static void WarnOfSmallerTransactions(Status replica, TextWriter warnings)
-    {
-        // A sharded store has no transactions, and the summary may be from before the switch.
-        if (replica.IsSharded || replica.EnabledCommandVersion != CommandVersions.Transactions
-            || TopicStatus.Of(replica)?.LoweredTransactionLimits is not { Length: > 0 } limits)
-            return;
-        warnings.WriteLine(KeyText.Printable(
-            $"warning: with command version 8, Kafka's transactions must be smaller in this cluster: {limits}. If "
-                + "yours need more, restart the replicas with a higher -maxmemory, and raise "
-                + "-kafka-transaction-memory if you have set it"));
-    }
-
     private static async Task<List<GroupVersion>> RunAsync(
         ClusterAccess cluster, byte? target, TextWriter warnings, CancellationToken stop)
     {
@@ -176,11 +140,10 @@ internal static class CommandVersionCommand
             {
                 throw ChorusException.Failed(
                     "refused", $"{status.Id} has no command version to switch on",
-                    "Install Kvstore 0.5.0 or later on every member first");
+                    "Use a cluster of Kvstore without -discard");
             }
             if (status.EnabledCommandVersion < status.CommandVersion)
                 await NameLoggersAsync(cluster, status, warnings).ConfigureAwait(false);
-            WarnOfSmallerTransactions(status, warnings);
             if (target is { } version && status.EnabledCommandVersion < version)
             {
                 if (status.CommandVersion < version)
@@ -189,24 +152,14 @@ internal static class CommandVersionCommand
                         "refused", $"{status.Id} supports command versions up to {status.CommandVersion}",
                         "Install the newer program on every member first");
                 }
-                await EnableAsync(cluster, group, version, stop).ConfigureAwait(false);
+                ClientResult result = await calls.EnableAsync(group, version).ConfigureAwait(false);
+                if (!result.IsOk)
+                    throw Answer.Explain(result);
                 status.EnabledCommandVersion = version;
             }
             versions.Add(new GroupVersion(group?.Name, status));
         }
         return versions;
-    }
-
-    private static async Task EnableAsync(
-        ClusterAccess cluster, ShardGroup? group, byte version, CancellationToken stop)
-    {
-        byte[] command = CommandVersions.Enable(version);
-        if (group is not null)
-            command = RouteStamp.Of(group).AddTo(command);
-        var call = new ShardCall(ReadMode.Index, null, stop);
-        ClientResult result = await cluster.Groups!.WriteAsync(group, command, call).ConfigureAwait(false);
-        if (!result.IsOk)
-            throw Answer.Explain(result);
     }
 
     private static string LineOf(GroupVersion one, bool isSwitch)

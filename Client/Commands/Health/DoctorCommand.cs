@@ -38,10 +38,6 @@ internal static class DoctorCommand
             ]);
             Status newest = status.Answered.Select(node => node.Status!).MaxBy(one => one.EnabledCommandVersion)!;
             string text = $"{Text(status, findings)}\n{CommandVersionCommand.Describe(newest)}".TrimEnd();
-            // No finding: an operator may keep the older version on purpose.
-            if (newest is { Topics.IsEmpty: false, CommandVersion: >= CommandVersions.Newest }
-                && CommandVersions.LossesAt(newest.EnabledCommandVersion) is { } losses)
-                text += $"\n    Until then, {losses}";
             string?[] possible = [SetupAdvice.MissingCopies(status), SetupAdvice.SpanningRefusals(status, store)];
             string[] advice = [.. possible.OfType<string>()];
             text += string.Concat(advice.Select(line => $"\nadvice: {line}"));

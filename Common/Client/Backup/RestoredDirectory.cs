@@ -34,10 +34,8 @@ internal static class RestoredDirectory
         RefuseUsed(path);
         state.Messages?.Check();
         state.Store.BeginNewCluster(state.Last.Index, state.RestoredAtMicros);
-        // The programs around a restored cluster are those of the original.
-        byte foundingVersion = ClusterIds.FoundingVersionOf(state.ClusterId);
-        Guid clusterId = ClusterIds.Draw(foundingVersion);
-        state.Store.Topics.KafkaProducers.AdaptToVersion(Math.Max(foundingVersion, state.Store.Topics.EnabledVersion));
+        // A restore is the way back, so it must not switch the newest version on. The state keeps the one that it has.
+        Guid clusterId = ClusterIds.Draw(ClusterIds.FoundingVersionOf(state.ClusterId));
         NewFolder.Build(path, "-data", unfinished =>
         {
             using NodeDirectory directory = NodeDirectory.Open(unfinished, founder.Id.Value);

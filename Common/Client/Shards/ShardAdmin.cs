@@ -1,3 +1,4 @@
+using Chorus.Common.Client;
 using Chorus.Common.Protocol;
 using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
 
@@ -64,6 +65,8 @@ internal sealed class ShardAdmin(ShardCalls calls)
                 .ConfigureAwait(false);
         }
         await CheckRoomAsync(layout, planned).ConfigureAwait(false);
+        if (status.EnabledCommandVersion > 0)
+            await TakeVersionAsync(layout, group).ConfigureAwait(false);
         var step = new ShardStep
         {
             Kind = Kind.Join,
@@ -110,6 +113,28 @@ internal sealed class ShardAdmin(ShardCalls calls)
         var planner = new ShardPlanner(layout);
         change(planner);
         return planner.ToLayout();
+    }
+
+    // An older version would give the group's topics other defaults, and a newer one would end the store's way back.
+    // This must be the first command of a new cluster, which otherwise takes the newest version.
+    private async Task TakeVersionAsync(ShardLayout layout, ShardGroup group)
+    {
+        Status home = await calls.StatusAsync(layout.Home).ConfigureAwait(false);
+        byte version = (byte)Math.Max(home.EnabledCommandVersion, CommandVersions.Automatic);
+        ClientResult result = await calls.EnableAsync(group, version).ConfigureAwait(false);
+        if (!result.IsOk)
+        {
+            throw new ShardException(
+                $"that cluster cannot switch to the store's command version {version}: {result.Message}",
+                result.Code == Code.BadRequest ? "Install the store's release on its members" : result.Cure);
+        }
+        uint own = (await calls.StatusAsync(group).ConfigureAwait(false)).EnabledCommandVersion;
+        if (own > version && layout.Find(group.ClusterId) is not { Gone: false })
+        {
+            throw new ShardException(
+                $"that cluster has been written to, so it has command version {own}, and the store has {version}",
+                $"Join a new cluster, or first switch the store: Client command-version {own} -yes");
+        }
     }
 
     private async Task<ShardLayout> ChangeWithRoomAsync(

@@ -99,6 +99,13 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         await network.ReadAsync(source, RouteStamp.Of(source).AddTo(ShardCommand.Export(query)), _call)
             .ConfigureAwait(false));
 
+    /// <summary>Switches a command version on in a group; null: in the cluster that the client was given.</summary>
+    public ValueTask<ClientResult> EnableAsync(ShardGroup? group, byte version)
+    {
+        byte[] command = CommandVersions.Enable(version);
+        return network.WriteAsync(group, group is null ? command : RouteStamp.Of(group).AddTo(command), _call);
+    }
+
     /// <summary>Has a group take a step.</summary>
     public async Task<ShardReply> StepAsync(ShardGroup group, ShardStep step, ByteString? entries = null)
     {

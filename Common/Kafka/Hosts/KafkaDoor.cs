@@ -62,7 +62,6 @@ internal static class KafkaDoor
         AddRequestsOfTools(port, requests);
         replica.Tls?.CheckKafkaHost(options.Advertised.Host);
         port.Listen(options.Endpoint, replica.Tls);
-        _ = OldVersionNotice.LogAsync(replica.View, replica.Loggers.CreateLogger("kafka"), port.Stop);
         return port;
     }
 

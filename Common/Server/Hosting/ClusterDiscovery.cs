@@ -54,8 +54,6 @@ internal sealed class ClusterDiscovery(
                 Question = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
                 QuietMicros = QuietMicros(options),
                 WaitsForLeader = options.Peers.Count > 0,
-                DrawClusterId = () =>
-                    options.FoundsAtNewestVersion ? ClusterIds.AsEager(ClusterIds.Draw()) : ClusterIds.Draw(),
             },
             sockets.Peers, clock, logger);
         founding.MayBegin = options.JoinEndpoint is null;

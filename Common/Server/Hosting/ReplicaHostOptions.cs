@@ -132,9 +132,6 @@ public sealed record ReplicaHostOptions
     /// <summary>How long an empty node that finds that file looks for its cluster.</summary>
     internal TimeSpan FoundedPatience { get; init; } = JoinClient.Patience;
 
-    /// <summary>Whether a cluster that this node founds begins with the newest command version.</summary>
-    internal bool FoundsAtNewestVersion { get; init; }
-
     /// <summary>
     /// What the state machine holds before the first entry, in words such as <c>preload 1000,128</c>; empty:
     /// nothing. Must be the same on every member, so a node with another base is not let in.

@@ -31,6 +31,9 @@ internal interface IReplicaExtension
     /// <summary>Whether writes must wait, because a new leader cannot judge them yet.</summary>
     bool DefersWrites { get; }
 
+    /// <summary>Whether all writes must wait for a moment, because the rules that judge them are changing.</summary>
+    bool HoldsWrites { get; }
+
     /// <summary>Whether more may be applied.</summary>
     bool HasRoom { get; }
 
@@ -41,6 +44,9 @@ internal interface IReplicaExtension
     /// <param name="room">Checks that the log has room; one of the list.</param>
     IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room);
 
+    /// <summary>Appends what must be applied before a write can be validated; false: the write is refused.</summary>
+    bool TryAppendFirst(in ReplyTarget target, ReadOnlySpan<byte> command);
+
     /// <summary>Whether a valid write is for this cluster. Comes before its session is looked up.</summary>
     bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command);
 
@@ -50,7 +56,7 @@ internal interface IReplicaExtension
     /// <summary>Gives such writes back in their order, each perhaps with another command of the same effect.</summary>
     bool TryRelease(out WaitingWrite write);
 
-    /// <summary>May complete a write that is about to be admitted, or append others first; false: refused.</summary>
+    /// <summary>May complete a write that is about to be admitted; false: refused.</summary>
     bool TryPrepare(in ReplyTarget target, ref ReadOnlySpan<byte> command, byte version);
 
     /// <summary>Takes a read or a watch that the state machine does not answer.</summary>

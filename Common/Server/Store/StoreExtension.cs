@@ -63,7 +63,7 @@ internal sealed class StoreExtension : IReplicaExtension
             Topics.Cleaner.Route.AddRoute = _gate.RouteOwn;
             Topics.Timers.AddRoute = _gate.RouteOwn;
         }
-        _topicAdmission = new TopicAdmission(replica, topicPort, topics, Topics);
+        _topicAdmission = new TopicAdmission(replica, topics, Topics);
         Topics.Cleaner.Route.IsOutdated = _topicAdmission.IsOutdated;
         Topics.Timers.AwaitsPass = _topicAdmission.AwaitsPass;
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
@@ -89,6 +89,8 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool DefersWrites => _gate is { IsOpen: false };
 
+    public bool HoldsWrites => _versions is { HoldsWrites: true };
+
     public bool HasRoom => Topics is not { HasRoom: false };
 
     public bool HasWork => Topics is { HasWork: true } || _compressor is { HasResult: true };
@@ -97,6 +99,9 @@ internal sealed class StoreExtension : IReplicaExtension
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
         new[] { _gate, Topics?.Timers.Admission, room, Topics?.Transactions, _topicAdmission }
             .OfType<IAdmissionCheck>();
+
+    public bool TryAppendFirst(in ReplyTarget target, ReadOnlySpan<byte> command) =>
+        _versions?.TrySwitchFor(target, command) ?? true;
 
     public bool Accepts(in ReplyTarget target, ReadOnlySpan<byte> command) =>
         _gate?.IsForThisCluster(target, command) ?? true;
@@ -116,8 +121,6 @@ internal sealed class StoreExtension : IReplicaExtension
         if (_versions?.Admits(target, command, version) == false)
             return false;
         if (_kafkaSessions is not null && !KafkaOffsetGrace.Admits(_replica, target, command))
-            return false;
-        if (_topicAdmission?.TryAdoptRules(target, command, version) == false)
             return false;
         if (_jobErrors is not null)
             command = _jobErrors.Fit(command, version);

@@ -11,21 +11,8 @@ public sealed class TransactionLimitTests
     [InlineData(4096, 0, 1024)]
     [InlineData(256, 64, 64)]
     [InlineData(128, 0, 48)]
-    public void One_transaction_keeps_the_limit_of_version_7_if_there_is_room(long quota, long keys, long limit) =>
+    public void One_transaction_can_hold_64_MiB_if_there_is_room(long quota, long keys, long limit) =>
         Assert.Equal(limit * MiB, TransactionMemory.Of(quota * MiB, keys * MiB, chosenBytes: null).OneBytes);
-
-    [Theory]
-    [InlineData(0, 100, null, false, false)]
-    [InlineData(100, 30, null, false, false)]
-    [InlineData(100, 60, null, true, true)]
-    [InlineData(4096, 2048, null, false, true)]
-    [InlineData(4096, 0, 100, true, true)]
-    public void The_limits_that_version_8_lowers_are_named(long quota, long keys, int? chosen, bool ofOne, bool ofAll)
-    {
-        string lowered = TransactionMemory.Of(quota * MiB, keys * MiB, chosen * MiB).DescribeLowered(quota * MiB);
-
-        Assert.Equal((ofOne, ofAll), (lowered.Contains("one can hold"), lowered.Contains("together")));
-    }
 
     [Fact]
     public void The_flag_leaves_room_for_keys_and_for_an_unwritten_commit()

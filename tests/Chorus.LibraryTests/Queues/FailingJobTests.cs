@@ -97,7 +97,6 @@ public sealed class FailingJobTests : ConsumerTestBase
     [InlineData(2)]
     public async Task A_job_keeps_its_retries_while_an_older_one_fills_the_topic(int partitions)
     {
-        await Cluster.Client.WriteAsync(CommandVersions.Enable(CommandVersions.Jobs));
         await Jobs.CreateAsync(new TopicOptions { Bytes = 1 << 20, UntilConsumed = true, Partitions = partitions });
         await Jobs.PublishAsync("0".PadLeft(600_000), new() { Partition = 0 });
         await Jobs.PublishAsync("1".PadLeft(600_000), new() { Partition = partitions - 1 });
@@ -302,7 +301,6 @@ public sealed class FailingJobTests : ConsumerTestBase
     [Fact]
     public async Task A_message_that_has_crashed_an_ordered_consumer_for_its_tries_is_not_handled_again()
     {
-        await Cluster.Client.WriteAsync(CommandVersions.Enable(CommandVersions.Jobs));
         await PublishAsync(3);
         for (int life = 0; life < 2 + Quick.Tries; life++)
         {

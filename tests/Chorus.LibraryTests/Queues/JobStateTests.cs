@@ -224,25 +224,6 @@ public sealed class JobStateTests
         Assert.Equal(CommandVersions.Settings, _store.VersionOf(TopicCommand.Write(PublishStep(1, 0), ack)));
     }
 
-    [Fact]
-    public void Before_version_6_a_leader_ends_no_delay_until_new_jobs_have_had_their_turn()
-    {
-        Publish(10);
-        Write(Step(Kind.Share));
-        List<ulong> order = [];
-        for (int i = 0; i < 5; i++)
-        {
-            TakenJob job = Take(1)[0];
-            order.Add(job.Receipt.Offset);
-            Settle(job, job.Receipt.Offset == 0 ? JobAction.Release : JobAction.Ack, afterMs: 1);
-            _timeMicros += Second;
-            Array.ForEach(Due(), step => Write(step));
-        }
-
-        Assert.Equal([0ul, 0, 1, 0, 2], order);
-        Assert.False(_store.Topics.HasVersion6);
-    }
-
     [Theory]
     [InlineData(6, new ulong[] { 0, 0, 1, 0, 2 })]
     [InlineData(7, new ulong[] { 0, 0, 0, 1, 0 })]
@@ -568,12 +549,10 @@ public sealed class JobStateTests
     }
 
     [Theory]
-    [InlineData(7, true, "")]
-    [InlineData(8, false, "")]
-    [InlineData(8, true, " -alone")]
-    public void Beside_another_consumer_the_advice_is_to_replay_alone(byte version, bool isQueue, string flag)
+    [InlineData(false, "")]
+    [InlineData(true, " -alone")]
+    public void Beside_another_consumer_the_advice_is_to_replay_alone(bool isQueue, string flag)
     {
-        Apply(CommandVersions.Enable(version), new());
         Publish(1);
         Write(Step(isQueue ? Kind.Share : Kind.Reset));
         Write(new TopicStep(Step(Kind.Reset)) { Consumer = "other" });

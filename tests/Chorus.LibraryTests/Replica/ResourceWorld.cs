@@ -116,6 +116,9 @@ internal sealed class ResourceWorld : IDisposable
 
         public ObserverReports? Reports { get; set; }
 
+        /// <summary>The commands that it lacks, like a replica of an older release; null: none.</summary>
+        public UnsupportedCommands? Unsupported { get; set; }
+
         public Action? AfterRound { get; set; }
 
         public bool IsUp { get; private set; }
@@ -169,6 +172,7 @@ internal sealed class ResourceWorld : IDisposable
                 Reports = Reports,
             };
             (Replica, IsUp) = (new Common.Replica.Replica(options, Log, machine, ports, Topics?.Invoke(), Heard), true);
+            Replica.Context.Survey.Unsupported ??= Unsupported;
         }
 
         public void Stop()

@@ -351,7 +351,6 @@ public sealed class SleepTests
     private static MessageWorld StartWithTimers(int voters)
     {
         MessageWorld world = Start(voters);
-        world.Cluster.Ask(new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) });
         return world;
     }
 

@@ -68,21 +68,20 @@ public sealed class CompactionTests : IDisposable
         // Another program takes what cutting the log frees.
         _world.RunUntil(() =>
         {
+            if (Describe().Partitions[0].Holes == 19)
+                return true;
             Leader.Storage.CapacityBytes -= Math.Max(0, Leader.Storage.FreeBytes - (MessageWorld.ReserveBytes - 1_000));
-            return Describe().Partitions[0].Holes == 19;
+            return false;
         });
 
         _world.RunUntil(() => !MessageWorld.SummaryOf(Leader).AtReserve);
     }
 
     [Theory]
-    [InlineData(CommandVersions.Compaction, false)]
-    [InlineData(CommandVersions.Compaction, true)]
-    [InlineData(CommandVersions.LimitsAwaitPasses, false)]
-    [InlineData(CommandVersions.LimitsAwaitPasses, true)]
-    public void A_producer_that_outruns_the_cleaner_waits_and_displaces_no_key(byte version, bool limitsPartitions)
+    [InlineData(false)]
+    [InlineData(true)]
+    public void A_producer_that_outruns_the_cleaner_waits_and_displaces_no_key(bool limitsPartitions)
     {
-        Enable(version);
         var settings = limitsPartitions ? new TopicSettings { PartitionBytes = Limit } : new() { Bytes = Limit };
         CompactionSettings.Declare(settings, CompactionSettings.MinLag, 3_600_000);
         Create(settings);
@@ -159,7 +158,6 @@ public sealed class CompactionTests : IDisposable
     [Fact]
     public void A_lower_limit_compacts_first()
     {
-        Enable(CommandVersions.LimitsAwaitPasses);
         FillWithOneKey();
 
         _world.Do(new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } });
@@ -169,23 +167,9 @@ public sealed class CompactionTests : IDisposable
     }
 
     [Fact]
-    public void Version_6_refuses_a_limit_that_would_remove_keys_at_once()
-    {
-        FillWithOneKey();
-        var lower = new TopicStep { Kind = Kind.Set, Topic = Topic, Settings = new() { Bytes = Limit } };
-
-        Response response = _world.Cluster.Ask(MessageWorld.Write(lower));
-
-        Assert.Equal(Code.Refused, response.Code);
-        Assert.Contains("command-version 7", response.Cure, StringComparison.Ordinal);
-        Assert.Equal(0ul, Describe().Partitions[0].First);
-    }
-
-    [Fact]
     public void Live_data_beyond_the_limit_loses_its_oldest_keys_and_is_reported_until_the_limit_is_raised()
     {
         Use(new CompactionOptions());
-        Enable(CommandVersions.LimitsAwaitPasses);
         Create(new TopicSettings());
         for (int key = 0; key < 2 * Limit / LargeBytes; key++)
             Publish(($"key{key}", RandomText(LargeBytes)));
@@ -383,7 +367,6 @@ public sealed class CompactionTests : IDisposable
     [Fact]
     public void A_queue_cannot_become_compacted()
     {
-        Enable();
         _world.Do(new TopicStep { Kind = Kind.Create, Topic = Topic });
         _world.Do(new TopicStep { Kind = Kind.Share, Topic = Topic, Consumer = "workers" });
 
@@ -393,7 +376,6 @@ public sealed class CompactionTests : IDisposable
     [Fact]
     public void Only_the_limits_that_nobody_has_chosen_are_lifted()
     {
-        Enable();
         _world.Do(new TopicStep { Kind = Kind.Create, Topic = Topic, Settings = new() { AgeMs = 5_000 } });
 
         Assert.Equal(Failure.None, FailureOf(TopicCommand.StepToSet(new() { Compact = true })));
@@ -476,12 +458,6 @@ public sealed class CompactionTests : IDisposable
             Publish(("busy", new string('x', LargeBytes)));
     }
 
-    private void Enable(byte version = CommandVersions.Compaction)
-    {
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(version)) };
-        Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
-    }
-
     private void Create(long? withinMs, long? tombstoneMs = null)
     {
         var settings = new TopicSettings();
@@ -492,7 +468,6 @@ public sealed class CompactionTests : IDisposable
 
     private void Create(TopicSettings settings)
     {
-        Enable();
         settings.Compact = true;
         _world.Do(new TopicStep { Kind = Kind.CreateCompacted, Topic = Topic, Settings = settings });
     }

@@ -69,14 +69,11 @@ public sealed class CompressionTests : IDisposable
     }
 
     [Fact]
-    public void Only_topics_that_are_created_after_the_switch_keep_the_compression_of_producers()
+    public void A_new_topic_keeps_the_compression_of_producers()
     {
-        _world.Do(Publish("before", 1));
-        Switch();
-        _world.Do(Publish("after", 1));
+        _world.Do(Publish("t", 1));
 
-        Assert.False(Describe("before").Settings.HasCompression);
-        Assert.Equal(Compression.Producer, Describe("after").Settings.Compression);
+        Assert.Equal(Compression.Producer, Describe("t").Settings.Compression);
     }
 
     [Fact]
@@ -248,15 +245,8 @@ public sealed class CompressionTests : IDisposable
         return output.WrittenSpan.ToArray();
     }
 
-    private void Switch()
-    {
-        var request = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Settings)) };
-        Assert.Equal(Code.Ok, _world.Cluster.Ask(request).Code);
-    }
-
     private void CreateCompressed(uint partitions = 1, Partitioner partitioner = default)
     {
-        Switch();
         _world.Do(new TopicStep
         {
             Kind = Kind.CreateConfigured,

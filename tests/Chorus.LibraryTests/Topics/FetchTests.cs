@@ -115,8 +115,6 @@ public sealed class FetchTests : IDisposable
     [Fact]
     public void A_page_is_chosen_again_if_its_topic_becomes_compacted_while_its_file_is_read()
     {
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Compaction)) };
-        Assert.Equal(Code.Ok, _world.Cluster.Ask(enable).Code);
         _world[Leader].IsHung = true;
         Func<ReadResult?> read = Begin(new TopicFetch { TopicId = _topicId, BytesMax = 1 }, isCall: false);
         _world.Cluster.Run(10);

@@ -100,12 +100,12 @@ public sealed class HostedConsumerTests : IAsyncLifetime
                 effects.Set("done", 1);
                 _ = cause switch
                 {
-                    "TooLarge" => effects.Publish("done", new byte[1_100_000]),
+                    "TooLarge" => effects.Publish("done", new byte[TopicLimits.LargeMessageBytesMax]),
                     "no partition 9" => effects.Publish("done", "", new() { Partition = 9 }),
                     "does not hold" => effects.IfVersion("missing", new KeyVersion(1)),
                     "commits these effects" => await _store.TryCommitAsync(effects),
                     "Timeout" => await Record.ExceptionAsync(() => new TaskCompletionSource().Task.WaitAsync(token)),
-                    _ => (object?)_store.PublishAsync("not-awaited", new byte[1_100_000]),
+                    _ => (object?)_store.PublishAsync("not-awaited", new byte[TopicLimits.LargeMessageBytesMax]),
                 };
             },
             cause == "Timeout" ? Quick with { Timeout = TimeSpan.FromMilliseconds(20) } : Quick);

@@ -33,8 +33,6 @@ internal sealed class KeyReadWorld : IDisposable
         _sources = new InlineSources((_, request) => Node.Replica.Store.Topics!.Answer(request));
         _worker = _sources.NewWorker("logger", Archive, Messages.Cluster.Clock);
         Restart();
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) };
-        Assert.Equal(Code.Ok, Messages.Cluster.Ask(enable).Code);
         var settings = new TopicSettings { Partitions = 16, Bytes = 16 << 20 };
         if (compresses)
             settings.Compression = Compression.Zstd;

@@ -47,12 +47,11 @@ public sealed class LargeBatchTests : IDisposable
 
     [Theory]
     [InlineData("sole voter")]
-    [InlineData("version 6")]
     [InlineData("no links")]
     [InlineData("tight disk")]
     public void They_are_written_twice_where_they_cannot_stay(string reason)
     {
-        Start(reason == "sole voter" ? 1 : 3, reason == "version 6" ? (byte)6 : (byte)7);
+        Start(reason == "sole voter" ? 1 : 3);
         Disk.CanLink = reason != "no links";
         if (reason == "tight disk")
             LeaveFree(4 * MessageWorld.ReserveBytes);
@@ -251,7 +250,7 @@ public sealed class LargeBatchTests : IDisposable
     }
 
     private void Start(
-        int voters = 3, byte version = 7, long linkedMicrosMax = TimeSpan.MicrosecondsPerDay,
+        int voters = 3, long linkedMicrosMax = TimeSpan.MicrosecondsPerDay,
         int segmentBytes = 16 << 10, string[]? loggers = null, int snapshotBytes = 8 << 10)
     {
         var snapshots = new SnapshotOptions { EveryBytes = snapshotBytes, KeepBytes = 0, KeepMicros = 0 };
@@ -267,8 +266,6 @@ public sealed class LargeBatchTests : IDisposable
             _world.Restart(node);
         }
         _world.Cluster.Run(2_000);
-        var enable = new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(version)) };
-        _world.RunUntil(() => _world.Cluster.Ask(enable).Code == Code.Ok);
         _node = _world.Cluster.Leader;
         _world.Do(new TopicStep { Kind = Kind.Create, Topic = "a" });
     }

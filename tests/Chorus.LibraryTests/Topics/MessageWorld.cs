@@ -22,9 +22,10 @@ internal sealed class MessageWorld : IDisposable
     /// <param name="quotaBytes">Their memory quota; 0: none.</param>
     /// <param name="scrubsOften">Whether all files are read every second, or only once, after four seconds.</param>
     /// <param name="loggers">The names of the Loggers that are members; null: none.</param>
+    /// <param name="prepare">Sets a node up before its first start.</param>
     public MessageWorld(
         int voters, SnapshotOptions? snapshots = null, long quotaBytes = 0, bool scrubsOften = false,
-        string[]? loggers = null) =>
+        string[]? loggers = null, Action<Node>? prepare = null) =>
         Cluster = new ResourceWorld(
             node =>
             {
@@ -51,6 +52,7 @@ internal sealed class MessageWorld : IDisposable
                 node.Loggers = loggers ?? [];
                 node.Reports = loggers is null ? null : new ObserverReports();
                 node.AfterRound = disk.Step;
+                prepare?.Invoke(node);
             },
             [.. Enumerable.Repeat(quotaBytes, voters)]);
 

@@ -22,7 +22,11 @@ public sealed class RetentionTests : IMessageSink
     private long _droppedMicros;
     private int _largestBatch;
 
-    public RetentionTests() => _store.Topics.Sink = this;
+    public RetentionTests()
+    {
+        _store.Topics.Sink = this;
+        Apply(CommandVersions.Enable(CommandVersions.Automatic));
+    }
 
     public static TheoryData<int> Seeds => [.. Enumerable.Range(1, 24)];
 
@@ -56,34 +60,8 @@ public sealed class RetentionTests : IMessageSink
         }
     }
 
-    [Theory]
-    [InlineData(1, 1024, 0, nameof(RulesNeed.None))]
-    [InlineData(1, 20, 3, nameof(RulesNeed.None))]
-    [InlineData(1, 8, 0, nameof(RulesNeed.None))]
-    [InlineData(1, 2, 0, nameof(RulesNeed.Useful))]
-    [InlineData(1, 2, 3, nameof(RulesNeed.Required))]
-    [InlineData(256, 100, 0, nameof(RulesNeed.None))]
-    [InlineData(256, 50, 0, nameof(RulesNeed.Useful))]
-    public void Only_a_size_that_is_small_for_the_files_needs_the_new_rules(
-        uint partitions, ulong sizeMiB, int messages, string need)
-    {
-        Configure(Kind.Create, new() { Partitions = partitions });
-        for (int i = 0; i < messages; i++)
-            Publish(0, 1_000_000);
-
-        Assert.Equal(need, $"{NeedOf(SetSize(sizeMiB), comingBytes: 1_000)}");
-        Assert.False(_store.Topics.KeepsOldestExtents);
-        Assert.Equal(Code.BadRequest, _store.Validate(TopicCommand.NewRules, out _));
-    }
-
-    [Theory]
-    [InlineData(1_000, nameof(RulesNeed.None))]
-    [InlineData(3 * MiB, nameof(RulesNeed.Required))]
-    public void A_missing_topic_needs_the_new_rules_only_behind_large_publishes(long comingBytes, string need) =>
-        Assert.Equal(need, $"{NeedOf(SetSize(2), comingBytes)}");
-
     [Fact]
-    public void Large_files_from_before_an_upgrade_go_one_by_one_and_the_same_size_again_adopts_the_new_rules()
+    public void Large_files_go_one_by_one_under_a_lower_limit()
     {
         Configure(Kind.Create, new() { Partitions = 8 });
         for (int i = 0; i < 8 * 7; i++, _now += 1_000)
@@ -94,8 +72,7 @@ public sealed class RetentionTests : IMessageSink
 
         Settle();
 
-        Assert.InRange(_kept.Where(batch => !IsDropped(batch)).Sum(batch => batch.Bytes), 28 * MiB, 32 * MiB);
-        Assert.Equal(RulesNeed.Useful, NeedOf(SetSize(32), comingBytes: 0));
+        Assert.InRange(_kept.Where(batch => !IsDropped(batch)).Sum(batch => batch.Bytes), 32 * MiB, 33 * MiB);
     }
 
     [Fact]
@@ -218,16 +195,8 @@ public sealed class RetentionTests : IMessageSink
         }.ToByteString(),
     }));
 
-    private void Configure(Kind kind, TopicSettings settings)
-    {
-        byte[] command = TopicCommand.Write(new TopicStep { Kind = kind, Topic = "t", Settings = settings });
-        if (NeedOf(command, comingBytes: 0) != RulesNeed.None)
-            Apply(TopicCommand.NewRules);
-        Apply(command);
-    }
-
-    private RulesNeed NeedOf(byte[] command, long comingBytes) =>
-        Retention.NeedOf(_store.Topics, new StoreCommand(command).ReadTopicSteps()!.Steps[0], comingBytes);
+    private void Configure(Kind kind, TopicSettings settings) =>
+        Apply(TopicCommand.Write(new TopicStep { Kind = kind, Topic = "t", Settings = settings }));
 
     private void Apply(byte[] command) =>
         Assert.Equal(Code.Ok, _store.Apply(new LogIndex(++_index), _now, command, new ArrayBufferWriter<byte>()));

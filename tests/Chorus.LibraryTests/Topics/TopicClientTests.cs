@@ -1,5 +1,6 @@
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Testing;
 
 namespace Chorus.Tests.Topics;
@@ -300,9 +301,11 @@ public sealed class TopicClientTests : IAsyncLifetime
     [Fact]
     public async Task A_message_above_the_limit_is_refused()
     {
-        var error = await Assert.ThrowsAsync<ClientException>(() => Orders.PublishAsync(new byte[1 << 20]));
+        byte[] value = new byte[TopicLimits.LargeMessageBytesMax];
 
-        Assert.Contains("the limit is 1048576", error.Message);
+        var error = await Assert.ThrowsAsync<ClientException>(() => Orders.PublishAsync(value));
+
+        Assert.Contains($"the limit is {TopicLimits.LargeMessageBytesMax}", error.Message);
     }
 
     private async Task<List<string>> ValuesAsync(TopicPosition from) =>

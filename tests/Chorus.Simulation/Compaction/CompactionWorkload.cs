@@ -23,7 +23,7 @@ internal sealed class CompactionWorkload
     {
         _cluster = cluster;
         var admin = new TableOperator(new(cluster, "admin"));
-        admin.Begin();
+        admin.Think();
         if (cluster.Context.Run.Has("interrupted passes", 0.33))
             admin.Interrupt();
         if (cluster.Context.Run.Has("handovers in passes", 0.33))
@@ -117,7 +117,7 @@ internal sealed class CompactionWorkload
             long bytes = limit.BlockBytes + limit.UncompactedBytes;
             long largestBlockBytes = limit.Partitions.SelectMany(partition => partition.Blocks)
                 .Select(block => (long)block.Info.Bytes).DefaultIfEmpty().Max();
-            if (state.LimitsAwaitPasses && bytes > limit.Bytes + largestBlockBytes + (limit.Bytes / 8))
+            if (bytes > limit.Bytes + largestBlockBytes + (limit.Bytes / 8))
                 throw new Violation("a compacted topic keeps to its size", $"{limit.Topic.Name} has {bytes} bytes");
         }
     }

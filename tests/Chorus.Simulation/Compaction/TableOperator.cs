@@ -14,20 +14,7 @@ internal sealed class TableOperator(TopicCaller caller)
     private readonly long _lagMsMin = caller.Random.Pick([0L, 0, 80]);
     private readonly long _tombstoneMs = caller.Random.Pick([0L, 100, 400]);
 
-    // Upgraded clusters may stay at the first version that has compaction.
-    private readonly byte _version =
-        caller.Random.Chance(0.3) ? CommandVersions.Compaction : CommandVersions.LimitsAwaitPasses;
-
     public static string[] Names { get; } = ["prices", "stock"];
-
-    /// <summary>Switches the command version on, and goes on for as long as the workload runs.</summary>
-    public void Begin()
-    {
-        if (!caller.IsRunning)
-            return;
-        byte[] enable = CommandVersions.Enable(_version);
-        caller.Write(enable, reply => caller.After(1_000, reply is null ? Begin : Think));
-    }
 
     /// <summary>Changes the policy of a topic during a pass, which is too short to be met by chance.</summary>
     public void Interrupt()
@@ -42,7 +29,8 @@ internal sealed class TableOperator(TopicCaller caller)
         caller.Write(TopicCommand.Write(step), _ => { });
     }
 
-    private void Think()
+    /// <summary>Goes on for as long as the workload runs.</summary>
+    public void Think()
     {
         if (!caller.IsRunning)
             return;

@@ -16,13 +16,7 @@ internal sealed class GroupOperator(KafkaWorld world, OwnershipLedger ledger)
     private readonly SeededRandom _random = world.Store.World.Random.Fork();
     private ClientProcess _process = new(world.Store, "op", world.Cluster);
 
-    public async Task SetUpAsync()
-    {
-        // A cluster of today switches by itself, so its first classic members join without subscriptions.
-        if (world.FoundingVersion < CommandVersions.ConsumerProtocol)
-            await WriteAsync(CommandVersions.Enable(CommandVersions.ConsumerProtocol));
-        await ChangeAsync(Topics[0], deletes: false);
-    }
+    public async Task SetUpAsync() => await ChangeAsync(Topics[0], deletes: false);
 
     public async Task RunAsync()
     {

@@ -34,13 +34,11 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     public async Task RunAsync()
     {
         Change[] changes = [.. Enum.GetValues<Change>().Where(_ => _random.Chance(0.6)).DefaultIfEmpty()];
-        if (world.BeginsWithVersion6)
-            await SwitchVersionOnAsync();
         await CreateAsync();
         while (world.IsRunning)
         {
             await WaitAsync(400);
-            if (!world.HasVersion5 && _random.Chance(0.15))
+            if (world.Cluster.State.Topics.EnabledVersion < CommandVersions.Newest && _random.Chance(0.15))
                 await SwitchVersionOnAsync();
             Change change = _random.Pick(changes);
             world.Trace.Add("op", $"begins {change}");
@@ -85,8 +83,6 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
         foreach (Partition partition in state.Topics.Topics.SelectMany(topic => topic.Partitions))
             state.Topics.Trim(partition, partition.End, last);
         state.BeginNewCluster(last, restoredMicros);
-        byte foundingVersion = ClusterIds.FoundingVersionOf(lost.Context.ClusterId);
-        state.Topics.KafkaProducers.AdaptToVersion(Math.Max(foundingVersion, state.Topics.EnabledVersion));
     };
 
     private Task WaitAsync(double meanMs) => _process.DelayAsync(1 + _random.Exponential(meanMs));
@@ -111,7 +107,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
         var settings = new TopicSettings { Partitions = (uint)_partitions };
         settings.Declared.Add(
             new DeclaredSetting { Name = ProduceRules.BatchSize, Value = $"{Producer.BatchBytesMax}" });
-        Kind kind = world.HasVersion5 && _random.Chance(0.5) ? Kind.CreateConfigured : Kind.CreateWithPartitioner;
+        Kind kind = _random.Chance(0.5) ? Kind.CreateConfigured : Kind.CreateWithPartitioner;
         await WriteAsync(new TopicStep { Kind = kind, Topic = KafkaWorld.Topic, Settings = settings });
         if (world.Messages.Partitions < _partitions)
             await WriteAsync(new TopicStep { Kind = Kind.Grow, Topic = KafkaWorld.Topic, Settings = settings });
@@ -149,9 +145,6 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
 
     private async Task RestoreAsync()
     {
-        // A backup would keep that offset, as exception 5 of the design page says.
-        if (world.HoldsStrayCommit)
-            return;
         SimulatedGroup lost = world.Cluster;
         int commands = lost.Commands.Count;
         TopicContents contents = world.Messages.Contents.Copy();
@@ -162,8 +155,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
         world.Messages.Contents = contents;
         Action<KvStateMachine> backup = BackupOf(lost, commands, world.WallMicros);
         world.Skip(ClockMicros);
-        Start(backup, world.FoundingVersion);
-        world.Seen.NoteIf(!world.HasVersion5, Situation.RestoreBeforeSwitch);
+        Start(backup);
         world.Changed?.Invoke(Change.Restore, null);
         await WaitAsync(_random.Pick([0, 400]));
         await CreateAsync();
@@ -175,7 +167,7 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
     {
         await SwitchOffAsync();
         world.Messages.Contents = new([]);
-        Start(backup: null, world.Store.World.Features.FoundingVersion);
+        Start(backup: null);
         world.Changed?.Invoke(Change.EmptyRestart, null);
         await CreateAsync();
     }
@@ -188,10 +180,10 @@ internal sealed class ClusterChanges(KafkaWorld world, IReadOnlyList<ReadLedger>
         world.Skip(1_000_000 + ClockMicros);
     }
 
-    private void Start(Action<KvStateMachine>? backup, byte foundingVersion)
+    private void Start(Action<KvStateMachine>? backup)
     {
         string name = $"{(char)('a' + _clusters++)}";
-        world.Replace(new SimulatedGroup(world.Store.World, name, voters: 3, backup, foundingVersion));
+        world.Replace(new SimulatedGroup(world.Store.World, name, voters: 3, backup));
         _process = new ClientProcess(world.Store, "op", world.Cluster);
     }
 

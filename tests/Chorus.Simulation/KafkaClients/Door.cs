@@ -45,9 +45,6 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
 
     public TopicDirectory Directory { get; }
 
-    // One door acts as those of a sharded store do, which never know.
-    public bool StoresSubscriptions => _world.Cluster.State.Topics.HasVersion7 && Node != _world.Cluster.Nodes[0];
-
     public bool IsUp => Node.Process == _process;
 
     /// <summary>Called after the production code has got a result, which may have completed a response.</summary>
@@ -67,7 +64,7 @@ internal sealed class Door : ICommandClient, IKafkaGroupStore
         if (_world.Writes.TryStrike(command, () => _client.WriteAsync(null, command, default).AsTask()) is { } struck)
             return PassOnAsync(new(struck));
         bool isCommit = new StoreCommand(command).Operation == KvCommand.Types.Operation.KafkaCommit;
-        double chance = _world is { IsRecreating: true, BeginsWithVersion6: true } ? 0.7 : 0.03;
+        double chance = _world.IsRecreating ? 0.7 : 0.03;
         if (!(isCommit || _world.HasLateGroupSteps) || !_world.IsRunning || !_random.Chance(chance))
             return WriteAsync(command, cancellation);
         long delayMicros = _random.Exponential(150_000);

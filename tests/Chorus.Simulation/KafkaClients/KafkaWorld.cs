@@ -1,9 +1,7 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Protocol;
 using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
-using Chorus.Simulation.Topics;
 using Chorus.Simulation.World;
 
 namespace Chorus.Simulation.KafkaClients;
@@ -23,13 +21,8 @@ internal sealed class KafkaWorld
 
     public KafkaWorld(RunId run, TextWriter? live)
     {
-        // Every second cluster was founded by an older release, and needs the operator's switch.
-        byte version = run.Has("upgraded cluster", 0.5)
-            ? CommandVersions.AlwaysEnabled
-            : new TopicFeatures(run).FoundingVersion;
-        Store = new SimulatedStore(run, live, world => new(world, "a", voters: 3, foundingVersion: version));
+        Store = new SimulatedStore(run, live, world => new(world, "a", voters: 3));
         _startMicros = Cluster.Nodes[0].Clock.UnixMicros;
-        BeginsWithVersion6 = version != CommandVersions.AlwaysEnabled && run.Has("early switch", 0.5);
         HasRounds = run.Has("append rounds", 0.5);
         HasEpochs = run.Has("leader epochs", 0.5);
         HasRaces = run.Has("races", 0.5);
@@ -42,9 +35,6 @@ internal sealed class KafkaWorld
     public MessageLedger Messages { get; }
 
     public ScriptedWrites Writes { get; }
-
-    /// <summary>Whether the newest command version is switched on first, as <c>-init-newest</c> does.</summary>
-    public bool BeginsWithVersion6 { get; }
 
     /// <summary>Whether appends go to the store in rounds. If not, each goes at once, as large ones do.</summary>
     public bool HasRounds { get; }
@@ -73,9 +63,6 @@ internal sealed class KafkaWorld
     /// <summary>Whether the operator is about to delete the topic and create it again, or is doing so.</summary>
     public bool IsRecreating { get; set; }
 
-    /// <summary>Whether the topic holds an offset that was meant for its predecessor.</summary>
-    public bool HoldsStrayCommit { get; set; }
-
     /// <summary>Whether clients can reach the doors.</summary>
     public bool IsReachable { get; set; } = true;
 
@@ -90,11 +77,6 @@ internal sealed class KafkaWorld
 
     /// <summary>The wall clock of clients and doors, in microseconds since 1970.</summary>
     public long WallMicros => _startMicros + _skippedMicros + Events.Now;
-
-    public byte FoundingVersion => ClusterIds.FoundingVersionOf(Cluster.Context.ClusterId);
-
-    /// <summary>Whether the cluster may use command version 5.</summary>
-    public bool HasVersion5 => Math.Max(FoundingVersion, Cluster.State.Topics.EnabledVersion) >= 5;
 
     /// <summary>Plays a run in this world.</summary>
     /// <param name="play">Throws at a violation.</param>
@@ -155,7 +137,7 @@ internal sealed class KafkaWorld
         Skip(ClockMicros);
         Action<KvStateMachine> backup = ClusterChanges.BackupOf(lost, commands, WallMicros);
         Skip(ClockMicros);
-        Replace(new SimulatedGroup(Store.World, "b", voters: 3, backup, FoundingVersion));
+        Replace(new SimulatedGroup(Store.World, "b", voters: 3, backup));
     }
 
     /// <summary>The door of a node's present process; null if it has none.</summary>

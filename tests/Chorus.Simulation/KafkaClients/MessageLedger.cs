@@ -40,7 +40,6 @@ internal sealed class MessageLedger
     private readonly Dictionary<(ByteString, long), List<long>> _offsets = [];
     private readonly HashSet<(ByteString, long)> _mayRepeat = [];
     private readonly HashSet<(ByteString, long)> _refused = [];
-    private long _withoutVersion5Micros;
 
     public MessageLedger(KafkaWorld world)
     {
@@ -83,21 +82,16 @@ internal sealed class MessageLedger
     }
 
     /// <summary>A producer reports a batch as failed.</summary>
-    /// <param name="batch">The batch.</param>
-    /// <param name="error">Its error.</param>
-    /// <param name="leavesGaps">Whether batches of the producer may succeed while an earlier one is open.</param>
-    public void CheckRefused(OpenBatch batch, KafkaError error, bool leavesGaps)
+    public void CheckRefused(OpenBatch batch, KafkaError error)
     {
         _refused.UnionWith(batch.Messages.Select(IdOf));
         long createdMicros = batch.Messages[^1].TimeMs * 1_000;
         bool isLate = _world.WallMicros - createdMicros >= LateMicros;
-        bool lackedVersion5 = !_world.HasVersion5 || createdMicros <= _withoutVersion5Micros;
-        bool mayNeedResume = leavesGaps || _world.HasRecreated;
         if (error == KafkaError.MessageTooLarge && batch.IsLarge)
             _world.Seen.Note(Situation.LargeBatchRefused);
         else if (error == KafkaError.InvalidProducerEpoch && isLate)
             _world.Seen.Note(Situation.LateRetryRefused);
-        else if (error != KafkaError.InvalidProducerEpoch || !lackedVersion5 || !mayNeedResume)
+        else
             throw new Violation("a batch fails only for a reason", $"{NameOf(batch.Messages[0])} gets {error}");
     }
 
@@ -110,11 +104,9 @@ internal sealed class MessageLedger
     private void Applied(SimulatedGroup cluster, AppliedLog.Applied applied)
     {
         var command = new StoreCommand(applied.Command);
-        if (command.Operation == KvCommand.Types.Operation.EnableVersion && _world.FoundingVersion < 5)
-        {
-            _world.Seen.Note(Situation.VersionSwitchedOn);
-            _withoutVersion5Micros = _world.WallMicros;
-        }
+        _world.Seen.NoteIf(
+            command.Operation == KvCommand.Types.Operation.EnableVersion && Partitions > 0,
+            Situation.VersionSwitchedOn);
         if (applied.Code != Code.Ok || command.ReadTopicSteps() is not { Steps: [{ Topic: KafkaWorld.Topic } step] })
             return;
         TopicResult result = TopicReply.Parser.ParseFrom(applied.Answer).Results[0];

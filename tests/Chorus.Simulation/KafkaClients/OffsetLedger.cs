@@ -68,13 +68,10 @@ internal sealed class OffsetLedger
         {
             _topic = _world.Messages.Contents;
             _isReplacement = _world.HasRecreated;
-            _world.HoldsStrayCommit = false;
             _stored.Clear();
         }
-        bool isStray = commit.Files != cluster.State.Topics.Find(KafkaWorld.Topic)!.Files;
-        if (isStray && cluster.State.Topics.HasVersion6)
+        if (commit.Files != cluster.State.Topics.Find(KafkaWorld.Topic)!.Files)
             throw new Violation("no commit reaches another topic", $"{commit} is stored");
-        _world.HoldsStrayCommit |= isStray;
         if (commit.Kind == Kind.Forget || commit.Caller.Id.Length == 0)
         {
             Forgotten(cluster, commit);
@@ -94,7 +91,6 @@ internal sealed class OffsetLedger
         _isEvicted = isEviction;
         if (isEviction ? cluster.State.Topics.KafkaGroups!.MembersOf(Group) > 0 : !_isReplacement)
             throw new Violation("no offset goes back unasked", $"a door stores {commit}");
-        _world.HoldsStrayCommit = false;
         _world.Seen.Note(isEviction ? Situation.IdleGroupEvicted : Situation.GroupRewound);
         _stored.Clear();
     }

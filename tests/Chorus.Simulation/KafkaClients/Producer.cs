@@ -17,7 +17,7 @@ internal sealed class OpenBatch(TopicMessage[] messages, bool isLarge)
 {
     public TopicMessage[] Messages => messages;
 
-    /// <summary>Whether it exceeds the limit that the topic has with command version 5.</summary>
+    /// <summary>Whether it exceeds the limit of the topic.</summary>
     public bool IsLarge => isLarge;
 
     /// <summary>Its producer, epoch and sequence; null until it is first sent.</summary>
@@ -118,7 +118,7 @@ internal abstract class Producer
     /// <summary>Tells the application that a batch has failed.</summary>
     protected void GiveUp(OpenBatch batch, KafkaError error)
     {
-        _world.Messages.CheckRefused(batch, error, leavesGaps: this is JavaProducer);
+        _world.Messages.CheckRefused(batch, error);
         // Kafka's clients repeat the others in a new epoch, in which no broker can recognize them.
         foreach (OpenBatch sent in Open.Where(one => one.Header is not null))
             _world.Messages.AllowRepeat(sent.Messages);
@@ -288,11 +288,11 @@ internal abstract class Producer
             BeginEpoch();
             Publish();
         }
-        // The two repeats that the manual admits.
+        // The one repeat that the manual admits.
         foreach (OpenBatch batch in sent)
         {
             bool isFirst = sent[0].Header!.Sequence == 0;
-            if ((change == Change.Restore && !_world.HasVersion5) || (change == Change.Eviction && isFirst))
+            if (change == Change.Eviction && isFirst)
                 _world.Messages.AllowRepeat(batch.Messages);
         }
     }

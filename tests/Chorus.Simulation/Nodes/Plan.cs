@@ -20,7 +20,6 @@ internal sealed class Plan
     private Plan(RunId run, SeededRandom random)
     {
         Topics = run.Kind == RunKind.Cluster ? null : new TopicPlan(run.Random("topics"));
-        AdoptsRulesLate = run.Has("late rules", 0.5);
         Voters = run.Pick("voters", [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 5, 7]);
         if (Topics is not null)
             Voters = Topics.ReplacesAllMembers ? 3 : random.Pick([1, 2, 3, 3, 3, 3, 3, 5]);
@@ -282,9 +281,6 @@ internal sealed class Plan
 
     /// <summary>How replicas store messages; null: they have no topics.</summary>
     public TopicPlan? Topics { get; }
-
-    /// <summary>Whether older rules stay until they would do harm, as in a cluster that was upgraded.</summary>
-    public bool AdoptsRulesLate { get; }
 
     /// <summary>How much a clock may run too fast or too slow, as a fraction.</summary>
     public double DriftMax { get; } = 0.02;

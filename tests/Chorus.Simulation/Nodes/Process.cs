@@ -289,7 +289,7 @@ internal sealed class Process : IMachineProcess
                 Snapshots = snapshots,
                 Clock = _clock,
             },
-            _topics is null ? null : _topics with { AdoptsRulesEarly = !plan.AdoptsRulesLate },
+            _topics,
             new TraceLogger(_context.Trace, _node.Name));
         _source!.Topics = Replica.Store.Topics;
         _context.Network.Open(_node.PeerAddress, _peers);

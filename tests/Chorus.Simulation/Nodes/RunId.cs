@@ -64,10 +64,9 @@ internal enum RunKind
 
     /// <summary>
     /// Producers and consumers crash, beside Loggers and a faulty disk for the message files. Most runs add Kafka's
-    /// producers, more partitions, limits for each partition, compression and the switches to newer command
-    /// versions. Some begin at the newest version, and leave batches in the log from their start. Each message must
-    /// be stored once and in order until it is removed, and archives must repair or count what they lack. Releases
-    /// 0.3.0 to 0.5.0 must be able to follow the log until it uses a newer version.
+    /// producers, more partitions, limits for each partition, compression and the switch to the newest command
+    /// version. Each message must be stored once and in order until it is removed, and archives must repair or count
+    /// what they lack.
     /// </summary>
     /// <remarks>
     /// About half of the runs have a shared consumer with the production worker, a careless script and an operator.

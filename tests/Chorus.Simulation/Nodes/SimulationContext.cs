@@ -23,18 +23,12 @@ internal sealed class SimulationContext
         Invariants = new Invariants(new LeasePromises(Plan.PromiseMicros));
         History = new History(Events, Invariants.Committed);
         Applied = new AppliedLog(History);
-        if (Features.SwitchesByItself)
-            ClusterId = ClusterIds.WithVersion(ClusterId, Features.FoundingVersion);
-        if (Features.HasOnlyNewestVersion)
-            ClusterId = ClusterIds.AsEager(ClusterIds.WithVersion(ClusterId, CommandVersions.Newest));
+        ClusterId = ClusterIds.WithVersion(ClusterId, Features.FoundingVersion);
         if (run.Kind is RunKind.Topics or RunKind.Compaction)
-            Topics = new TopicLedger(this, ClusterIds.FoundingVersionOf(ClusterId));
+            Topics = new TopicLedger(this);
         Files = Topics?.Files;
         if (run.Kind is RunKind.Timers or RunKind.Site)
-        {
-            ClusterId = ClusterIds.WithVersion(ClusterId, CommandVersions.Newest);
             Files = new FileLedger(this);
-        }
     }
 
     /// <summary>A further cluster in the same world, with checks of its own.</summary>

@@ -15,16 +15,12 @@ internal sealed class SimulatedGroup
     /// <param name="name">Each cluster of a run begins with another letter, unless it is restored.</param>
     /// <param name="voters">Its size.</param>
     /// <param name="backup">Loads the state on which its log builds; null: it begins empty.</param>
-    /// <param name="foundingVersion">The command version that it may use without a switch, if above the usual.</param>
-    public SimulatedGroup(
-        SimulationContext world, string name, int voters, Action<KvStateMachine>? backup = null,
-        byte foundingVersion = 0)
+    public SimulatedGroup(SimulationContext world, string name, int voters, Action<KvStateMachine>? backup = null)
     {
         Name = name;
         string prefix = backup is null ? name : $"{name}r";
         var id = new Guid(name[0], (short)prefix.Length, 0x4000, 0x80, 0, 0, 0, 0, 0, 0xC0, 0xC0);
-        if (foundingVersion > CommandVersions.AlwaysEnabled)
-            id = ClusterIds.WithVersion(id, foundingVersion);
+        id = ClusterIds.WithVersion(id, world.Features.FoundingVersion);
         ClusterId = ByteString.CopyFrom(id.ToByteArray());
         Context = new SimulationContext(world, id) { Records = new CommittedRecords(), Backup = backup };
         if (backup is not null)

@@ -47,7 +47,7 @@ internal sealed class TimerLedger : IMessageSink
         _context = context;
         _options = TimerWorkload.OptionsOf(context.Run);
         _seen = context.Invariants.Situations;
-        _versions = new VersionLedger(CommandVersions.Newest, _seen);
+        _versions = new VersionLedger(_seen);
         context.Applied.Observer = Apply;
         State.Sink = this;
     }
@@ -92,9 +92,8 @@ internal sealed class TimerLedger : IMessageSink
     {
         TimeMicros = timeMicros;
         _context.Files!.EndCommand(index);
-        _versions.Apply(index, timeMicros, applied);
-        if (new StoreCommand(applied.Command).ReadTopicSteps()?.Steps is not { } steps
-            || steps[0].Kind == Kind.NewRules)
+        _versions.Apply(index, applied);
+        if (new StoreCommand(applied.Command).ReadTopicSteps()?.Steps is not { } steps)
             return;
         if (steps[0].Kind == Kind.Fire)
             _fires[steps[0].Topic] = FiresOf(steps[0].Topic) + 1;

@@ -38,7 +38,7 @@ internal sealed class CarelessWorker(TopicCaller caller, string topic)
         TopicStep settle = StepOf(Kind.Settle);
         List<TopicStep> steps = [settle];
         // It is too long and no text, and is also sent where it has no meaning.
-        ByteString error = ByteString.CopyFrom([.. Enumerable.Repeat((byte)0xff, caller.SendsErrors ? 40 : 0)]);
+        ByteString error = ByteString.CopyFrom([.. Enumerable.Repeat((byte)0xff, 40)]);
         foreach (JobReceipt receipt in taken.Jobs.Skip(caller.Random.Next(taken.Jobs.Count)).Select(job => job.Receipt))
         {
             settle.Receipts.Add(new JobReceipt(receipt) { Action = action, AfterMs = 300, Error = error });

@@ -24,11 +24,8 @@ internal sealed class ConsumerOperator(TopicCaller caller, string topic)
         if (!caller.IsRunning)
             return;
         ReadDeadLetters();
-        // Its first step may switch version 6 on, and version 5 must have its share of the run.
-        if (caller.Ledger.HasVersion6 || caller.Random.Chance(0.1))
-            Intervene();
-        if (caller.Ledger.HasVersion8)
-            UseDeadLetter();
+        Intervene();
+        UseDeadLetter();
     }
 
     private void Write(params TopicStep[] steps) => caller.Write(TopicCommand.Write(steps), _ => { });

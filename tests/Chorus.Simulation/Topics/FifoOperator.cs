@@ -18,8 +18,6 @@ internal sealed class FifoOperator(TopicCaller caller, string topic)
 
     private byte[] NextCommand()
     {
-        if (!caller.Ledger.HasFifoQueues)
-            return CommandVersions.Enable(CommandVersions.FifoQueues);
         var step = new TopicStep { Topic = topic, Consumer = WorkerProgram.Consumer, Converts = true };
         if (caller.Ledger.Find(topic)?.Queues.GetValueOrDefault(step.Consumer) is not { IsFifo: true })
             step.Kind = Kind.ShareFifo;

@@ -122,8 +122,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         foreach (TakenJob taken in result.Jobs)
         {
             JobReceipt receipt = taken.Receipt;
-            if (store.Topics.HasVersion6)
-                CheckTurn(queue, receipt, taken.Attempt);
+            CheckTurn(queue, receipt, taken.Attempt);
             ModelJob job = queue.JobOf(receipt);
             if (queue.IsFinished(receipt))
                 throw new Violation("a finished job never comes again", $"{taken} at {command.Index}");
@@ -141,21 +140,21 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             job.DueMicros = command.TimeMicros + (step.LeaseMs * 1_000L);
         }
         seen.NoteIf(store.Topics.JobCount >= JobRules.OpenJobsMax && !result.HasMore, Situation.ManyJobsOpen);
-        if (result.Jobs.Count > 0 && store.Topics.HasVersion6 && !queue.IsFifo)
+        if (result.Jobs.Count > 0 && !queue.IsFifo)
             CheckShares(queue, step, result);
         if (result.Jobs.Count > 0 && command.Index % RestoreEvery == 0)
             CheckRestore(step, result, command);
     }
 
-    // So the nth new job begins within 2n jobs, however many others keep failing. From version 7 on, that count leaves
-    // out the first repetition of a job that was given back untried.
+    // So the nth new job begins within 2n jobs, however many others keep failing. That count leaves out the first
+    // repetition of a job that was given back untried.
     private void CheckTurn(ModelQueue queue, JobReceipt receipt, uint attempt)
     {
         bool isRetry = queue.Knows(receipt);
         // In a FIFO queue the partitions take turns instead.
         bool overtakes = isRetry && queue.HasNewJob && !queue.IsFifo;
         seen.NoteIf(overtakes, Situation.RetryAheadOfNewJob);
-        bool isUntried = store.Topics.HasVersion7 && isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
+        bool isUntried = isRetry && attempt == 1 && !queue.JobOf(receipt).IsRetry;
         if (!isUntried)
             queue.RetriesInRow = overtakes ? queue.RetriesInRow + 1 : 0;
         queue.NewJobsInRow = isRetry || queue.IsFifo ? 0 : queue.NewJobsInRow + 1;
@@ -240,7 +239,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                 throw new Violation("a job is done or a dead letter", $"{receipt} of {stream} is neither");
             _fifo.Settle(queue, receipt);
             job.DueMicros = command.TimeMicros + (receipt.AfterMs * 1_000L);
-            job.IsExcused = receipt is { Action: JobAction.Extend, Stopping: true } && store.Topics.HasVersion6;
+            job.IsExcused = receipt is { Action: JobAction.Extend, Stopping: true };
             job.IsDone = receipt.Action == JobAction.Ack;
             if (receipt.Action is JobAction.Release or JobAction.Refund)
                 job.Receipt = 0;
@@ -248,7 +247,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                 job.Attempts--;
             bool hasFailed = receipt.Action == JobAction.Release
                 || (receipt.Action == JobAction.Refund && !receipt.Error.IsEmpty);
-            if (hasFailed && store.Topics.HasVersion7)
+            if (hasFailed)
                 job.Error = receipt.Error;
             seen.NoteIf(!job.Error.IsEmpty, Situation.JobErrorKept);
         }
@@ -347,10 +346,10 @@ internal sealed class ModelJob
 
     public bool IsDone { get; set; }
 
-    /// <summary>What the last worker that has released it has said, under command version 7.</summary>
+    /// <summary>What the last worker that has released it has said.</summary>
     public ByteString Error { get; set; } = ByteString.Empty;
 
-    /// <summary>Whether it was last handed out as a retry, under command version 6.</summary>
+    /// <summary>Whether it was last handed out as a retry.</summary>
     public bool IsRetry { get; set; }
 
     /// <summary>Whether it must be the next job of its partition to finish.</summary>

@@ -44,9 +44,6 @@ internal sealed class TopicCaller : IEndpoint
     /// <summary>Whether programs begin new work.</summary>
     public bool IsRunning => _cluster.Context.Plan.Workload.IsRunning;
 
-    /// <summary>Whether its workers say why jobs fail. Those of 0.6.0 do not.</summary>
-    public bool SendsErrors => _cluster.Context.Features.FoundingVersion >= CommandVersions.JobErrors;
-
     public long NowMicros => _cluster.Context.Events.Now;
 
     /// <summary>

@@ -27,13 +27,13 @@ internal sealed class TopicLedger
     private readonly VersionLedger _versions;
     private readonly CrashLedger _crashes;
 
-    public TopicLedger(SimulationContext context, byte foundingVersion)
+    public TopicLedger(SimulationContext context)
     {
         Files = new FileLedger(context);
         (AppliedLog log, Situations seen) = (context.Applied, context.Invariants.Situations);
         Compaction = new CompactionLedger(context);
         (_log, _seen) = (log, seen);
-        _versions = new VersionLedger(foundingVersion, seen);
+        _versions = new VersionLedger(seen);
         _crashes = new CrashLedger(seen);
         Jobs = new JobLedger(log.Store, seen);
         log.Store.Topics.Sink = Files;
@@ -54,12 +54,6 @@ internal sealed class TopicLedger
 
     /// <summary>Also the deleted ones, in the order of their creation.</summary>
     public IReadOnlyCollection<ModelTopic> AllTopics => [.. _byId.Values.Distinct()];
-
-    public bool HasVersion6 => _log.Store.Topics.HasVersion6;
-
-    public bool HasVersion8 => _log.Store.Topics.HasVersion8;
-
-    public bool HasFifoQueues => _log.Store.Topics.EnabledVersion >= CommandVersions.FifoQueues;
 
     /// <summary>A message of a stream.</summary>
     public static TopicMessage MessageOf(string stream, long number, int bytes) => new()
@@ -172,9 +166,9 @@ internal sealed class TopicLedger
     private void Applied(ulong index, long timeMicros, AppliedLog.Applied applied)
     {
         Files.EndCommand(index);
-        _versions.Apply(index, timeMicros, applied);
+        _versions.Apply(index, applied);
         if (new StoreCommand(applied.Command).ReadTopicSteps()
-            is not { Steps: [{ Kind: not Kind.NewRules }, ..] } steps)
+            is not { Steps.Count: > 0 } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
         _seen.NoteIf(reply.Failure == Failure.NoKey, Situation.KeylessMessageRefused);
@@ -402,7 +396,7 @@ internal sealed class TopicLedger
         }
         long newestMicros = partition.Messages[(int)first - 1].TimeMicros;
         bool hasExpired = limits.AgeMs > 0 && timeMicros - newestMicros > (long)limits.AgeMs * 1_000;
-        if (limits is { Compact: true, Bytes: > 0 } && _log.Store.Topics.LimitsAwaitPasses && !hasExpired)
+        if (limits is { Compact: true, Bytes: > 0 } && !hasExpired)
         {
             return CompactionLedger.HasHadLiveBytes(topic, limits.Bytes)
                 ? Situation.LiveDataTrimmed

@@ -5,8 +5,8 @@ namespace Chorus.Simulation.Topics;
 
 /// <summary>Creates the topics, and now and then trims, resizes or deletes one.</summary>
 /// <param name="caller">Its connection.</param>
-/// <param name="hasKafka">Whether it may use the steps of versions 4 and 5.</param>
-/// <param name="ignored">Named in every CREATE, which must ignore it as a replica of 0.3.0 does.</param>
+/// <param name="hasKafka">Whether it may use the steps for Kafka's producers and settings.</param>
+/// <param name="ignored">Named in every CREATE, which must ignore it.</param>
 internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partitioner ignored)
 {
     /// <summary>Trimmed by size or age.</summary>
@@ -53,20 +53,15 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
             TopicCommand.Write(new TopicStep { Kind = Kind.Grow, Topic = topic.Name, Settings = settings }), _ => { });
     }
 
-    /// <summary>Switches the newer command versions on, at some time, and often one after the other.</summary>
+    /// <summary>Switches the newest command version on, at some time. That is refused while a replica is down.
+    /// </summary>
     public void Switch() => caller.After(1_500_000, () =>
     {
-        byte version = (caller.NowMicros % 4) switch
-        {
-            1 => CommandVersions.Jobs,
-            3 => caller.NowMicros % 3 == 0 ? CommandVersions.JobErrors : CommandVersions.Newest,
-            _ => CommandVersions.Settings,
-        };
         if (caller.IsRunning)
-            caller.Write(CommandVersions.Enable(version), _ => Switch());
+            caller.Write(CommandVersions.Enable(CommandVersions.Newest), _ => Switch());
     });
 
-    // An older kind of step must ignore these settings, as a replica of 0.4.0 does.
+    // An older kind of step must ignore these settings.
     private void AddNewSettings(TopicStep step)
     {
         step.Settings.Compression = step.Settings.AgeMs == 500 ? Compression.None : Compression.Zstd;

@@ -53,7 +53,6 @@ internal sealed class TopicWorkload
         _readers = [new(new(cluster, "r0")), new(new(cluster, "r1"))];
         Array.ForEach(_members, member => member.Think());
         Array.ForEach(_readers, reader => reader.Think());
-        // Their first command ends the rules of version 3, which the other seeds go on trying.
         bool hasKafka = cluster.Context.Features.HasKafka;
         _kafka = [.. Enumerable.Range(0, hasKafka ? 3 : 0).Select(i => new KafkaProducer(new(cluster, $"k{i}")))];
         Array.ForEach(_kafka, producer => producer.Think());

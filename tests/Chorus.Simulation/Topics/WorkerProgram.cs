@@ -185,7 +185,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private void Fail(MemberProcess process, HeldJob job)
     {
-        string error = caller.SendsErrors ? $"{job.Attempt} at {job.Taken.Receipt.Offset} by {caller.Name}" : "";
+        string error = $"{job.Attempt} at {job.Taken.Receipt.Offset} by {caller.Name}";
         TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0);
         if (job.IsLastTry)
             GiveUp(process, job);

@@ -124,7 +124,7 @@ internal sealed class TransactionLedger : IMessageSink
             _processed = (InputFiles, 0);
         if (_processed.Offset != PositionOf(Processor.Group))
             throw new Violation("only a commit moves the processors", $"they no longer stand at {_processed.Offset}");
-        long shareBytes = cluster.Context.Plan.MemoryQuotaBytes / (State.HasVersion8 ? 2 : 4);
+        long shareBytes = cluster.Context.Plan.MemoryQuotaBytes / 2;
         if (shareBytes > 0 && State.Transactions.StagedBytes > shareBytes)
             throw new Violation("transactions keep to their share", $"they hold {State.Transactions.StagedBytes}");
         _woken.Clear();

@@ -27,16 +27,13 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
     private readonly SeededRandom _random = world.Store.World.Random.Fork();
     private ClientProcess _process = new(world.Store, "op", world.Cluster);
 
-    /// <summary>When it switches command version 8 on; 0: before the clients start; null: never.</summary>
+    /// <summary>When it switches the newest command version on, if the cluster lacks it; null: never.</summary>
     public long? SwitchAfterMicros { get; init; }
 
     public async Task SetUpAsync()
     {
         if (world.Store.World.Plan.RestartBytes > 0)
             await CauseRestartSnapshotsAsync();
-        await WriteAsync(CommandVersions.Enable(CommandVersions.Transactions));
-        if (SwitchAfterMicros == 0)
-            await WriteAsync(CommandVersions.Enable(CommandVersions.LargeTransactions));
         foreach (string topic in (string[])[Input, Changelog, Jobs, Small])
             await CreateAsync(topic);
         await WriteAsync(TopicCommand.Write(new TopicStep { Kind = Kind.Share, Topic = Jobs, Consumer = "workers" }));
@@ -82,11 +79,11 @@ internal sealed class TransactionOperator(KafkaWorld world, TransactionLedger le
         await world.DelayAsync(300_000);
     }
 
-    // It is refused while a replica is down, and the run then stays with version 7.
+    // It is refused while a replica is down, and the run then keeps its version.
     private async Task SwitchLaterAsync(long micros)
     {
         await world.DelayAsync(micros);
-        await _process.WriteAsync(null, CommandVersions.Enable(CommandVersions.LargeTransactions), default);
+        await _process.WriteAsync(null, CommandVersions.Enable(CommandVersions.Newest), default);
     }
 
     private byte[] ResetOf(string group)

@@ -31,7 +31,7 @@ internal sealed class TransactionRun
         _random = _world.Store.World.Random.Fork();
         _ledger = new TransactionLedger(_world);
         _faults = new NodeFaults(_world, _random);
-        _switchAfterMicros = id.Pick<long?>("switch to version 8", [null, 0, 0, DurationMicros / 3]);
+        _switchAfterMicros = id.Pick<long?>("switch to the newest version", [null, DurationMicros / 3]);
         _ = new TimeoutWatch(_world);
     }
 

@@ -56,9 +56,8 @@ internal sealed class TransactionalClient(KafkaWorld world, TransactionLedger le
     {
         world.Trace.Add(id, $"begins {transaction}");
         _refusing = null;
-        bool hasFingerprints = world.Cluster.State.Topics.HasVersion8;
         KafkaError error = await FillAsync(transaction);
-        if (error == KafkaError.None && hasFingerprints && Happens(0.1))
+        if (error == KafkaError.None && Happens(0.1))
             error = await RepeatWithOtherMessagesAsync(transaction);
         if (_refusing == _control.Link && !transaction.IsSpread && Happens(0.5))
             await CommitCarelesslyAsync(_refusing!);

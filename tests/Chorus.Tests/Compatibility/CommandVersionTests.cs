@@ -18,16 +18,14 @@ namespace Chorus.Tests.Compatibility;
 /// <summary>Which version a command has, and when a cluster begins to write a new one.</summary>
 public sealed class CommandVersionTests : IDisposable
 {
-    private static readonly byte[] OfVersion5 = TopicCommand.Write(new TopicStep
-    {
-        Kind = Kind.CreateConfigured,
-        Topic = "new",
-        Settings = new() { PartitionBytes = 1 << 20 },
-    });
-
     private readonly TemporaryDirectory _folder = new();
+    private readonly ProgramRun _program = new() { Connect = ClusterAccess.Connect };
 
-    public void Dispose() => _folder.Dispose();
+    public void Dispose()
+    {
+        _program.Dispose();
+        _folder.Dispose();
+    }
 
     [Fact]
     public void Every_operation_and_every_kind_of_step_has_a_version()
@@ -62,129 +60,92 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
-    public async Task A_new_cluster_switches_to_the_newest_version_at_the_first_use_of_any()
+    public async Task A_new_cluster_has_the_newest_version_for_its_first_topic()
     {
         using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
-        await using ChorusClient client = Connect(replica);
-        byte[] ofVersion4 = TopicCommand.Write(new TopicStep { Kind = Kind.NewProducer, Topic = "ids" });
-        Assert.True((await client.WriteAsync(ofVersion4)).IsOk);
-        Assert.Equal(4u, (await replica.StatusAsync())!.EnabledCommandVersion);
-
-        Assert.True((await client.WriteAsync(OfVersion5)).IsOk);
-        Assert.Equal(CommandVersions.Newest, (await replica.StatusAsync())!.EnabledCommandVersion);
-    }
-
-    [Theory]
-    [InlineData(5)]
-    [InlineData(6)]
-    public async Task A_new_cluster_keeps_the_version_that_an_operator_has_chosen(byte version)
-    {
-        using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
-        await using ChorusClient client = Connect(replica);
-
-        Assert.True((await client.WriteAsync(CommandVersions.Enable(version))).IsOk);
-        Assert.True((await client.WriteAsync(OfVersion5)).IsOk);
-
-        Assert.Equal(version, (await replica.StatusAsync())!.EnabledCommandVersion);
-    }
-
-    [Fact]
-    public void A_cluster_of_an_earlier_release_gets_version_7_only_from_an_operator()
-    {
-        using var replica = new RunningReplica(
-            FormatsWriter.Founder, StoredFormats.Copy(6, JobFormats.Directory, _folder.Path));
-        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
-        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
-
-        Assert.Equal(0, Run("topic", "create", "prices-of-today", "-compact"));
-        Assert.Equal(0, Run("command-version"));
-        Assert.StartsWith("command version 6; Client command-version 9", program.Out, StringComparison.Ordinal);
-        Assert.Equal(2, Run("command-version", "7"));
-        Assert.Contains("Loggers refuse the snapshots", program.Error, StringComparison.Ordinal);
-        Assert.Equal(0, Run("command-version", "7", "-yes"));
-        Assert.Equal("command version 7\n", program.Out);
-    }
-
-    [Fact]
-    public void A_worker_that_asks_for_order_fails_until_version_9_is_on()
-    {
-        using var replica = new RunningReplica(
-            FormatsWriter.Founder, StoredFormats.Copy(8, ReopenFormats.Directory, _folder.Path));
-        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
-        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
-        string[] work = ["work", "jobs", "-consumer", "ledger", "-fifo", "-servers", replica.ClientAddress];
-
-        Assert.NotEqual(0, program.Run([.. work, "-stop-at-end", "--", "true"]));
-        Assert.Contains("Client command-version 9", program.Error, StringComparison.Ordinal);
-        Assert.Equal(2, Run("command-version", "9"));
-        Assert.Contains("cannot go back to 0.10.0", program.Error, StringComparison.Ordinal);
-        Assert.Equal(0, Run("command-version", "9", "-yes"));
-        Assert.Equal(0, Run("consumer", "set", "jobs", "ledger", "-fifo"));
-        Assert.Contains("fifo", program.Out, StringComparison.Ordinal);
-
-        // A queue without jobs must not hide that it keeps no order.
-        Assert.Equal(0, Run("topic", "create", "idle"));
-        Assert.Equal(0, Run("consumer", "set", "idle", "ledger", "-shared"));
-        work[1] = "idle";
-        Assert.NotEqual(0, program.Run([.. work, "-stop-at-end", "--", "true"]));
-        Assert.Contains("is not a FIFO queue", program.Error, StringComparison.Ordinal);
-    }
-
-    [Fact]
-    public async Task An_upgraded_cluster_refuses_until_an_operator_has_switched_and_then_remembers_that()
-    {
-        string data = StoredFormats.Copy(4, KafkaProducerFormats.Directory, _folder.Path);
-        using (var replica = new RunningReplica(FormatsWriter.Founder, data))
-        {
-            await using ChorusClient client = Connect(replica);
-            ClientResult refusal = await client.WriteAsync(OfVersion5);
-            Assert.Equal(Code.Refused, refusal.Code);
-            Assert.Contains("Client command-version 5", refusal.Cure, StringComparison.Ordinal);
-
-            using var program = new ProgramRun { Connect = ClusterAccess.Connect };
-            Assert.Equal(2, program.Run("command-version", "5", "-servers", replica.ClientAddress));
-            Assert.Contains("change readers", program.Error, StringComparison.Ordinal);
-            program.Run("doctor", "-servers", replica.ClientAddress);
-            Assert.Contains("command version 4; Client command-version 9", program.Out, StringComparison.Ordinal);
-            Assert.Equal(0, program.Run("command-version", "5", "-yes", "-servers", replica.ClientAddress));
-            Assert.Equal("command version 5\n", program.Out);
-        }
-        using var restarted = new RunningReplica(FormatsWriter.Founder, data);
-        await using ChorusClient again = Connect(restarted);
-        Assert.True((await again.WriteAsync(OfVersion5)).IsOk);
-    }
-
-    [Fact]
-    public async Task A_cluster_that_is_founded_at_the_newest_version_has_it_for_its_first_topic()
-    {
-        using var replica = new RunningReplica(
-            "a", Path.Combine(_folder.Path, "a"), change: options => options with { FoundsAtNewestVersion = true });
         await using ChorusClient client = Connect(replica);
         await using var store = new KeyValueStore(client);
+        Assert.Equal(0, Run(replica, "command-version"));
+        Assert.Equal($"command version {CommandVersions.Newest}\n", _program.Out);
 
-        await store.PublishAsync("first", 1);
+        await store.PublishAsync("first", new string('x', TopicLimits.BatchBytesMax));
 
         Assert.Equal(TopicCompression.Producer, (await store.Topic("first").DescribeAsync())!.Compression);
         Assert.Equal(CommandVersions.Newest, (await replica.StatusAsync())!.EnabledCommandVersion);
     }
 
-    [Fact]
-    public void A_cluster_with_version_5_needs_the_switch_whatever_its_flags_say()
+    [Theory]
+    [InlineData(4, KafkaProducerFormats.Directory)]
+    [InlineData(6, JobFormats.Directory)]
+    [InlineData(8, ReopenFormats.Directory)]
+    [InlineData(9, FifoFormats.Directory)]
+    public void An_upgraded_cluster_switches_to_9_by_itself_and_to_10_only_when_told(int set, string directory)
     {
-        using var replica = new RunningReplica(
-            FormatsWriter.Founder, StoredFormats.Copy(5, SettingsFormats.Directory, _folder.Path),
-            change: options => options with { FoundsAtNewestVersion = true });
-        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
-        int Run(params string[] words) => program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
+        string data = StoredFormats.Copy(set, directory, _folder.Path);
+        using (var replica = new RunningReplica(FormatsWriter.Founder, data))
+        {
+            Assert.Equal(0, Run(replica, "topic", "create", "in-order"));
+            Assert.Equal(0, Run(replica, "consumer", "set", "in-order", "ledger", "-fifo"));
+            Assert.Equal(0, Run(replica, "command-version", "5", "-yes"));
+            Assert.Equal("command version 9\n", _program.Out);
+            Run(replica, "doctor");
+            Assert.Contains("command version 9; Client command-version 10", _program.Out, StringComparison.Ordinal);
 
-        Assert.NotEqual(0, Run("consumer", "pause", "orders", "mail"));
-        Assert.Contains("Client command-version 6", program.Error, StringComparison.Ordinal);
-        Assert.Equal(2, Run("command-version", "6"));
-        Assert.Contains("no new bases", program.Error, StringComparison.Ordinal);
-        Assert.Equal(0, Run("command-version", "6", "-yes"));
-        Assert.Equal(0, Run("consumer", "pause", "orders", "mail"));
-        Assert.Equal(0, Run("command-version", "5", "-yes"));
-        Assert.Equal("command version 6\n", program.Out);
+            Assert.Equal(2, Run(replica, "command-version", "10"));
+            Assert.Contains("cannot go back to 0.11.0", _program.Error, StringComparison.Ordinal);
+            Assert.Equal(0, Run(replica, "command-version", "10", "-yes"));
+        }
+        using var restarted = new RunningReplica(FormatsWriter.Founder, data);
+        Assert.Equal(0, Run(restarted, "set", "k", "v"));
+        Assert.Equal(0, Run(restarted, "command-version"));
+        Assert.Equal("command version 10\n", _program.Out);
+    }
+
+    [Fact]
+    public void A_worker_that_asks_for_order_fails_at_a_queue_that_keeps_none_even_without_jobs()
+    {
+        using var replica = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        string[] work = ["work", "idle", "-consumer", "ledger", "-fifo", "-servers", replica.ClientAddress];
+        Assert.Equal(0, Run(replica, "topic", "create", "idle"));
+        Assert.Equal(0, Run(replica, "consumer", "set", "idle", "ledger", "-shared"));
+
+        Assert.NotEqual(0, _program.Run([.. work, "-stop-at-end", "--", "true"]));
+
+        Assert.Contains("is not a FIFO queue", _program.Error, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(CommandVersions.Automatic)]
+    [InlineData(CommandVersions.Newest)]
+    public async Task A_new_shard_takes_the_version_of_its_store(byte version)
+    {
+        using var home = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        using var shard = new RunningReplica("b", Path.Combine(_folder.Path, "b"));
+        await using ChorusClient client = Connect(home);
+        Assert.True((await client.WriteAsync(CommandVersions.Enable(version))).IsOk);
+        Assert.Equal(0, Run(home, "shards", "init", "a"));
+
+        Assert.Equal(0, Run(home, "shards", "join", "b", shard.ClientAddress));
+
+        Assert.Equal(version, (await shard.StatusAsync())!.EnabledCommandVersion);
+    }
+
+    [Fact]
+    public async Task A_cluster_with_a_newer_version_joins_only_after_the_store_has_switched()
+    {
+        using var home = new RunningReplica("a", Path.Combine(_folder.Path, "a"));
+        using var shard = new RunningReplica("b", Path.Combine(_folder.Path, "b"));
+        await using ChorusClient client = Connect(home);
+        Assert.True((await client.WriteAsync(CommandVersions.Enable(CommandVersions.Automatic))).IsOk);
+        Assert.Equal(0, Run(home, "shards", "init", "a"));
+        Assert.Equal(0, Run(shard, "topic", "create", "trial"));
+        Assert.Equal(0, Run(shard, "topic", "delete", "trial"));
+
+        Assert.NotEqual(0, Run(home, "shards", "join", "b", shard.ClientAddress));
+
+        Assert.Contains("Client command-version 10 -yes", _program.Error, StringComparison.Ordinal);
+        Assert.Equal(0, Run(home, "command-version", "10", "-yes"));
+        Assert.Equal(0, Run(home, "shards", "join", "b", shard.ClientAddress));
     }
 
     [Theory]
@@ -203,13 +164,13 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Fact]
-    public void A_cluster_that_is_restored_from_an_upgraded_one_also_needs_the_switch()
+    public void A_cluster_that_is_restored_from_an_upgraded_one_stays_below_the_newest_version()
     {
         ReplayedState state = StateReplay.Run(
             StoredFormats.Copy(4, "backup", _folder.Path), null, withUncommitted: false, default);
         var founder = new Chorus.Raft.Member(new NodeId("a"), 0, MemberKind.Voter, "a:12000", "a:11000");
         Guid restored = RestoredDirectory.Create(Path.Combine(_folder.Path, "restored"), founder, state);
-        Assert.Equal(4, ClusterIds.FoundingVersionOf(restored));
+        Assert.Equal(CommandVersions.Automatic, ClusterIds.FoundingVersionOf(restored));
         Assert.Equal(CommandVersions.Newest, ClusterIds.FoundingVersionOf(ClusterIds.Draw()));
     }
 
@@ -232,6 +193,9 @@ public sealed class CommandVersionTests : IDisposable
         using SnapshotReader reader = SnapshotReader.OpenForKeys(storage, name);
         Assert.Equal(isRead, Record.Exception(() => reader.VerifyRest()) is null);
     }
+
+    private int Run(RunningReplica replica, params string[] words) =>
+        _program.Run([.. words, "-servers", replica.ClientAddress, "-timeout", "30"]);
 
     private static ChorusClient Connect(RunningReplica replica) =>
         new(new ChorusClientOptions { Servers = [replica.ClientAddress], Timeout = Waiting.Patience });

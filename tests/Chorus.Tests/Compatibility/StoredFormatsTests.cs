@@ -307,6 +307,10 @@ public sealed class StoredFormatsTests : IDisposable
     public async Task A_replica_starts_from_what_is_stored_and_has_its_state(int number)
     {
         string data = StoredFormats.Copy(number, "replica", _folder.Path);
+        KvStateMachine expected = StateReplay.Run(data, null, withUncommitted: true, default).Store;
+        Assert.Equal(StoredFormats.Expected(number, "state"), $"{expected.Digest:x16}");
+        // The leader adds its switch, which counts in the digest.
+        expected.Apply(default, 0, CommandVersions.Enable(CommandVersions.Automatic), new ArrayBufferWriter<byte>());
         using (var replica = new RunningReplica(FormatsWriter.Founder, data))
         {
             await using var client = new ChorusClient(new ChorusClientOptions
@@ -320,8 +324,9 @@ public sealed class StoredFormatsTests : IDisposable
             Assert.Equal("5", await TextAsync(store, "count"));
             Assert.Equal(Code.NotFound, (await store.GetAsync("gone"u8.ToArray())).Code);
             Assert.Equal(new string('f', 3000), await TextAsync(store, "large/5"));
-            Status status = (await client.StatusAsync(replica.ClientAddress))!;
-            Assert.Equal(StoredFormats.Expected(number, "state"), status.Digest);
+            Status status =
+                await replica.UntilAsync(one => one.EnabledCommandVersion == CommandVersions.Automatic, "the switch");
+            Assert.Equal($"{expected.Digest:x16}", status.Digest);
             Assert.Equal(1ul, status.Sessions);
             Assert.True((await store.SetAsync("b"u8.ToArray(), "later"u8.ToArray())).IsSuccess);
         }

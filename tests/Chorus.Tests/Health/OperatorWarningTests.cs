@@ -1,10 +1,7 @@
-using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
-using Chorus.Common.State;
-using Chorus.Common.Store;
 using Chorus.Tests.Hosting;
 using Chorus.Tests.Recovery;
-using Chorus.Tests.Topics;
 
 namespace Chorus.Tests.Health;
 
@@ -37,60 +34,22 @@ public sealed class OperatorWarningTests : IDisposable
     }
 
     [Fact]
-    public void The_switch_to_version_8_says_when_it_makes_transactions_smaller()
-    {
-        const string Warning = "transactions must be smaller";
-        using var replica = new RunningReplica(
-            "a", _shell.In("a"), change: options => options with { MemoryQuotaBytes = 100_000 });
-        _shell.Use(replica.ClientAddress);
-        _shell.Run("publish t v");
-        _shell.Run("command-version 7 -yes");
-        Assert.Equal(2, _shell.Program.Run("command-version", "8"));
-        Assert.DoesNotContain(Warning, _shell.Program.Error);
-
-        _shell.Run($"set large {new string('x', 60_000)}");
-
-        Waiting.Poll(
-            () => _shell.Program.Run("command-version", "8") == 2 && _shell.Program.Error.Contains(Warning),
-            "the lower limits are named");
-        _shell.Run("command-version 8 -yes");
-        Assert.Contains(Warning, _shell.Program.Error);
-        _shell.Run("command-version");
-        Assert.DoesNotContain(Warning, _shell.Program.Error);
-    }
-
-    [Fact]
-    public void An_older_or_silent_Logger_is_named_before_a_switch()
+    public async Task An_older_or_silent_Logger_is_named_before_a_switch()
     {
         using var replica = new RunningReplica(
             "a", _shell.In("a"), change: options => options with { AddToStatus = status => status.Version = "99.0.0" });
         using var logger = new RunningLogger(RunningLogger.Cluster("log", _shell.In("log"), replica.Join));
         _shell.Use(replica.ClientAddress);
+        Assert.True((await replica.Caller.WriteAsync(CommandVersions.Enable(CommandVersions.Automatic))).IsOk);
 
         Waiting.Poll(
-            () => _shell.Program.Run("command-version", "8") == 2
+            () => _shell.Program.Run("command-version", "10") == 2
                 && _shell.Program.Error.Contains("the Logger log runs version"),
             "the older Logger is named");
 
         logger.Stop();
-        _shell.Run("command-version 7 -yes");
+        _shell.Run("command-version 10 -yes");
         Assert.Contains("the Logger log does not report its version", _shell.Program.Error);
-    }
-
-    [Theory]
-    [InlineData(0, 7, false)]
-    [InlineData(0, 8, true)]
-    [InlineData(7, 8, true)]
-    [InlineData(8, 8, false)]
-    public void A_Logger_holds_up_the_switch_to_a_version_after_7(uint reported, byte wanted, bool isHeldUp)
-    {
-        using var world = new MessageWorld(1, loggers: ["log"]);
-        ReplicaContext replica = world.Cluster.Leader.Replica.Context;
-        replica.Ports.Reports!.Set(new ObserverReport(new("log"), 1, default, 0, 0) { CommandVersion = reported });
-
-        var versions = new VersionSwitch(replica, replica.Machine.Find<TopicMachine>()!.State);
-
-        Assert.Equal(isHeldUp, versions.FindOutdatedLogger(wanted) is not null);
     }
 
     [Fact]

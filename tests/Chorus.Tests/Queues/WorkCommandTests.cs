@@ -256,7 +256,6 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
     {
         foreach (string job in (string[])["a", "b", "c"])
             Store.Run("publish", "single", job);
-        Store.Run("command-version", "6", "-yes");
         Work("single", "--", "sh", "-c", "exit 65");
         Assert.Matches(@"dead +0 +1 +1 +\S+Z +.*code 65", Store.Run("consumer", "jobs", "single", "c"));
         Waiting.Poll(

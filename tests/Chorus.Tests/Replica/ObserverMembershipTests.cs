@@ -119,35 +119,13 @@ public sealed class ObserverMembershipTests : IDisposable
         Assert.Equal(0ul, Status().Counters["chorus_feed_watches_refused_total"]);
     }
 
-    // A Logger of 0.6.0 reports 0, and one that is down reports nothing.
-    [Theory]
-    [InlineData(7, 7u)]
-    [InlineData(0, 6u)]
-    [InlineData(8, 8u)]
-    [InlineData(9, 9u)]
-    [InlineData(null, 9u)]
-    public async Task A_new_cluster_switches_to_the_command_version_that_its_observer_supports(
-        int? reported, uint expected)
-    {
-        var clusterId = new Guid(Join("log0", 7).ClusterId.Span);
-        using var transfer = new ZmqTransferClient(_context);
-        if (reported is { } version)
-            Report(transfer, clusterId, 7, index: 1, (byte)version);
-        var step = new TopicStep { Kind = TopicStep.Types.Kind.CreateConfigured, Topic = "t", Settings = new() };
-
-        Assert.Equal(Code.Ok, (await _cluster.Caller.WriteAsync(TopicCommand.Write(step))).Code);
-
-        Assert.Equal(expected, Status().EnabledCommandVersion);
-    }
-
-    private void Report(
-        ZmqTransferClient transfer, Guid clusterId, ulong incarnation, ulong index, byte commandVersion = 0) =>
+    private void Report(ZmqTransferClient transfer, Guid clusterId, ulong incarnation, ulong index) =>
         Waiting.Poll(
             () =>
             {
                 TransferRequests.TrySendReport(
                     transfer, _cluster.Source.TransferAddress, clusterId, new NodeId("log0"), incarnation,
-                    Header(index), archivedUntil: default, commandVersion);
+                    Header(index), archivedUntil: default, CommandVersions.Newest);
                 return Members()[1].MatchIndex == index;
             },
             $"the report of index {index} to be shown");

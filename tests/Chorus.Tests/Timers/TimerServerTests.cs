@@ -69,7 +69,6 @@ public sealed class TimerServerTests
     {
         using var world = new MessageWorld(1);
         ResourceWorld.Node leader = world.Cluster.Leader;
-        world.Cluster.Ask(new Request { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Timers)) });
         world.Do(new() { Kind = Kind.Create, Topic = "t", Settings = new() { Bytes = 1 << 20, UntilConsumed = true } });
         void SetTimer(long delayMicros) => world.Do(new TopicStep(MessageWorld.Publish("t", 1))
         {

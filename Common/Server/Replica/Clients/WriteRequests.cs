@@ -5,7 +5,8 @@ using Chorus.Raft;
 namespace Chorus.Common.Replica;
 
 /// <summary>
-/// Takes the writes of clients to the leader's log, or holds them while the leadership changes or the time may jump.
+/// Takes the writes of clients to the leader's log, or holds them while the leadership or the rules change, or the time
+/// may jump.
 /// </summary>
 internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension extension)
 {
@@ -21,7 +22,7 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
     public bool CanRelease =>
         HoldsWrites && _node.TransferTarget.IsNone && _node.Role == Role.Leader && !MustWait;
 
-    private bool MustWait => extension.DefersWrites || replica.Time.HoldsWrites;
+    private bool MustWait => extension.DefersWrites || extension.HoldsWrites || replica.Time.HoldsWrites;
 
     /// <summary>Takes up the writes that wait, unless their clients could only be told to ask around.</summary>
     public void Release()
@@ -41,7 +42,8 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
     /// <summary>Takes a write that its caller may send.</summary>
     public void Take(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
     {
-        if (IsAcceptable(target, command, out byte version) && !extension.TryDelay(target, envelope, command, version))
+        if (IsAcceptable(target, envelope, command, out byte version)
+            && !extension.TryDelay(target, envelope, command, version))
             Propose(target, envelope, command, version);
     }
 
@@ -81,14 +83,29 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
     // The leader and the members may have changed while it waited.
     private void Resume(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
     {
-        if (IsAcceptable(target, command, out byte version))
+        if (IsAcceptable(target, envelope, command, out byte version))
             Propose(target, envelope, command, version);
     }
 
-    private bool IsAcceptable(in ReplyTarget target, ReadOnlySpan<byte> command, out byte version)
+    // False if the write is refused or held.
+    private bool IsAcceptable(
+        in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, out byte version)
     {
         version = 0;
-        return CheckLeader(target) && IsValid(target, command, out version) && extension.Accepts(target, command);
+        if (!CheckLeader(target) || !extension.TryAppendFirst(target, command))
+            return false;
+        if (!extension.HoldsWrites)
+            return IsValid(target, command, out version) && extension.Accepts(target, command);
+        if (_proposals.HasRoom(target, RecordHeader.SizeBytes + command.Length))
+            Hold(target, envelope, command);
+        return false;
+    }
+
+    private void Hold(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command)
+    {
+        if (_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
+            return;
+        _responder.Fail(target, Code.Overloaded, "too many writes are waiting for the next leader", Responder.TryLater);
     }
 
     private void Propose(in ReplyTarget target, in SessionEnvelope envelope, ReadOnlySpan<byte> command, byte version)
@@ -99,9 +116,7 @@ internal sealed class WriteRequests(ReplicaContext replica, IReplicaExtension ex
             return;
         if (!_node.TransferTarget.IsNone || isDeferred || replica.Time.HoldsWrites)
         {
-            if (!_held.TryAdd(target, envelope, command, replica.Clock.MonotonicMicros))
-                _responder.Fail(target, Code.Overloaded,
-                    "too many writes are waiting for the next leader", Responder.TryLater);
+            Hold(target, envelope, command);
             return;
         }
         if (!extension.TryPrepare(target, ref command, version))

@@ -154,13 +154,6 @@ internal sealed class MemberSurvey(
         return Code.Ok;
     }
 
-    /// <summary>The newest command version that a voter or learner supports; null if it has not answered.</summary>
-    public uint? VersionOf(Member member) =>
-        _said.TryGetValue(member.Id, out Said said)
-        && (said.Incarnation == member.Incarnation || member.Incarnation == 0)
-            ? said.CommandVersion
-            : null;
-
     // A member that needs a snapshot must hear of it before it can be elected.
     private bool MayMissJump() => Log is { LagSkippedAtMicros: > 0 } or { Jumps.All.Count: > 0 }
         && node.Peers.Any(peer => peer.RecentlyActive && peer.Match.Next < Log.FirstIndex);

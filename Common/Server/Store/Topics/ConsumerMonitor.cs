@@ -171,7 +171,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Limits = { limits[consumer] },
             Lost = consumer.LostCount,
             LostMicros = consumer.LostMicros,
-            ReplaysAlone = ConsumerLimits.ReplaysAlone(state, consumer),
+            ReplaysAlone = ConsumerLimits.ReplaysAlone(consumer),
         };
         Stall[] stalls = _observed.GetValueOrDefault(consumer)?.Stalls ?? [];
         if (stalls.Min(stall => stall.SinceMicros) is { } sinceMicros)

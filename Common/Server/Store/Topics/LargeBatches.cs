@@ -9,7 +9,7 @@ namespace Chorus.Common.Store;
 /// A replica may apply a record before its own log has flushed it. The batch then waits in the cache, and so do those
 /// behind it, since each extent is written in order.
 /// </remarks>
-internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, TopicState state, MessageStore store)
+internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, MessageStore store)
 {
     // After so many of the usual delays, a stalled log no longer holds up the message files.
     private const int DelaysMax = 20;
@@ -19,8 +19,7 @@ internal sealed class LargeBatches(ReplicaContext replica, TopicPort port, Topic
     private (ulong Index, long SinceMicros)? _stall;
 
     /// <summary>Whether a batch of some length is a candidate. Called while it is applied.</summary>
-    /// <remarks>Programs that cannot read the lists refuse a directory with command version 7.</remarks>
-    public bool IsLarge(int bytes) => bytes >= port.LargeBatchBytes && state.HasVersion7 && replica.Options.IsDurable;
+    public bool IsLarge(int bytes) => bytes >= port.LargeBatchBytes && replica.Options.IsDurable;
 
     /// <summary>Borrows the messages of a candidate from the log's memory, if that is where they are applied from.
     /// </summary>

@@ -58,7 +58,7 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
         Limits = new BacklogLimits(port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax, options.Incarnation));
         Reclaimer = new SegmentReclaimer(replica, port, Writer.Places, trimmed, disk) { Damaged = NoteDamaged };
-        _large = new LargeBatches(replica, port, state, this);
+        _large = new LargeBatches(replica, port, this);
         _pieces = new PieceWriter(Writer);
         _writeBack = new MessageWriteBack(Writer.Files, disk, port.WriteBackBytes);
         _flush = new MessageFlush(options.ClusterId, port.Storage, Writer.Files, disk);

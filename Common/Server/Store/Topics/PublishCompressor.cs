@@ -111,7 +111,7 @@ internal sealed class PublishCompressor(TopicState state, IDiskExecutor executor
     // Null if there are none.
     private Dictionary<string, BatchCodec>? TopicsToCompress(in StoreCommand command)
     {
-        if (state.EnabledVersion < CommandVersions.Settings || command.Bytes.Length < StepCompression.BatchBytesMin)
+        if (command.Bytes.Length < StepCompression.BatchBytesMin)
             return null;
         Dictionary<string, BatchCodec>? topics = null;
         for (var steps = new WireReader(command.TopicBody); command.ChangesTopics && steps.Read();)

@@ -1,5 +1,4 @@
 using Chorus.Common.KeyValue;
-using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Raft;
@@ -10,8 +9,7 @@ namespace Chorus.Common.Store;
 /// Decides which commands for topics a leader appends, by the applied state and by the commands that it has appended
 /// since. Used by the loop's thread.
 /// </summary>
-internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, TopicState state, TopicService service)
-    : IAdmissionCheck
+internal sealed class TopicAdmission(ReplicaContext replica, TopicState state, TopicService service) : IAdmissionCheck
 {
     private readonly PendingTopicWrites _pending = new();
     private readonly SizeAdmission _sizes = new(replica, state, service.Cleaner.Rounds);
@@ -50,52 +48,10 @@ internal sealed class TopicAdmission(ReplicaContext replica, TopicPort port, Top
     /// <summary>Whether a TRIM could remove what newer settings keep.</summary>
     public bool IsOutdated(byte[] due) => _pending.Outdates(due);
 
-    /// <summary>
-    /// Appends <see cref="TopicCommand.NewRules"/> if a valid command needs them. Until all members know them, a
-    /// harmless command does without.
-    /// </summary>
-    /// <returns>False if the command is refused.</returns>
-    public bool TryAdoptRules(in ReplyTarget target, ReadOnlySpan<byte> command, byte version)
-    {
-        RulesNeed need = ChangesTopics(command, version, out StoreCommand read) ? NeedOf(read) : RulesNeed.None;
-        if (need == RulesNeed.None || (need == RulesNeed.Useful && !port.AdoptsRulesEarly))
-            return true;
-        // The rules would lock out a member of 0.3.0 that is down, although nobody has asked for a new feature.
-        Code code = replica.Survey.Check(
-            CommandVersions.Retention, out string message, out string cure, needsAllAnswers: true);
-        if (code == Code.Refused && need == RulesNeed.Useful)
-            return true;
-        if (code == Code.Refused)
-        {
-            message = $"with the retention of 0.3.0 this size could empty the topic, and {message}";
-            cure += "; until then, Client topic trim removes old messages";
-        }
-        if (code != Code.Ok)
-            replica.Responder.Fail(target, code, message, cure);
-        byte[] rules = TopicCommand.NewRules;
-        if (code != Code.Ok || !replica.Proposals.HasRoom(target, RecordHeader.SizeBytes + rules.Length))
-            return false;
-        replica.Proposals.Append(RecordKind.Command, replica.Time.NowMicros, rules, CommandVersions.Retention);
-        return true;
-    }
-
     // The version spares most commands another parse.
     private static bool ChangesTopics(ReadOnlySpan<byte> command, byte version, out StoreCommand read)
     {
         read = version >= CommandVersions.Topics ? new StoreCommand(command) : default;
         return read.ChangesTopics;
-    }
-
-    private RulesNeed NeedOf(in StoreCommand command)
-    {
-        if (!TopicCommand.HasSettings(command))
-            return RulesNeed.None;
-        // The most that the entries which are not applied yet may publish.
-        (LogIndex applied, Term term) = (replica.Applier.AppliedIndex, replica.Applier.AppliedTerm);
-        long comingBytes = term == replica.Node.Term
-            ? _pending.BytesAfter(term, applied)
-            : replica.Log.BytesBetween(applied.Next, replica.Log.LastIndex.Next);
-        lock (state.Lock)
-            return Retention.NeedOf(state, command.ReadTopicSteps()!.Steps[0], comingBytes);
     }
 }

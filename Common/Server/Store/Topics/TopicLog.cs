@@ -74,8 +74,10 @@ internal static partial class TopicLog
         "the Kafka transaction of transactional.id '{Id}' has committed without its messages for a deleted topic")]
     public static partial void TransactionLostTopic(this ILogger logger, NodeId node, string id);
 
-    [LoggerMessage(4430, LogLevel.Information, "the cluster has command version {Version}, so {Losses}")]
-    public static partial void UsesOldCommands(this ILogger logger, NodeId node, byte version, string losses);
+    [LoggerMessage(4430, LogLevel.Warning,
+        "the cluster serves only keys until it has switched to command version {Version}: {Cause}. {Cure}")]
+    public static partial void SwitchIsHeldUp(
+        this ILogger logger, NodeId node, byte version, string cause, string cure);
 
     [LoggerMessage(4431, LogLevel.Warning, "{Trouble}. {Cure}")]
     public static partial void ConsumerAtLimit(this ILogger logger, NodeId node, string trouble, string cure);

@@ -32,9 +32,6 @@ internal sealed record TopicPort
     /// </summary>
     public Func<bool, IStateMachine?>? MakeState { get; init; }
 
-    /// <summary>Whether a leader adopts newer rules of retention before the older ones would do harm.</summary>
-    public bool AdoptsRulesEarly { get; init; } = true;
-
     /// <summary>How compacted topics are cleaned and served.</summary>
     public CompactionOptions Compaction { get; init; } = new();
 

@@ -253,7 +253,7 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
     public void Propose()
     {
         _notices.Send();
-        if (!_state.HasVersion6)
+        if (_state.LastId == 0)
             return;
         lock (_state.Lock)
         {
@@ -460,7 +460,6 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
         TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);
-        summary.LoweredTransactionLimits = Transactions.DescribeLoweredLimits();
         return Timers.AddTo(summary);
     }
 

@@ -36,9 +36,9 @@ internal static class TopicSummaries
             Largest =
             {
                 // A large topic must not displace one that is losing keys.
-                state.Topics.OrderByDescending(topic => IsLosingKeys(topic, state))
+                state.Topics.OrderByDescending(topic => IsLosingKeys(topic))
                     .ThenByDescending(topic => topic.Bytes).Take(ListedMax).OrderByDescending(topic => topic.Bytes)
-                    .Select(topic => UsageOf(topic, state)),
+                    .Select(topic => UsageOf(topic)),
             },
             Lags = { consumers },
         };
@@ -59,7 +59,7 @@ internal static class TopicSummaries
         .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)
         .Take(ListedMax).OrderByDescending(BacklogOf);
 
-    private static TopicUsage UsageOf(Topic topic, TopicState state)
+    private static TopicUsage UsageOf(Topic topic)
     {
         var usage = new TopicUsage
         {
@@ -72,12 +72,12 @@ internal static class TopicSummaries
             return usage;
         usage.UncompactedBytes = (ulong)topic.Partitions.Sum(partition => partition.Bytes - partition.BlockBytes);
         usage.CompactedMicros = topic.Partitions.Max(partition => partition.Compaction?.EndedMicros ?? 0);
-        usage.LiveExceedsLimit = IsLosingKeys(topic, state);
+        usage.LiveExceedsLimit = IsLosingKeys(topic);
         return usage;
     }
 
-    private static bool IsLosingKeys(Topic topic, TopicState state) =>
-        topic.Settings.Compact && SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(state));
+    private static bool IsLosingKeys(Topic topic) =>
+        topic.Settings.Compact && SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded);
 
     private static int UrgencyOf(ConsumerLag consumer, DateTimeOffset now)
     {

@@ -61,16 +61,9 @@ internal sealed class TransactionAdmission : IAdmissionCheck
             _committing.Add(index, CommittedBytesOf(read));
     }
 
-    /// <summary>Says which limits a switch from command version 7 to 8 would lower now; empty if none.</summary>
-    public string DescribeLoweredLimits() =>
-        _state.EnabledVersion == CommandVersions.Transactions ? LimitsOfVersion8().DescribeLowered(QuotaBytes) : "";
-
     private static string SizeOf(long bytes) => FindingText.Size((ulong)bytes);
 
-    private TransactionMemory PresentLimits() =>
-        _state.HasVersion8 ? LimitsOfVersion8() : TransactionMemory.OfVersion7(QuotaBytes);
-
-    private TransactionMemory LimitsOfVersion8()
+    private TransactionMemory PresentLimits()
     {
         long otherBytes = _size is null ? 0 : _size.UsedBytes - _state.Transactions.StagedBytes;
         return TransactionMemory.Of(QuotaBytes, otherBytes, _replica.Options.TransactionMemoryBytes);
@@ -126,10 +119,9 @@ internal sealed class TransactionAdmission : IAdmissionCheck
         }
         // Only the finding names the holder, whose id may lie outside the prefixes of this producer.
         _state.Transactions.Activity.NoteRefusal(id, cause + holder, _replica.Time.NowMicros);
-        string flags = _state.HasVersion8 ? "-maxmemory or -kafka-transaction-memory" : "-maxmemory";
         _replica.Responder.Refuse(
             target, Code.Refused, RefusalReason.MemoryFull, cause,
-            $"{cure}, or restart the replicas with a higher {flags}");
+            $"{cure}, or restart the replicas with a higher -maxmemory or -kafka-transaction-memory");
     }
 
     // A commit is a small record, so the log's own limits would let any number of large transactions through.

@@ -1,5 +1,3 @@
-using Chorus.Common.Health;
-
 namespace Chorus.Common.Store;
 
 /// <summary>How much memory Kafka's open transactions may hold at one moment.</summary>
@@ -11,12 +9,12 @@ internal readonly record struct TransactionMemory(long AllBytes, long OneBytes, 
     // A transaction is small if this many of its size fit into the reserve.
     private const int SmallOnesInReserve = 16;
 
-    // The limit of one transaction in command version 7. The default stays at least that, if there is room.
-    private const long Version7OneBytes = 64 << 20;
+    // The default limit of one transaction is at least this, if there is room.
+    private const long OneBytesMin = 64 << 20;
 
     private long FreeBytes { get; init; } = long.MaxValue;
 
-    /// <summary>The limits from command version 8 on.</summary>
+    /// <summary>Derives the limits from the free memory.</summary>
     /// <param name="quotaBytes">The memory quota; 0: there is none.</param>
     /// <param name="otherBytes">What the rest of the state takes.</param>
     /// <param name="chosenBytes">The operator's limit of all together, if there is one.</param>
@@ -28,33 +26,12 @@ internal readonly record struct TransactionMemory(long AllBytes, long OneBytes, 
         long reservedBytes = allBytes / 4;
         long oneBytes = allBytes / 2;
         if (chosenBytes is null)
-            oneBytes = Math.Max(oneBytes, Math.Min(Version7OneBytes, allBytes - reservedBytes));
+            oneBytes = Math.Max(oneBytes, Math.Min(OneBytesMin, allBytes - reservedBytes));
         return new(allBytes, oneBytes, reservedBytes) { FreeBytes = freeBytes };
     }
 
-    /// <summary>The limits of command version 7, where <c>Apply</c> limits the size of each transaction.</summary>
-    public static TransactionMemory OfVersion7(long quotaBytes) =>
-        new(quotaBytes == 0 ? long.MaxValue : quotaBytes / 4, OneBytes: long.MaxValue, ReservedBytes: 0);
-
     /// <summary>The total up to which large transactions may grow.</summary>
     public long UnreservedBytes => AllBytes - ReservedBytes;
-
-    /// <summary>Says which of these limits are lower than those of command version 7; empty if none is.</summary>
-    /// <param name="quotaBytes">The memory quota; 0: there is none.</param>
-    public string DescribeLowered(long quotaBytes)
-    {
-        long allBefore = OfVersion7(quotaBytes).AllBytes;
-        long oneBefore = Math.Min(allBefore, Version7OneBytes);
-        List<string> lowered = [];
-        if (OneBytes < oneBefore)
-            lowered.Add($"one can hold {Change(oneBefore, OneBytes)}");
-        if (quotaBytes > 0 && UnreservedBytes < allBefore)
-            lowered.Add($"large ones together can hold {Change(allBefore, UnreservedBytes)}");
-        return string.Join(", and ", lowered);
-
-        static string Change(long before, long after) =>
-            $"{FindingText.Size((ulong)after)} instead of {FindingText.Size((ulong)before)}";
-    }
 
     /// <summary>Whether a transaction of some size may take from the reserve.</summary>
     public bool IsSmall(long bytes) => bytes <= ReservedBytes / SmallOnesInReserve;

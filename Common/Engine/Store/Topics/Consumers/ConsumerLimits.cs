@@ -50,8 +50,8 @@ internal static class ConsumerLimits
     }
 
     /// <summary>Whether advice to replay a consumer's dead letters must name <c>-alone</c>.</summary>
-    public static bool ReplaysAlone(TopicState state, Consumer consumer) =>
-        state.HasVersion8 && consumer.Queue is not null
+    public static bool ReplaysAlone(Consumer consumer) =>
+        consumer.Queue is not null
         && consumer.Topic.Consumers.Values.Any(one => one != consumer && !JobRules.IsReplayer(one.Info.Name));
 
     private static string CureOfDeadLetters(TopicState state, Consumer replayer)
@@ -65,7 +65,7 @@ internal static class ConsumerLimits
             .FirstOrDefault(consumer => consumer.ReplayerName == replayer.Info.Name);
         if (owner is null)
             return $"These are the dead letters of a deleted consumer: {discard}";
-        string alone = ReplaysAlone(state, owner) ? " -alone" : "";
+        string alone = ReplaysAlone(owner) ? " -alone" : "";
         return $"These are dead letters: run Client consumer replay '{owner.Topic.Name}' '{owner.Info.Name}' "
             + $"-dead-letters {letters}{alone}, or {discard}";
     }

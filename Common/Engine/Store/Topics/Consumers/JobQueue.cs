@@ -30,9 +30,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // The leased jobs that were handed out before.
     private int _leasedRetries;
 
-    // The retries that were handed out ahead of new jobs, and not made up for. Not replicated.
-    private long _retriesAhead;
-
     public Topic Topic => topic;
 
     /// <summary>The name of the consumer.</summary>
@@ -79,10 +76,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     // How many new jobs may be opened.
     private int Room => Math.Min(JobRules.OpenJobsMax - OpenCount, JobRules.AllOpenJobsMax - state.JobCount);
 
-    // Before version 6 a TAKE prefers retries. So the leader ends no more delays until new jobs have had their turn.
-    private bool HoldsRetriesBack =>
-        !state.HasVersion6 && _ready.Count + _retriesAhead > 0 && Room > 0 && CountUntaken() > 0;
-
     /// <summary>The oldest job of a partition that is not finished.</summary>
     public ulong FloorOf(Partition partition) => Positions[partition.Number].Offset;
 
@@ -98,7 +91,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     /// <summary>When a WAKE would first change something; <see cref="long.MaxValue"/>: never.</summary>
     public long DueMicros(bool sparesLeases) => Math.Min(
-        HoldsRetriesBack ? long.MaxValue : FirstDeadline(_delayed),
+        FirstDeadline(_delayed),
         sparesLeases ? long.MaxValue : FirstDeadline(_leased));
 
     /// <summary>What would come of a receipt.</summary>
@@ -147,7 +140,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             if (retry is not null && (newJobs <= 0 || IsTurnOfRetry()))
             {
                 takesSuspect &= !retry.IsSuspect;
-                _retriesAhead = newJobs > 0 ? _retriesAhead + 1 : 0;
                 result.Jobs.Add(HandOut(retry, isRetry: true, index, dueMicros));
                 continue;
             }
@@ -156,7 +148,6 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             while (Positions[partition].Untaken >= topic.Partitions[partition].End)
                 partition = (partition + 1) % Positions.Count;
             newJobs--;
-            _retriesAhead = newJobs > 0 ? Math.Max(0, _retriesAhead - 1) : 0;
             result.Jobs.Add(HandOut(Open(Positions[partition]), isRetry: false, index, dueMicros));
         }
         TakenCount += result.Jobs.Count;

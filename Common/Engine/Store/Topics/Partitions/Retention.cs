@@ -1,21 +1,6 @@
-using Chorus.Common.Protocol;
 using Chorus.Raft;
-using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.KeyValue;
-
-/// <summary>Whether the settings of a topic need the rules of command version 4.</summary>
-internal enum RulesNeed
-{
-    /// <summary>The present rules keep about what the size limit allows.</summary>
-    None,
-
-    /// <summary>The older rules may keep much less when the topic is full.</summary>
-    Useful,
-
-    /// <summary>The older rules may remove most of the messages that the topic has now.</summary>
-    Required,
-}
 
 /// <summary>Decides which blocks and extents a topic no longer keeps. <see cref="TrimPlanner"/> trims within extents.
 /// </summary>
@@ -103,29 +88,6 @@ internal static class Retention
             .MinBy(partition => partition.Extents[0].LastMicros)!.IsHeldByJobs();
     }
 
-    /// <summary>Whether the rules of version 3 would keep much less than new settings allow.</summary>
-    /// <param name="state">The state.</param>
-    /// <param name="step">Any step.</param>
-    /// <param name="comingBytes">The most that may be published before the step is applied.</param>
-    public static RulesNeed NeedOf(TopicState state, TopicStep step, long comingBytes)
-    {
-        Topic? topic = state.Find(step.Topic);
-        bool isChange = step.Kind == Kind.Create ? topic is null
-            : step is { Kind: Kind.Set, Settings: { HasBytes: true } or { HasUntilConsumed: true } };
-        TopicSettings before = topic?.Settings ?? TopicState.Defaults;
-        if (!isChange || state.KeepsOldestExtents
-            || TopicState.Merge(before, step.Settings) is not { Bytes: > 0, UntilConsumed: false } after)
-            return RulesNeed.None;
-        if (step.Kind == Kind.Create)
-            return IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
-        long largest = Math.Min(comingBytes, before.Partitions * ExtentSizes.BytesMax(before))
-            + (topic?.Partitions.Sum(one => one.Extents.Max(extent => (long?)extent.Bytes)) ?? 0);
-        bool isLowered = before.UntilConsumed || before.Bytes == 0 || after.Bytes < before.Bytes;
-        if (largest > (long)after.Bytes / Tolerance)
-            return isLowered ? RulesNeed.Required : RulesNeed.Useful;
-        return topic is not null && IsCoarse(after) ? RulesNeed.Useful : RulesNeed.None;
-    }
-
     private static void TrimToOwnSize(TopicState state, Partition partition, LogIndex index, long timeMicros)
     {
         while (IsOverOwnSize(partition) && !partition.IsHeldByJobs())
@@ -135,10 +97,6 @@ internal static class Retention
     // As in Kafka, a file goes only if the rest of its partition still reaches the limit.
     private static bool IsOverOwnSize(Partition partition) => partition.Oldest is { } oldest
         && partition.Bytes - oldest.Bytes - partition.ReplacedBytes >= (long)partition.Topic.Settings.PartitionBytes;
-
-    private static bool IsCoarse(TopicSettings settings) =>
-        (settings.Partitions * ExtentSizes.BytesMax(settings)) + TopicLimits.BatchBytesMax
-            > (long)settings.Bytes / Tolerance;
 
     private static long OldestBytes(Topic topic) =>
         topic.Partitions.Sum(partition => (partition.Oldest?.Bytes ?? 0) + partition.ReplacedBytes);

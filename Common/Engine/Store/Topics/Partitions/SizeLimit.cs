@@ -40,12 +40,7 @@ internal readonly record struct SizeLimit(Topic Topic, Partition? Own)
         AppliesTo(topic.Settings) ? topic.Partitions.Select(Of).Distinct() : [];
 
     /// <summary>Whether the last passes have kept so much that the limit removes the newest values of keys.</summary>
-    public bool IsExceeded(TopicState state)
-    {
-        // Where Apply enforces the limit, the messages between two passes displace live data too.
-        long roomBytes = state.LimitsAwaitPasses ? Bytes : Bytes - (Bytes / GrowthFraction);
-        return Partitions.Sum(partition => partition.LiveBytes) >= roomBytes;
-    }
+    public bool IsExceeded => Partitions.Sum(partition => partition.LiveBytes) >= Bytes;
 
     /// <summary>
     /// Where to trim each partition so that its oldest blocks go, as long as the other blocks still reach the limit.

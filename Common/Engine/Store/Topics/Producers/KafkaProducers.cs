@@ -106,17 +106,6 @@ internal sealed class KafkaProducers(TopicDigest digest)
         digest.Change(_times);
     }
 
-    /// <summary>A restored cluster without RESUME forgets all producers, so that each may go on anywhere.</summary>
-    /// <param name="version">The highest command version that the cluster may use.</param>
-    public void AdaptToVersion(byte version)
-    {
-        bool canResume = version >= CommandVersions.Settings;
-        if (canResume)
-            return;
-        foreach (Entry entry in _byUse.ToArray())
-            Drop(entry);
-    }
-
     /// <summary>Describes the producers of a topic.</summary>
     public IEnumerable<ActiveProducers.Types.Entry> Of(Topic topic) =>
         from known in _byUse.Select(entry => entry.State)

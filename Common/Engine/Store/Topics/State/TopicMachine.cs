@@ -201,9 +201,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         {
             { EnabledVersion: >= CommandVersions.SafeDefaults } => SnapshotSection.Version10,
             { EnabledVersion: CommandVersions.FifoQueues } => SnapshotSection.Version9,
-            { HasVersion8: true } => SnapshotSection.Version8,
-            { HasVersion7: true } => SnapshotSection.Version7,
-            { HasVersion6: true } => SnapshotSection.Version6,
+            { EnabledVersion: CommandVersions.ReopenedJobs } => SnapshotSection.Version8,
+            { EnabledVersion: CommandVersions.Timers } => SnapshotSection.Version7,
+            { EnabledVersion: CommandVersions.Jobs } => SnapshotSection.Version6,
             { EnabledVersion: CommandVersions.Settings } => SnapshotSection.Version5,
             { KeepsOldestExtents: true } => SnapshotSection.Retention,
             _ => SnapshotSection.Topics,
@@ -315,10 +315,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         TopicInfo info = topic.Describe(query.Consumers && !isNamed);
         info.RestoredMicros = topic.RestoredMicros;
         info.Compacted = topic.IsCompacted;
-        info.LiveExceedsLimit = SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded(_state));
+        info.LiveExceedsLimit = SizeLimit.AllOf(topic).Any(limit => limit.IsExceeded);
         info.Archived = _state.IsArchived && !topic.IsCompacted;
-        if (_state.HasVersion6)
-            info.CommandVersion = _state.EnabledVersion;
+        info.CommandVersion = _state.EnabledVersion;
         if (topic.Consumers.TryGetValue(query.Consumer, out Consumer? named))
             info.Consumers.Add(named.Describe());
         info.Timers = (ulong)_state.Timers.CountOf(topic);

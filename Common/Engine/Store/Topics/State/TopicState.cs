@@ -54,18 +54,6 @@ internal sealed class TopicState
         }
     } = new(CommandVersions.Topics);
 
-    /// <summary>Whether consumers follow the rules of command version 6.</summary>
-    public bool HasVersion6 => EnabledVersion >= CommandVersions.Jobs;
-
-    /// <summary>Whether command version 7 is switched on.</summary>
-    public bool HasVersion7 => EnabledVersion >= CommandVersions.JobErrors;
-
-    /// <summary>Whether command version 8 is switched on.</summary>
-    public bool HasVersion8 => EnabledVersion >= CommandVersions.ReopenedJobs;
-
-    /// <summary>Whether <c>Apply</c> leaves the size limits of compacted topics to the leader.</summary>
-    public bool LimitsAwaitPasses => EnabledVersion >= CommandVersions.LimitsAwaitPasses;
-
     /// <summary>Whether this node has ever seen a topic with a <see cref="SizeLimit"/>. Not replicated.</summary>
     public bool HasSizeLimits { get; private set; }
 

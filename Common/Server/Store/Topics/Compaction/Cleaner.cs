@@ -87,7 +87,7 @@ internal sealed class Cleaner
         _side.HasWork = false;
         if (!Leads || _term != _replica.Node.Term)
             Reset();
-        if (!Leads || _state.EnabledVersion < CommandVersions.Compaction)
+        if (!Leads)
             return;
         Rounds.Work();
         if (_main.IsFree)

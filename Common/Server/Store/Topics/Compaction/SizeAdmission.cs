@@ -27,8 +27,6 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
     /// <summary>Whether a valid command about topics may be the next entry of the log; refuses it if not.</summary>
     public bool Admits(in ReplyTarget target, in StoreCommand command)
     {
-        if (state.HasVersion6 && TopicCommand.HasSettings(command))
-            return AdmitsSettings(target, command.ReadTopicSteps()!.Steps[0]);
         if (!state.HasSizeLimits)
             return true;
         ForgetApplied();
@@ -68,10 +66,6 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
         return SizeLimit.AllOf(topic).Any(limit => MustWait(limit, bytes: 0));
     }
 
-    private static bool IsOver(Topic topic, TopicSettings settings) => settings.HasPartitionBytes
-        ? topic.Partitions.Any(partition => partition.Bytes >= (long)settings.PartitionBytes)
-        : topic.Bytes >= (long)settings.Bytes;
-
     private SizeLimit? LimitOf(TopicStep step, LogIndex index)
     {
         if (!step.Kind.IsPublish() && !step.Kind.IsAppend())
@@ -90,10 +84,7 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
         if (uncompactedBytes < limit.GrowthBytesMax)
             return false;
         long totalBytes = limit.BlockBytes + uncompactedBytes + bytes;
-        // Where Apply enforces the limit, the topic must stay below it. That is in vain if the live data fills it.
-        bool mustWait = state.LimitsAwaitPasses
-            ? totalBytes >= LimitFactorMax * limit.Bytes
-            : totalBytes >= limit.Bytes && !limit.IsExceeded(state);
+        bool mustWait = totalBytes >= LimitFactorMax * limit.Bytes;
         if (mustWait || SizeRounds.IsDue(limit, uncompactedBytes))
             rounds.Begin(limit).HoldsPublishes |= mustWait;
         return mustWait;
@@ -119,23 +110,5 @@ internal sealed class SizeAdmission(ReplicaContext replica, TopicState state, Si
             if (_comingBytes[limit] == 0)
                 _comingBytes.Remove(limit);
         }
-    }
-
-    // With command version 6, applying a lower limit removes the oldest messages at once.
-    private bool AdmitsSettings(in ReplyTarget target, TopicStep step)
-    {
-        if (state.LimitsAwaitPasses || !step.Kind.IsSetting() || state.Find(step.Topic) is not { } topic)
-            return true;
-        TopicSettings after = TopicState.MergeWithCompaction(topic.Settings, step.Settings);
-        bool isLowered = topic.Settings.Bytes == 0 || after.Bytes < topic.Settings.Bytes;
-        if (!SizeLimit.AppliesTo(after) || !isLowered || !IsOver(topic, after)
-            || topic.Partitions.All(partition => partition.UncompactedBytes == 0))
-            return true;
-        replica.Responder.FailForVersion(
-            target, Code.Refused,
-            $"this size would remove keys of topic {topic.Name} before it is compacted, because command version "
-                + $"{CommandVersions.LimitsAwaitPasses} is not switched on",
-            $"Run Client command-version {CommandVersions.LimitsAwaitPasses}, or set the size after a pass");
-        return false;
     }
 }

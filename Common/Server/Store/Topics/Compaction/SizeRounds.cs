@@ -119,7 +119,7 @@ internal sealed class SizeRounds(
         if (replica.Applier.AppliedIndex < round.LastTrim)
             return false;
         Topic topic = limit.Topic;
-        if (limit.IsExceeded(state) && _warnedAtMicros.TryAdd(topic, replica.Clock.MonotonicMicros))
+        if (limit.IsExceeded && _warnedAtMicros.TryAdd(topic, replica.Clock.MonotonicMicros))
         {
             replica.Logger.LiveDataExceedsLimit(
                 replica.Options.Id, CompactionSettings.ExceededText(topic.Name), CompactionSettings.CureOf(topic.Name));

@@ -29,10 +29,6 @@ internal static class KafkaClientMutants
         LateRetriesResume = false,
         // A batch that cannot go on gets UNKNOWN_PRODUCER_ID.
         RefusalsStopProducers = false,
-        // A restore keeps the producers although the cluster cannot use RESUME.
-        RestoresKeepProducers = false,
-        // A restore forgets the producers although it can.
-        RestoresForgetProducers = false,
         // Each commit has the fence of its own check, however long its request has waited.
         FencesFollowChecks = false,
         // A member's new connection takes its fence without writing first.

@@ -6,8 +6,6 @@ internal static class TimerMutants
     public static bool
         // A FIRE publishes a timer that was replaced after the leader had found it due.
         ReplacedTimersFire = false,
-        // A timer is set by a command of the version of a plain publish, which older servers take.
-        TimersInOldVersion = false,
         // Apply refuses a time zone that its own replica lacks.
         ZonesCheckedInApply = false,
         // A leader takes UTC for a time zone that it lacks.

@@ -100,15 +100,7 @@ internal static class TopicMutants
         AppendsOvertake = false,
         // A replica describes a topic as far as it has applied, so that Kafka's consumers are out of range.
         LaggingReplicasDescribe = false,
-        // The steps for Kafka have the version that replicas of 0.3.0 know.
-        KafkaStepsInOldVersion = false,
-        // A CREATE takes the partitioner from a field that replicas of 0.3.0 ignore.
-        NewFieldInOldStep = false,
-        // The steps for Kafka's settings have the version that replicas of 0.4.0 know.
-        SettingsInOldVersion = false,
-        // A SET takes the limit of partitions from a field that replicas of 0.4.0 ignore.
-        PartitionLimitInOldStep = false,
-        // An upgraded cluster uses version 5 without the operator's switch.
+        // A new cluster takes commands for topics without its switch.
         VersionsSlipIn = false,
         // The limits of all partitions count as one, so that a busy partition displaces a quiet one.
         PartitionsShareLimits = false,
@@ -154,8 +146,6 @@ internal static class TopicMutants
         RetriesComeEarly = false,
         // Leaders write a WAKE only for leases.
         RetriesNeverCome = false,
-        // A transaction that settles jobs has the version that replicas of 0.3.0 know.
-        JobStepsInOldVersion = false,
         // A worker without jobs keeps taking.
         IdleWorkersTake = false,
         // A worker runs all jobs of a shared take, although a commit has failed and kept its place.
@@ -174,8 +164,6 @@ internal static class TopicMutants
         ClaimsKeepReceipts = false,
         // A worker that is killed while it stops uses an attempt.
         StoppingUsesAttempt = false,
-        // An operator's steps have the version that replicas of 0.5.0 know.
-        OperatorStepsInOldVersion = false,
         // A member that leaves an ordered consumer counts as crashed.
         LeavingCountsAsCrash = false,
         // Leaders let the other readers of a dead-letter topic use its letters up.
@@ -186,8 +174,6 @@ internal static class TopicMutants
         OldReceiptsSettleReopened = false,
         // The SKIP of a dead letter is applied although its REOPEN is refused.
         RefusedReopenUsesLetter = false,
-        // Jobs keep their errors before command version 7 is switched on.
-        JobErrorsBeforeSwitch = false,
         // The errors in a snapshot do not count for the cluster's limit.
         LoadedJobErrorsUncounted = false,
         // The link to a segment is deleted once the log is cut, although lists name it.

@@ -1,0 +1,61 @@
+using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
+using Chorus.Tests.Topics;
+using Google.Protobuf;
+using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+
+namespace Chorus.Tests.Replica;
+
+/// <summary>What holds up the switches of an upgraded cluster.</summary>
+public sealed class VersionSwitchTests
+{
+    private static readonly Request Publish = MessageWorld.Write(MessageWorld.Publish("t", 1));
+
+    private static readonly Request SwitchToNewest =
+        new() { Write = ByteString.CopyFrom(CommandVersions.Enable(CommandVersions.Newest)) };
+
+    [Fact]
+    public void A_leader_switches_without_a_request_and_without_a_word_from_its_Logger()
+    {
+        using var world = new MessageWorld(3, loggers: ["log"]);
+
+        world.RunUntil(() => world.Cluster.Nodes.All(node => VersionOf(node) == CommandVersions.Automatic));
+    }
+
+    [Fact]
+    public void While_a_running_replica_lacks_the_version_keys_are_served_and_topics_wait()
+    {
+        var older = new UnsupportedCommands(CommandVersions.Automatic, "too old", "Upgrade it");
+        using var world = new MessageWorld(3, prepare: node => node.Unsupported = older);
+        Node leader = world.Cluster.Leader;
+        Node last = world.Cluster.Followers[0];
+        foreach (Node node in world.Cluster.Nodes.Where(node => node != last))
+            node.Replica.Context.Survey.Unsupported = null;
+        world.Cluster.Run(6_000);
+
+        Assert.Equal(Code.Ok, leader.Ask(ResourceWorld.Set("k", 1)).Code);
+        Response refusal = leader.Ask(Publish);
+        Assert.Equal(Code.Overloaded, refusal.Code);
+        Assert.Contains($"command version 9: {last.Name} does not support", refusal.Message, StringComparison.Ordinal);
+        Assert.Single(leader.Heard.Warnings, line => line.Contains("serves only keys", StringComparison.Ordinal));
+
+        last.Replica.Context.Survey.Unsupported = null;
+
+        world.RunUntil(() => leader.Ask(Publish).Code == Code.Ok);
+        Assert.Equal(CommandVersions.Automatic, VersionOf(leader));
+    }
+
+    [Theory]
+    [InlineData(CommandVersions.Automatic, Code.Refused)]
+    [InlineData(CommandVersions.Newest, Code.Ok)]
+    public void An_older_Logger_holds_up_the_switch_to_the_newest_version(byte reported, Code expected)
+    {
+        using var world = new MessageWorld(1, loggers: ["log"]);
+        world.Cluster.Leader.Reports!.Set(
+            new ObserverReport(new("log"), 1, default, 0, 0) { CommandVersion = reported });
+
+        Assert.Equal(expected, world.Cluster.Ask(SwitchToNewest).Code);
+    }
+
+    private static uint VersionOf(Node node) => node.Status().EnabledCommandVersion;
+}
