@@ -20,6 +20,7 @@ internal static class DiskStorageProcess
         ReplicaHostOptions host = options.Process.Host;
         PosixStorage storage = PosixStorage.OpenPrivate(
             options.File is { } path ? Path.GetDirectoryName(Path.GetFullPath(path))! : host.DataDirectory);
+        storage.ClosesFiles = options.File is not null;
         string name = options.File is null ? SlotFile.DefaultName : Path.GetFileName(options.File);
         IDisposable watch = setting.Files!.Add(
             storage, other => SlotFile.IsPart(name, other),

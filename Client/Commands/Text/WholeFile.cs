@@ -15,7 +15,7 @@ internal sealed class WholeFile : IDisposable
 
     /// <summary>Begins to write. A file that exists keeps its mode.</summary>
     /// <param name="path">Where.</param>
-    /// <param name="isPrivate">Whether a new file is closed to other accounts.</param>
+    /// <param name="isPrivate">Whether the file is closed to other accounts, even if it was open to all.</param>
     public WholeFile(string path, bool isPrivate = false)
     {
         _path = path;
@@ -27,6 +27,8 @@ internal sealed class WholeFile : IDisposable
         Writer = new StreamWriter(_file, bufferSize: BufferChars) { NewLine = "\n" };
         if (_temporary is not null && old.Exists && !OperatingSystem.IsWindows())
             File.SetUnixFileMode(_temporary, old.UnixFileMode);
+        if (isPrivate && _temporary is not null)
+            PrivatePaths.Close(_temporary);
     }
 
     public StreamWriter Writer { get; }

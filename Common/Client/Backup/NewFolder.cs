@@ -28,6 +28,8 @@ internal static class NewFolder
         string full = FullPathOf(path);
         bool isInPlace = Directory.Exists(full);
         string unfinished = UnfinishedOf(full);
+        if (isInPlace)
+            NodeDirectory.CloseToOthers(full);
         fill(unfinished);
         if (isInPlace)
         {

@@ -64,6 +64,7 @@ internal sealed class StoreBackupFolder : IDisposable
                 ?? throw ChorusException.Failed("in_use", $"{path} is in use", Cure));
         try
         {
+            NodeDirectory.CloseToOthers(path);
             foreach (ShardGroup group in layout.Present)
                 folder.PathOf(group);
             folder.Adopt(layout);

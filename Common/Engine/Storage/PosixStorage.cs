@@ -173,6 +173,9 @@ internal sealed class PosixStorage : IStorage
     /// <inheritdoc/>
     public void SyncDirectory() => _syncsNames = LibC.SyncDirectory(Location);
 
+    /// <summary>Whether each file that is written is closed to other accounts, because the folder is not.</summary>
+    internal bool ClosesFiles { get; set; }
+
     /// <summary>Opens a directory. If it is missing, it is made and closed to other accounts.</summary>
     internal static PosixStorage OpenPrivate(string path)
     {
@@ -282,6 +285,11 @@ internal sealed class PosixStorage : IStorage
         using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, path);
         try
         {
+            if (ClosesFiles && access != FileAccess.Read && File.Exists(path) == (mode == FileMode.Open))
+            {
+                PrivatePaths.CreateOrCloseFile(path);
+                mode = FileMode.Open;
+            }
             return new PosixFile(
                 path,
                 OnceThereAreFree(

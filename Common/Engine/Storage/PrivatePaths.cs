@@ -1,7 +1,7 @@
 namespace Chorus.Common.Log;
 
 /// <summary>
-/// Closes new folders and files with users' data to other accounts. In a folder with the set-group-ID bit, by which an
+/// Closes folders and files with users' data to other accounts. In a folder with the set-group-ID bit, by which an
 /// administrator shares it with a group, that group keeps the access that it has there. On Windows, the access list of
 /// the parent applies.
 /// </summary>
@@ -12,6 +12,7 @@ internal static class PrivatePaths
 {
     private const UnixFileMode Owner = UnixFileMode.UserRead | UnixFileMode.UserWrite;
     private const UnixFileMode Group = UnixFileMode.GroupRead | UnixFileMode.GroupWrite;
+    private const UnixFileMode Others = UnixFileMode.OtherRead | UnixFileMode.OtherWrite | UnixFileMode.OtherExecute;
 
     /// <summary>Creates a folder durably, unless it exists. Missing parents get the usual mode.</summary>
     public static void CreateFolder(string path)
@@ -36,6 +37,45 @@ internal static class PrivatePaths
     /// <summary>The mode for a new file outside such a folder.</summary>
     public static UnixFileMode ModeOfFile(string path) =>
         Owner | (SharedMode(Path.GetDirectoryName(Path.GetFullPath(path)) ?? path) & Group);
+
+    /// <summary>Creates an empty file with that mode. If the file exists, it is closed instead.</summary>
+    /// <exception cref="UnauthorizedAccessException">It is open, and belongs to another account.</exception>
+    public static void CreateOrCloseFile(string path)
+    {
+        if (OperatingSystem.IsWindows())
+            return;
+        if (File.Exists(path))
+        {
+            Close(path);
+            return;
+        }
+        var options = new FileStreamOptions
+        {
+            Mode = FileMode.OpenOrCreate,
+            Access = FileAccess.Write,
+            Share = FileShare.ReadWrite,
+            UnixCreateMode = ModeOfFile(path),
+        };
+        new FileStream(path, options).Dispose();
+    }
+
+    /// <summary>
+    /// Closes a file or folder that is open to all accounts. Its group then has its access only from the umask, so it
+    /// loses that too, unless the set-group-ID bit shares it. A mode that shuts others out was chosen, and stays.
+    /// </summary>
+    /// <exception cref="UnauthorizedAccessException">It is open, and belongs to another account.</exception>
+    public static void Close(string path)
+    {
+        if (OperatingSystem.IsWindows())
+            return;
+        UnixFileMode mode = File.GetUnixFileMode(path);
+        if ((mode & Others) == UnixFileMode.None)
+            return;
+        string parent = Path.GetDirectoryName(Path.TrimEndingDirectorySeparator(Path.GetFullPath(path))) ?? path;
+        bool isShared = mode.HasFlag(UnixFileMode.SetGroup) || SharedMode(parent) != UnixFileMode.None;
+        UnixFileMode removed = isShared ? Others : Others | Group | UnixFileMode.GroupExecute;
+        File.SetUnixFileMode(path, mode & ~removed);
+    }
 
     private static UnixFileMode SharedMode(string folder)
     {

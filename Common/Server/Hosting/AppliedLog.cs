@@ -78,6 +78,9 @@ internal sealed class AppliedLog : IStateMachine, IStateParts, IDisposable
                 ?? throw ChorusException.Failed(
                     "applied_log", $"-logfolder: another process writes the log of '{node}' in {folder}",
                     "Stop that process, or name another folder");
+            // The folder may hold other things, so each file is closed by itself.
+            foreach (string earlier in Directory.EnumerateFiles(folder, $"{node}-applied-*{Extension}"))
+                PrivatePaths.Close(earlier);
             int newest = NewestNumber(folder, node);
             AppliedLogOrigin? origin = null;
             if (!startsAnew && newest > 0)

@@ -20,6 +20,7 @@ internal sealed class AppliedLogFile : IDisposable
     private AppliedLogFile(string path)
     {
         Path = path;
+        PrivatePaths.CreateOrCloseFile(path);
         _handle = File.OpenHandle(path, FileMode.OpenOrCreate, FileAccess.ReadWrite, FileShare.Read);
     }
 

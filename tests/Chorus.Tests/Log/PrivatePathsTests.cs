@@ -1,6 +1,8 @@
 using System.Runtime.Versioning;
 using Chorus.Client.Commands;
+using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
+using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
 
 namespace Chorus.Tests.Log;
@@ -32,18 +34,72 @@ public sealed class PrivatePathsTests : IDisposable
         Assert.Equal(Mode(file) & ~masked, File.GetUnixFileMode(In("export")));
     }
 
-    [LinuxFact]
-    public void What_exists_keeps_its_mode()
+    [LinuxTheory]
+    [InlineData("755", "700")]
+    [InlineData("777", "700")]
+    [InlineData("2755", "2750")]
+    [InlineData("750", "750")]
+    public void A_folder_that_exists_is_closed_but_stays_shared_with_a_chosen_group(string before, string after)
     {
-        File.SetUnixFileMode(Directory.CreateDirectory(In("data")).FullName, Mode("755"));
-        File.WriteAllText(In("export"), "yesterday");
-        File.SetUnixFileMode(In("export"), Mode("644"));
+        foreach (string name in (string[])["data", "restored"])
+            File.SetUnixFileMode(Directory.CreateDirectory(In(name)).FullName, Mode(before));
 
         NodeDirectory.Open(In("data"), "a").Dispose();
+        NewFolder.Build(In("restored"), "-data", path => NodeDirectory.Open(path, "a").Dispose());
+
+        Assert.Equal(Mode(after), File.GetUnixFileMode(In("data")));
+        Assert.Equal(Mode(after), File.GetUnixFileMode(In("restored")));
+    }
+
+    [LinuxFact]
+    public void A_folder_that_is_named_by_mistake_keeps_its_mode()
+    {
+        File.SetUnixFileMode(_folder.Path, Mode("755"));
+        File.WriteAllText(In("notes.txt"), "");
+
+        new Daemon("a", _folder.Path, verbose: false, quiet: true, LogForm.Text).Dispose();
+        Assert.Throws<NodeDirectoryException>(() => NodeDirectory.Open(_folder.Path, "a"));
+
+        Assert.Equal(Mode("755"), File.GetUnixFileMode(_folder.Path));
+    }
+
+    [LinuxTheory]
+    [InlineData("644", "600")]
+    [InlineData("640", "640")]
+    public void An_export_does_not_inherit_a_mode_that_is_open_to_all(string before, string after)
+    {
+        File.WriteAllText(In("export"), "yesterday");
+        File.SetUnixFileMode(In("export"), Mode(before));
+
         Export(In("export"));
 
-        Assert.Equal(Mode("755"), File.GetUnixFileMode(In("data")));
-        Assert.Equal(Mode("644"), File.GetUnixFileMode(In("export")));
+        Assert.Equal(Mode(after), File.GetUnixFileMode(In("export")));
+    }
+
+    [LinuxFact]
+    public void Data_in_a_folder_that_may_hold_other_things_is_closed_file_by_file()
+    {
+        File.SetUnixFileMode(_folder.Path, Mode("755"));
+        AppliedLog.Open(new KvStateMachine(), _folder.Path, "a", startsAnew: true).Dispose();
+        string earlier = Assert.Single(Directory.GetFiles(_folder.Path, "a-applied-*"));
+        File.SetUnixFileMode(earlier, Mode("644"));
+
+        AppliedLog.Open(new KvStateMachine(), _folder.Path, "a", startsAnew: true).Dispose();
+        using var disk = new ProgramProcess("DiskStorage");
+        int[] ports = FreePorts.Take(4);
+        disk.Launch(
+        [
+            "-id", "a", "-data", In("data"), "-file", In("slots"), "-slots", "10", "-port", $":{ports[0]}",
+            "-raft", $":{ports[1]}", "-hrecov", $":{ports[2]}", "-feed", $":{ports[3]}",
+        ]);
+        Waiting.Until(() => Directory.GetFiles(_folder.Path, "slots.j*").Length == 2, "the journals are made");
+        disk.Kill();
+
+        string[] files =
+            [.. Directory.GetFiles(_folder.Path, "a-applied-*"), .. Directory.GetFiles(_folder.Path, "slots*")];
+        Assert.Equal(5, files.Length);
+        Assert.All(files, file => Assert.Equal(Mode("600"), File.GetUnixFileMode(file)));
+        Assert.Equal(Mode("755"), File.GetUnixFileMode(_folder.Path));
     }
 
     private static UnixFileMode Mode(string octal) => (UnixFileMode)Convert.ToInt32(octal, 8);

@@ -86,6 +86,7 @@ internal sealed class NodeDirectory : IDisposable
         FileLock @lock = Lock(storage);
         try
         {
+            CloseToOthers(storage.Location);
             return new NodeDirectory(storage, @lock, ReadOrCreate(storage, nodeId, isObserver));
         }
         catch
@@ -121,6 +122,23 @@ internal sealed class NodeDirectory : IDisposable
 
     /// <summary>Lets other processes in.</summary>
     public void Dispose() => _lock.Dispose();
+
+    /// <summary>Closes a folder to other accounts, once it is known to hold nothing but Chorus's files.</summary>
+    /// <exception cref="NodeDirectoryException">It is open to all, and belongs to another account.</exception>
+    internal static void CloseToOthers(string path)
+    {
+        try
+        {
+            PrivatePaths.Close(path);
+        }
+        catch (UnauthorizedAccessException)
+        {
+            throw new NodeDirectoryException(
+                $"Every account can read {Path.GetFullPath(path)}, and only its owner can change that",
+                "Make this account its owner, or close it with chmod o=. If it is empty, you can name a new folder "
+                    + "in it instead");
+        }
+    }
 
     private static void RefuseForeign(PosixStorage storage)
     {
