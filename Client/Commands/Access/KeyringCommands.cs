@@ -103,7 +103,7 @@ internal sealed class KeyringCommands
         }
             .WithFlags([.. _grant.Options, _context.Output])
             .WithExamples(
-                new("Client access trust alice.key", "alice may read, write and administer"),
+                new("Client access trust alice.key -role writer", "alice may read and write"),
                 new("Client access trust log0.key -role observer", "log0 may record the log, without a vote"))
             .Does((parsed, _) =>
             {
@@ -111,7 +111,7 @@ internal sealed class KeyringCommands
                 CheckName(key.Name);
                 KeyFile? before = KeyringFolder.ReadIfValid(TrustedPath(key.Name));
                 bool isSame = before?.PublicKey == key.PublicKey;
-                Grant grant = _grant.Read(parsed) ?? (isSame ? before!.Grant : null) ?? key.Grant ?? Grant.Default;
+                Grant grant = _grant.Read(parsed) ?? (isSame ? before!.Grant : null) ?? throw RoleMissing(key);
                 key.Trust(TrustedPath(key.Name), grant);
                 _keyring.Reinstate(key.Fingerprint);
                 if (before is not null && !isSame)
@@ -122,6 +122,12 @@ internal sealed class KeyringCommands
                 return Tell(parsed, $"trusted as {grant}", key);
             });
     }
+
+    // The file comes from the key's owner, who must not choose its rights.
+    private static ChorusException RoleMissing(KeyFile key) => ChorusException.Usage(
+        $"-role must say what {key.Name} may do" + (key.Grant is { } named ? $"; the file suggests '{named}'" : ""),
+        "Add -role with the smallest role that is enough: monitor, reader, consumer or writer for an application, "
+            + "client for an operator, observer for a Logger, or member for a replica");
 
     private Command List() => new Command("list", "Lists the CURVE keys, tokens and signers, with their roles.")
         .WithFlags(_context.Output)

@@ -130,11 +130,12 @@ internal sealed class ZapHandler : IDisposable
         string which = holder is null
             ? $"its CURVE key {key[..KeyLettersShown]}... is not in {_trusted.Folder}"
             : $"the CURVE key of {holder.Name} has the role {holder.Grant}";
-        string cure = holder is null ? "Trust it with Client access trust FILE" : "Trust it in another role";
+        string cure = holder is null ? "Trust it with Client access trust FILE -role ROLE" : "Trust it in another role";
         if (_trusted.IsRevoked(key))
         {
             which = $"its CURVE key {key[..KeyLettersShown]}... is revoked in {_trusted.Folder}";
-            cure = "To admit it again, run Client access trust FILE, and copy that whole folder to the servers";
+            cure = "To admit it again, run Client access trust FILE -role ROLE, and copy that whole folder to the "
+                + "servers";
         }
         int cause = (int)((uint)string.GetHashCode(key, StringComparison.Ordinal) % Causes);
         if (_told.Tell(cause, Environment.TickCount64,

@@ -109,6 +109,23 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void A_new_key_is_trusted_only_with_a_role_from_the_command_line()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "alice"));
+        string file = Path.Combine(Keys, "alice.key");
+        Assert.Equal(2, _program.Run("access", "trust", file));
+        Assert.Contains("-role", _program.Error, StringComparison.Ordinal);
+
+        KeyFile.Read(file).WritePublic(file, KeyRole.Member);
+        Assert.Equal(2, _program.Run("access", "trust", file));
+        string trusted = Path.Combine(Keys, "trusted", "alice.key");
+        Assert.False(File.Exists(trusted));
+
+        Assert.Equal(0, _program.Run("access", "trust", file, "-role", "reader"));
+        Assert.Equal(KeyRole.Reader, KeyFile.Read(trusted).Role);
+    }
+
+    [Fact]
     public void A_prefix_limit_outlasts_a_rotation_and_revoke_removes_all_files_of_an_owner()
     {
         Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader", "-prefix", "a/"));
