@@ -68,7 +68,7 @@ def expand(text: str, variables: dict[str, str]) -> str:
 
 
 class Pod(threading.Thread):
-    """One pod with one container, from its binding to its deletion."""
+    """One pod with one container and perhaps an init container, from its binding to its deletion."""
 
     def __init__(self, api: Api, pod: Json, number: int) -> None:
         super().__init__(daemon=True)
@@ -82,6 +82,7 @@ class Pod(threading.Thread):
         self.folder = HERE / "pods" / self.meta["name"]
         self.user = self.spec["securityContext"]["runAsUser"]
         self.restarts = 0
+        self.uninitialized: list[Json] = list(self.spec.get("initContainers", []))
         self.reported: Json = {}
 
     def run(self) -> None:
@@ -103,12 +104,19 @@ class Pod(threading.Thread):
 
     def attempt(self) -> bool:
         """Runs the container once, if it can start. Returns whether the pod has ended for good."""
-        image = HERE / "images" / self.container["image"].replace(":", "_")
-        mounts = self.mounts() if image.exists() else None
+        container = self.uninitialized[0] if self.uninitialized else self.container
+        image = HERE / "images" / container["image"].replace(":", "_")
+        mounts = self.mounts(container) if image.exists() else None
         if mounts is None:
             self.report("Pending", {"waiting": {"reason": "ContainerCreating" if image.exists() else "ImagePullBackOff"}})
             return False
-        code = self.watch(self.start_container([f"{image}:/chorus:ro", *mounts]))
+        process = self.start_container(container, [f"{image}:/chorus:ro", *mounts])
+        if self.uninitialized:
+            self.initialize(process)
+            return False
+        (self.folder / "pid").write_text(str(process.pid))
+        self.event(f"started {container['image']}:")
+        code = self.watch(process)
         self.event(f"ended with {code}:")
         if self.spec["restartPolicy"] == "Never":
             self.report("Failed" if code else "Succeeded", {"terminated": {"exitCode": code}})
@@ -119,32 +127,37 @@ class Pod(threading.Thread):
             time.sleep(RESTART_SECONDS)
         return False
 
-    def start_container(self, mounts: list[str]) -> subprocess.Popen[bytes]:
+    def initialize(self, process: subprocess.Popen[bytes]) -> None:
+        if process.wait() == 0:
+            self.uninitialized.pop(0)
+            return
+        self.restarts += 1
+        self.report("Pending", {"waiting": {"reason": "CrashLoopBackOff"}})
+        time.sleep(RESTART_SECONDS)
+
+    def start_container(self, container: Json, mounts: list[str]) -> subprocess.Popen[bytes]:
         variables = dict(IMAGE_VARIABLES)
-        for source in self.container.get("envFrom", []):
+        for source in container.get("envFrom", []):
             secret = self.api.call("GET", f"{self.space}/secrets/{source['secretRef']['name']}")
             variables |= {name: base64.b64decode(value).decode() for name, value in secret.get("data", {}).items()}
-        for variable in self.container.get("env", []):
+        for variable in container.get("env", []):
             field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             variables[variable["name"]] = (
                 self.meta[field.removeprefix("metadata.")] if field else expand(variable["value"], variables))
-        command = [expand(word, variables) for word in self.container["command"] + self.container.get("args", [])]
+        command = [expand(word, variables) for word in container["command"] + container.get("args", [])]
         system = ["/usr:/usr:ro", "/etc:/etc:ro", f"{(HERE / 'dotnet').resolve()}:/dotnet:ro"]
         with open(self.folder / "log", "ab") as log:
-            process = subprocess.Popen(
+            return subprocess.Popen(
                 ["ip", "netns", "exec", f"host{self.number}", str(SCRIPTS / "run-container"), str(HERE / "root"),
                  str(self.user), "/data", *system, *mounts, "--", *(f"{k}={v}" for k, v in variables.items()), *command],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        (self.folder / "pid").write_text(str(process.pid))
-        self.event(f"started {self.container['image']}:")
-        return process
 
     def watch(self, process: subprocess.Popen[bytes]) -> int:
         synced = time.monotonic()
         while process.poll() is None and self.is_wanted():
             self.report("Running", {"running": {}}, self.passes("livenessProbe") and self.passes("readinessProbe"))
             if time.monotonic() - synced > SECRET_SECONDS:
-                self.mounts()
+                self.mounts(self.container)
                 synced = time.monotonic()
             time.sleep(POLL_SECONDS)
         if process.poll() is None and self.latest is not None:
@@ -173,7 +186,7 @@ class Pod(threading.Thread):
         finally:
             connection.close()
 
-    def mounts(self) -> list[str] | None:
+    def mounts(self, container: Json) -> list[str] | None:
         """Makes or updates the volumes; None while one of them is missing."""
         folders: dict[str, Path] = {}
         for volume in self.spec["volumes"]:
@@ -189,7 +202,7 @@ class Pod(threading.Thread):
             folder.chmod(0o2775)
             if "secret" in volume and not self.write_secret(volume["secret"], folder):
                 return None
-        targets = {one["mountPath"]: one for one in self.container["volumeMounts"]}
+        targets = {one["mountPath"]: one for one in container["volumeMounts"]}
         for target in targets:
             if outer := targets.get(str(Path(target).parent)):
                 (folders[outer["name"]] / Path(target).name).mkdir(exist_ok=True)
@@ -212,7 +225,7 @@ class Pod(threading.Thread):
         return bool(secret or source.get("optional"))
 
     def report(self, phase: str, state: Json, is_ready: bool = False) -> None:
-        status = {
+        status: Json = {
             "phase": phase,
             "podIP": self.address,
             "podIPs": [{"ip": self.address}],
@@ -221,6 +234,12 @@ class Pod(threading.Thread):
                 "name": self.container["name"], "image": self.container["image"], "imageID": "", "state": state,
                 "ready": is_ready, "restartCount": self.restarts}],
         }
+        if self.uninitialized:
+            own = status["containerStatuses"][0]
+            status["initContainerStatuses"] = [own | {key: self.uninitialized[0][key] for key in ("name", "image")}]
+            own["state"] = {"waiting": {"reason": "PodInitializing"}}
+        else:
+            status["initContainerStatuses"] = None
         if status != self.reported:
             if is_ready:
                 self.event("ready")

@@ -10,8 +10,7 @@ namespace Chorus.Client.Cluster;
 /// </summary>
 internal sealed class KubernetesKeys(LaunchContext context, Kubectl kubectl)
 {
-    public const string TrustedSecret = "chorus-trusted";
-
+    private const string TrustedSecret = "chorus-trusted";
     private const string KeySecret = "chorus-keys";
     private const string TrustedMount = $"/keys/{Keyring.TrustFolder}";
 

@@ -55,10 +55,10 @@ internal sealed partial class KubernetesManifests
             throw ChorusException.Usage(
                 "-manifests: there is no component kafka", "Update your copy of deploy/kubernetes from this version");
         }
-        if (UsesKeys && !_files.GetValueOrDefault($"keys/{Kustomization}", "").Contains(KubernetesKeys.TrustedSecret))
+        if (UsesKeys && !_files.GetValueOrDefault($"keys/{Kustomization}", "").Contains("initContainers"))
         {
             throw ChorusException.Usage(
-                $"-manifests: keys/{Kustomization} does not mount the Secret {KubernetesKeys.TrustedSecret}",
+                $"-manifests: keys/{Kustomization} has no init container, and so gives each pod all secret keys",
                 "Update your copy of deploy/kubernetes from this version");
         }
     }
@@ -166,6 +166,8 @@ internal sealed partial class KubernetesManifests
             changes.Add(Change("add", "/spec/replicas", replicas));
         if (_plan.Image.Length > 0)
             changes.Add(Change("add", $"{Container}/image", _plan.Image));
+        if (_plan.Image.Length > 0 && UsesKeys)
+            changes.Add(Change("add", "/spec/template/spec/initContainers/0/image", _plan.Image));
         // Kubernetes expands $(NAME) in a command, and reads $$ as $.
         foreach (string flag in flags)
             changes.Add(Change("add", $"{Container}/command/-", flag.Replace("$", "$$", StringComparison.Ordinal)));

@@ -106,6 +106,9 @@ internal sealed class KubernetesRestore(LaunchContext context, ClusterPlan plan)
         container["envFrom"] = logger?["containers"]![0]!["envFrom"]?.DeepClone()
             ?? JsonNode.Parse("""[{"secretRef": {"name": "chorus-bucket", "optional": true}}]""");
         spec["containers"] = new JsonArray(container);
+        // This pod has no key of its own, so it takes that of the node which it restores.
+        if (spec["initContainers"]?[0] is { } keys)
+            keys["env"] = new JsonArray(new JsonObject { ["name"] = "POD", ["value"] = Node });
         spec["serviceAccountName"] = (logger ?? spec)["serviceAccountName"]?.DeepClone();
         spec["restartPolicy"] = "Never";
         spec["volumes"] ??= new JsonArray();

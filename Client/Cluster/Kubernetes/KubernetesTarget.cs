@@ -220,7 +220,10 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
     public static Observation ObservationOf(ServerProcess process, JsonNode pod)
     {
         JsonNode?[] conditions = [.. pod["status"]?["conditions"]?.AsArray() ?? []];
-        JsonNode? container = pod["status"]?["containerStatuses"]?.AsArray().FirstOrDefault();
+        // While the init container has not succeeded, the server's only says that the pod is initializing.
+        JsonNode? container = pod["status"]?["initContainerStatuses"]?.AsArray()
+            .FirstOrDefault(one => one?["state"]?["waiting"] is not null)
+            ?? pod["status"]?["containerStatuses"]?.AsArray().FirstOrDefault();
         string waiting = (string?)container?["state"]?["waiting"]?["reason"] ?? "";
         bool isReady = pod["metadata"]?["deletionTimestamp"] is null
             && conditions.Any(one => (string?)one?["type"] == "Ready" && (string?)one?["status"] == "True");

@@ -57,7 +57,8 @@ public sealed class KubernetesLaunchTests : IDisposable
         JsonNode overlay = JsonNode.Parse(Read("here/kubernetes/kustomization.yaml"))!;
         IEnumerable<JsonNode> changes = JsonNode.Parse((string)overlay["patches"]![0]!["patch"]!)!.AsArray()
             .OfType<JsonNode>().Where(change => (string?)change["op"] != "test");
-        Assert.Equal(["2", "own:1", "-slots", "64", null], changes.Select(change => change["value"]?.ToString()));
+        Assert.Equal(
+            ["2", "own:1", "own:1", "-slots", "64", null], changes.Select(change => change["value"]?.ToString()));
         Assert.Equal("b3du", (string?)JsonNode.Parse(Read("chorus-keys"))!["data"]!["client.key"]);
         Assert.Contains("role = \"member\"", Trusted("chorus-1.key"));
 

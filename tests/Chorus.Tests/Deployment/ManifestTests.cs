@@ -72,6 +72,32 @@ public sealed partial class ManifestTests
         Assert.Contains("CHORUS_INIT_NEWEST", removed);
     }
 
+    [LinuxFact]
+    public void A_server_in_a_pod_gets_no_secret_key_but_the_clusters_and_its_own()
+    {
+        string component = Read("keys/kustomization.yaml");
+        Assert.Contains("{name: keys, emptyDir: {medium: Memory}}", component);
+        Assert.Single(Regex.Matches(component, "name: all-keys, mountPath"));
+        using var pod = new TemporaryDirectory();
+        string secret = Directory.CreateDirectory(Path.Combine(pod.Path, "all-keys")).FullName;
+        foreach (string owner in (string[])["server", "client", "chorus-1", "chorus-10", "chorus-logger-0"])
+        {
+            File.WriteAllText(Path.Combine(secret, $"{owner}.key"), "");
+            File.WriteAllText(Path.Combine(secret, $"{owner}.key_secret"), "");
+        }
+
+        string command = Regex.Match(component, @"command: \[sh, -c, '(.*)'\]").Groups[1].Value
+            .Replace("/all-keys", "all-keys").Replace("/keys", "keys");
+        using Process init = Process.Start(
+            new ProcessStartInfo("sh", ["-c", $"POD=chorus-1; {command}"]) { WorkingDirectory = pod.Path })!;
+        init.WaitForExit();
+
+        Assert.Equal(0, init.ExitCode);
+        Assert.Equal(
+            ["chorus-1.key_secret", "server.key", "server.key_secret"],
+            Directory.GetFiles(Path.Combine(pod.Path, "keys")).Select(Path.GetFileName).Order());
+    }
+
     [Fact]
     public void Every_variable_in_the_deployments_is_a_flag()
     {
