@@ -103,7 +103,7 @@ internal sealed class KvstoreCommand
                 TransactionMemoryBytes = parsed.GetValue(_kafkaTransactionMemory),
                 // Not what this replica's limits say: others may propose longer ones, which must still be stored.
                 Log = new LogOptions { PayloadBytesMax = KeyBytesMost + ValueBytesMost + CommandOverheadBytes },
-            }),
+            }, hasOtherPorts: (parsed.GetValue(_kafka) ?? parsed.GetValue(_memcached)) is not null),
             Limits = new KvStateMachineOptions
             {
                 KeyBytesMax = parsed.GetValue(_keyMax),

@@ -80,10 +80,11 @@ internal sealed record KvstoreOptions
 
     private void ValidateAccess()
     {
-        if (Process.RequiresTokens && Cs733 is not null)
+        if (Host.UsesKeys && Host.Tokens != TokenRule.Waived && Cs733 is not null)
         {
             throw ChorusException.Usage(
-                "-cs733 cannot be used with -auth: its protocol has no authentication", "Leave one of them out");
+                "-cs733 would bypass the keyring and -auth: its protocol has no authentication",
+                "Leave it out, or open all such ports with -auth=false");
         }
         foreach ((string flag, HostEndpoint? endpoint) in Doors)
         {
@@ -105,7 +106,7 @@ internal sealed record KvstoreOptions
             return;
         throw ChorusException.Usage(
             $"{flag}: {at} can be reached from other machines, and has no authentication",
-            (flag == "-cs733" ? "Add" : "Use -auth with TLS, add")
+            (flag == "-cs733" ? "Add" : "Use -keyring and TLS, add")
                 + $" -insecure if the network is trusted, or listen on this machine only, as in {flag} :{at.Port}");
     }
 }

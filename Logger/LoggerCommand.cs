@@ -117,6 +117,7 @@ internal sealed class LoggerCommand
             FollowsShards = parsed.GetValue(_shards),
             AdvertisedHost = parsed.GetValue(_advertise),
             Chaos = parsed.GetValue(_chaos),
+            Tokens = TrustedTokens.RuleOf(parsed, _auth, HasUnprotectedPorts(parsed)),
         },
         Settings = StartSettings.Read(parsed),
         Format = parsed.GetValue(_format),
@@ -129,13 +130,15 @@ internal sealed class LoggerCommand
         Bucket = _bucket.Read(parsed, Environment.GetEnvironmentVariable),
         Certificates = LoggerCertificates.Parse(_tls.Read(parsed), parsed.GetValue(_id)!.Count),
         OnlyChecks = parsed.GetValue(_checkFlags),
-        RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
         CpuProfile = parsed.GetValue(_cpuProfile),
         MemoryProfile = parsed.GetValue(_memoryProfile),
         LogForm = parsed.GetValue(_logFormat),
         Verbose = parsed.GetValue(_verbose),
         Quiet = parsed.IsOnUnless(_quiet, _verbose),
     };
+
+    private bool HasUnprotectedPorts(ParseResult parsed) =>
+        (HttpPortsOf(parsed).Count > 0 || KafkaPortsOf(parsed).Count > 0) && _tls.Read(parsed)?.ClientCa is null;
 
     private LoggerCluster[] ClustersOf(ParseResult parsed)
     {

@@ -18,6 +18,8 @@ internal sealed partial class LoggerKeyrings : IDisposable
     public LoggerKeyrings(LoggerOptions options, ILoggerFactory loggers)
     {
         _ids = [.. options.Host.Clusters.Select(cluster => cluster.Id)];
+        foreach (LoggerCluster cluster in options.Host.Clusters)
+            KeyringMarker.Check(cluster.Folder, usesKeys: options.Keyrings.Count > 0, options.Host.Tokens);
         CheckOrder(options);
         Keyring[] keyrings = [.. options.Keyrings.Select(choice => Keyring.Open(choice.Folder, choice.KeyName))];
         CheckRecordings(options.Host.Clusters, keyrings);

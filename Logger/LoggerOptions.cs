@@ -54,7 +54,7 @@ internal sealed record LoggerOptions
     public bool OnlyChecks { get; init; }
 
     /// <summary>Whether those ports require a token.</summary>
-    public bool RequiresTokens { get; init; }
+    public bool RequiresTokens => Host.Tokens is TokenRule.Implied or TokenRule.Required;
 
     /// <summary>File of the CPU trace; null: none.</summary>
     public string? CpuProfile { get; init; }
@@ -156,7 +156,7 @@ internal sealed record LoggerOptions
             Require(
                 at.IsLoopback || Insecure || Tls?.ClientCa is not null || (RequiresTokens && Tls is not null),
                 $"-kafka: {at} can be reached from other machines, and lacks authentication or encryption",
-                "Use -auth with TLS, add -insecure if the network is trusted, or listen on this machine only, "
+                "Use -keyring and TLS, add -insecure if the network is trusted, or listen on this machine only, "
                     + $"as in -kafka :{at.Port}");
             Require(
                 !advertised.IsWildcard,

@@ -87,7 +87,7 @@ class Regions(harness.Cluster):
             raise RuntimeError(f"{program} {' '.join(words)} failed: {done.stderr}")
 
     def start(self, host: Host, program: str, *flags: str) -> None:
-        self.sp(*host.inside, os.path.join(self.programs, program), *flags, "-keyring", "keys", "-insecure",
+        self.sp(*host.inside, os.path.join(self.programs, program), *flags, "-keyring", "keys", "-insecure", "-auth=false",
                 "-raft", f"{host.back}:12000", "-http", f"0.0.0.0:{HTTP_PORT}")
         wait(lambda: serves(host, "/readyz"), f"{program} did not become ready", seconds=600, pause=0.05)
 

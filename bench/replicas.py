@@ -106,7 +106,11 @@ class Replicas(harness.Cluster):
         port = self.addresses[i] if i < self.voters else f"127.0.0.1:{self.base + i}"
         self.names[f"node{i}"] = self.sp(
             *(["nice", "-n", nice] if nice else []), self.program(self.kind), "-id", f"node{i}", "-port", port, *self.identity(i),
-            "-join" if i else "-hjoin", self.join, "-quiet", *self.keyring, *flags, env=self.env)
+            "-join" if i else "-hjoin", self.join, "-quiet", *self.access(flags), *flags, env=self.env)
+
+    def access(self, flags):
+        """The flags for a server's keys. Only a benchmark that passes -auth gives its load a token."""
+        return [*self.keyring, *(["-auth=false"] if self.keyring and "-auth" not in flags else [])]
 
     def identity(self, i):
         return ["-raft", f":{self.raft + i}", "-hrecov", f":{self.transfer + i}", "-feed", f":{self.feed + i}", "-data", f"{self.dir}/node{i}"]
@@ -200,7 +204,7 @@ class Replicas(harness.Cluster):
             port = PORT + OBSERVERS + n
             self.names[f"log{n}"] = self.sp(
                 *wrapper, self.program("Logger"), "-id", f"log{n}", "-raft", f":{port}", "-hrecov", f":{port + 20}", "-feed", f":{port + 40}",
-                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *self.keyring, *flags)
+                "-join", self.join, "-logfolder", f"{self.dir}/logs", "-quiet", *self.access(flags), *flags)
         wait(lambda: self.following() == count, "an observer does not follow", 60)
 
     def following(self):

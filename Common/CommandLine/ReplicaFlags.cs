@@ -149,8 +149,12 @@ internal sealed class ReplicaFlags
     /// <summary>What the flags say.</summary>
     /// <param name="parsed">The command line.</param>
     /// <param name="complete">Adds what only this kind of replica knows.</param>
-    public ReplicaProcessOptions Read(ParseResult parsed, Func<ReplicaHostOptions, ReplicaHostOptions> complete)
+    /// <param name="hasOtherPorts">Whether it opens a port for Kafka or memcached.</param>
+    public ReplicaProcessOptions Read(
+        ParseResult parsed, Func<ReplicaHostOptions, ReplicaHostOptions> complete, bool hasOtherPorts = false)
     {
+        TlsFiles? tls = _tls.Read(parsed);
+        bool hasPorts = hasOtherPorts || parsed.GetValue(_http) is not null;
         string id = parsed.GetValue(_id) ?? "";
         string? logFolder = parsed.GetValue(_logFolder);
         var host = new ReplicaHostOptions
@@ -176,6 +180,7 @@ internal sealed class ReplicaFlags
             AppliesOnThread = logFolder is not null,
             Snapshots = SnapshotsOf(parsed),
             Raft = TimesOf(parsed),
+            Tokens = TrustedTokens.RuleOf(parsed, _auth, hasPorts && tls?.ClientCa is null),
         };
         host = NodeAddresses.OfMachine.Derive(host, parsed.GetValue(_raft), parsed.GetValue(_port));
         return new ReplicaProcessOptions
@@ -186,8 +191,7 @@ internal sealed class ReplicaFlags
             LogFolder = logFolder,
             FlushesLogByBatch = parsed.GetValue(_logBatch),
             Http = parsed.GetValue(_http),
-            Tls = _tls.Read(parsed),
-            RequiresTokens = TrustedTokens.IsRequired(parsed, _auth),
+            Tls = tls,
             CpuProfile = parsed.GetValue(_cpuProfile),
             MemoryProfile = parsed.GetValue(_memoryProfile),
             LogForm = parsed.GetValue(_logFormat),

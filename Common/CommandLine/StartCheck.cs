@@ -11,11 +11,13 @@ internal static class StartCheck
     public static FlagOption<bool> NewFlag() => Flag.Switch(
         "check-flags", "check the flags, keys and certificates, and exit; opens no data and no port").WithoutVariable();
 
-    /// <summary>Also compares flags such as <c>-slots</c> with the identity file of the data directory.</summary>
+    /// <summary>Also compares flags such as <c>-slots</c> with what the data directory has recorded.</summary>
     public static int OfReplica(ReplicaHostOptions host, TlsFiles? tls)
     {
         if (!host.InMemory && IdentityIn(host.DataDirectory) is { } identity)
             ReplicaHost.CheckStateBase(host, identity.ClusterId, identity.StateBase);
+        if (!host.InMemory)
+            KeyringMarker.Check(host.DataDirectory, host.UsesKeys, host.Tokens);
         return Run([host.Keys ?? Keyring.OfProcess(host.Id)], [tls]);
     }
 

@@ -49,14 +49,27 @@ internal sealed partial class TrustedTokens : IDisposable
     /// <summary>The flag <c>-auth</c>.</summary>
     public static FlagOption<bool> NewFlag() => Flag.Switch(
         "auth",
-        "require a token from the keyring at the HTTP, memcached and Kafka ports, except for /livez and /readyz");
+        "require a token from the keyring at the HTTP, memcached and Kafka ports, except for /livez and /readyz "
+            + "(default: on with -keyring, unless -tls-client-ca protects them; -auth=false leaves them open)");
 
     /// <summary>Reads <c>-auth</c>.</summary>
+    /// <param name="parsed">The command line.</param>
+    /// <param name="flag">The flag.</param>
+    /// <param name="hasPorts">Whether the server opens a port that client certificates do not protect.</param>
     /// <exception cref="ChorusException">It is set without a keyring.</exception>
-    public static bool IsRequired(ParseResult parsed, FlagOption<bool> flag) => parsed.GetValue(flag)
-        && (Keyring.IsChosen ? true : throw ChorusException.Usage(
-            "-auth needs -keyring: it holds the tokens, and without it the ZeroMQ ports stay open",
-            "Create a keyring (docs/encryption-and-access.md) and a token: Client access token NAME -role ROLE"));
+    public static TokenRule RuleOf(ParseResult parsed, FlagOption<bool> flag, bool hasPorts)
+    {
+        if (parsed.GetValue(flag))
+        {
+            return Keyring.IsChosen ? TokenRule.Required : throw ChorusException.Usage(
+                "-auth needs -keyring: it holds the tokens, and without it the ZeroMQ ports stay open",
+                "Create a keyring (docs/encryption-and-access.md) and a token: Client access token NAME -role ROLE");
+        }
+        if (parsed.GetResult(flag) is { Implicit: false }
+            || Flag.FromVariable(parsed.CommandResult, flag.Variable) is not null)
+            return TokenRule.Waived;
+        return Keyring.IsChosen && hasPorts ? TokenRule.Implied : TokenRule.Unneeded;
+    }
 
     /// <summary>The tokens of a keyring; null without <c>-auth</c>.</summary>
     public static TrustedTokens? Open(Keyring? keys, bool isRequired, bool isInsecure, ILoggerFactory loggers) =>

@@ -44,6 +44,7 @@ internal static class FlagList
         return
         [
             .. SharedSwitches.Where(name => IsShared(name) && IsOn(flags, name)).Select(name => $"-{name}"),
+            .. IsShared("auth") && Has(flags, "auth") && !IsOn(flags, "auth") ? ["-auth=false"] : (string[])[],
             .. SharedValues.Where(IsShared).SelectMany(name => ValuesOf(flags, name).Select(one => $"-{name}={one}")),
             .. Split(flags).Where(flag => flag.IsForLoggers).SelectMany(flag => flag.Joined(Unprefixed(flag.Name))),
         ];

@@ -111,7 +111,13 @@ internal static class ServerFlags
     public static bool IsUnattended(ClusterPlan plan) =>
         plan is { IsUnattended: true, FoundData: false } && FlagList.ValueOf(plan.Flags, "logger-keep") != "all";
 
-    public static bool NeedsTokens(ClusterPlan plan) => AddsTokens(plan) || FlagList.IsOn(plan.Flags, "auth");
+    public static bool NeedsTokens(ClusterPlan plan)
+    {
+        if (FlagList.Has(plan.Flags, "auth"))
+            return FlagList.IsOn(plan.Flags, "auth");
+        bool hasKeyring = plan.Keyring.Length > 0 || FlagList.Has(plan.Flags, "keyring");
+        return plan.MakesKeys || (hasKeyring && !FlagList.Has(plan.Flags, "tls-client-ca"));
+    }
 
     private static bool AddsTokens(ClusterPlan plan) => plan.MakesKeys && !FlagList.Has(plan.Flags, "auth");
 }

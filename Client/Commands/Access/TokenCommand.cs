@@ -16,7 +16,7 @@ internal static class TokenCommand
         var flags = new GrantFlags(
             "client (data and administration), writer, consumer, reader, or monitor (status and metrics)");
         return new Command(
-            "token", "Creates a token for the HTTP, memcached and Kafka ports of servers with -auth. It is printed "
+            "token", "Creates a token for the HTTP, memcached and Kafka ports of a server. It is printed "
                 + $"once; the folder '{Keyring.TrustFolder}' gets only its hash.")
         {
             name,

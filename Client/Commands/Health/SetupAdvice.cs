@@ -215,7 +215,7 @@ internal static class SetupAdvice
         foreach (string port in node.OpenPorts)
             yield return At(
                 FindingCatalogue.OpenPort, $"its ZeroMQ ports are encrypted, but {port}",
-                "Start it with -auth, and with -tls-cert and -tls-key beyond its machine; or close the port");
+                "Start it without -auth=false, and with -tls-cert and -tls-key beyond its machine; or close the port");
         if (!node.Durable)
             yield return At(
                 FindingCatalogue.LogInMemory, "its log is in memory: a restart loses the writes that it acknowledged",

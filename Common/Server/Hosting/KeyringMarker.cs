@@ -3,29 +3,77 @@ using Chorus.Common.Log;
 namespace Chorus.Common.Hosting;
 
 /// <summary>
-/// The empty file <c>keyring-used</c> in a data directory. A node that is alone has no peer whose refusal would show
-/// that its keyring was forgotten at a restart.
+/// The file <c>keyring-used</c> in the folder of a server that has run with a keyring. A node that is alone has no peer
+/// whose refusal would show that its keyring was forgotten at a restart.
 /// </summary>
+/// <remarks>
+/// The file has a line if the last start served no port without authentication. It is empty after
+/// <c>-auth=false</c>, and after releases in which a keyring did not imply tokens.
+/// </remarks>
 internal static class KeyringMarker
 {
     /// <summary>The name of the file.</summary>
     public const string Name = "keyring-used";
 
-    /// <summary>Notes a start with a keyring.</summary>
-    /// <returns>False for a start without one, if an earlier start had one.</returns>
-    public static bool Check(IStorage storage, bool usesKeys)
+    // A Logger of 0.11.0 has left only the second.
+    private static readonly string[] Traces = [Name, RecordedServerKeys.Name];
+
+    private static ReadOnlySpan<byte> PortsClosed => "ports closed\n"u8;
+
+    /// <summary>Refuses a start that would open the data, or lock out the applications of the last start.</summary>
+    /// <exception cref="ChorusException">It would.</exception>
+    public static void Check(string folder, bool usesKeys, TokenRule tokens)
     {
-        if (storage.Exists(Name))
-            return usesKeys;
+        string[] traces = [.. Traces.Select(name => Path.Combine(folder, name)).Where(File.Exists)];
+        if (traces.Length == 0)
+            return;
+        if (!usesKeys)
+        {
+            throw ChorusException.Usage(
+                $"{folder} was last used with a keyring, and without one every caller could read all of it",
+                "Give the keyring with -keyring or CHORUS_KEYRING. If the server is to run without encryption from "
+                    + $"now on, delete {string.Join(" and ", traces)}");
+        }
+        bool werePortsClosed = new FileInfo(Path.Combine(folder, Name)) is { Exists: true, Length: > 0 };
+        if (tokens == TokenRule.Implied && !werePortsClosed)
+        {
+            throw ChorusException.Usage(
+                "a keyring implies -auth, but this server may have served its HTTP, Kafka or memcached port without "
+                    + "tokens, and would lock those callers out",
+                "Give them tokens (Client access token), and add -auth. To leave the ports open, add -auth=false");
+        }
+    }
+
+    /// <summary>Notes a start that has passed <see cref="Check"/>.</summary>
+    public static void Note(IStorage storage, bool usesKeys, TokenRule tokens)
+    {
+        if (!usesKeys)
+            return;
+        byte[] content = tokens == TokenRule.Waived ? [] : PortsClosed.ToArray();
         try
         {
-            if (usesKeys)
-                storage.Create(Name).Dispose();
+            if (!storage.Exists(Name) || !storage.ReadAll(Name).SequenceEqual(content))
+                storage.Replace(Name, Name + ".tmp", content, isDraft: true);
         }
         catch (DiskFullException)
         {
             // The next start tries again.
         }
-        return true;
     }
+}
+
+/// <summary>Whether the ports for HTTP, Kafka and memcached require a token, and why.</summary>
+internal enum TokenRule
+{
+    /// <summary>The server has no keyring or no such port, or it requires client certificates.</summary>
+    Unneeded,
+
+    /// <summary>They do, because the server has a keyring.</summary>
+    Implied,
+
+    /// <summary>They do, by <c>-auth</c>.</summary>
+    Required,
+
+    /// <summary>They do not, by <c>-auth=false</c>.</summary>
+    Waived,
 }

@@ -36,13 +36,8 @@ internal static partial class LogMessages
     public static partial void Insecure(this ILogger logger, string address);
 
     [LoggerMessage(4005, LogLevel.Warning,
-        "the ZeroMQ ports are encrypted, but {Sentence}. Use -auth, with TLS beyond this machine, or close the port")]
+        "the ZeroMQ ports are encrypted, but {Sentence}. Use tokens, and TLS beyond this machine, or close the port")]
     public static partial void OpenPort(this ILogger logger, string sentence);
-
-    [LoggerMessage(4470, LogLevel.Warning,
-        "runs without encryption, although it had a keyring before. Pass -keyring or set CHORUS_KEYRING; if this is "
-            + "intended, remove {Path}")]
-    public static partial void KeyringForgotten(this ILogger logger, string path);
 
     [LoggerMessage(4476, LogLevel.Warning,
         "cannot write {Path}, so a start without the data could found an empty cluster. Create that file, or correct "

@@ -110,8 +110,11 @@ internal sealed class ReplicaHost(
         if (options.Restored)
             RefusedDirectory.Clear(directory!);
         RefusedDirectory.Check(storage);
-        if (!KeyringMarker.Check(storage, options.UsesKeys))
-            _logger.KeyringForgotten(Path.Combine(options.DataDirectory, KeyringMarker.Name));
+        if (directory is not null)
+        {
+            KeyringMarker.Check(options.DataDirectory, options.UsesKeys, options.Tokens);
+            KeyringMarker.Note(storage, options.UsesKeys, options.Tokens);
+        }
         using FileWatcher files = _files = new FileWatcher();
         if (directory is not null)
             files.Add(directory.Files, FileWatcher.IsOfNode, LossRemedy);

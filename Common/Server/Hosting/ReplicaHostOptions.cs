@@ -100,6 +100,9 @@ public sealed record ReplicaHostOptions
     /// <summary>Fills an empty state with what it holds before the first entry; null: nothing.</summary>
     internal Action<IStateMachine>? Preload { get; init; }
 
+    /// <summary>Whether the ports that the process opens beside the replica require a token.</summary>
+    internal TokenRule Tokens { get; init; }
+
     /// <summary>As <see cref="Protocol.Status.OpenPorts"/>.</summary>
     internal IReadOnlyList<string> OpenPorts { get; init; } = [];
 

@@ -17,6 +17,9 @@ internal sealed record LoggerHostOptions
     /// </summary>
     public string? AdvertisedHost { get; init; }
 
+    /// <summary>Whether the HTTP and Kafka ports of the process require a token.</summary>
+    public TokenRule Tokens { get; init; }
+
     /// <summary>Whether the faults that the replicas make up count for it too: for experiments.</summary>
     public bool Chaos { get; init; }
 

@@ -345,6 +345,7 @@ internal sealed class RecordedCluster : IDisposable
             NodeDirectory directory = NodeDirectory.Open(_options.Folder, _options.Id, isObserver: true);
             if (!directory.IsLocked)
                 _logger.DirectoryUnlocked(_options.Folder);
+            KeyringMarker.Note(directory.Storage, usesKeys: _options.Keys is not null, _host.Tokens);
             return directory;
         }
         catch (NodeDirectoryException error)

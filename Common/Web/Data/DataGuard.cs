@@ -101,7 +101,7 @@ internal sealed class DataGuard(HostEndpoint endpoint, bool authenticates, bool 
         {
             return Problem.Forbidden(
                 $"-http at {endpoint} has no authentication, so it serves data only to its own machine",
-                "Start the server with -auth and TLS, or with -insecure if the network is trusted");
+                "Start the server with -keyring, -auth and TLS, or with -insecure if the network is trusted");
         }
         string host = request.Host.Host.Trim('[', ']');
         bool isKnown = host.Length == 0 || IPAddress.TryParse(host, out _) || host == endpoint.Host

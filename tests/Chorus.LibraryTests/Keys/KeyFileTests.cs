@@ -100,15 +100,6 @@ public sealed class KeyFileTests : IDisposable
         Assert.Throws<KeyringException>(() => Keyring.Open(Path.Combine(_folder.Path, "typo"), "dora")).Message);
 
     [Fact]
-    public void A_start_without_the_keyring_of_an_earlier_one_is_noticed()
-    {
-        var storage = new Common.Log.MemoryStorage();
-        bool Starts(bool usesKeys) => Common.Hosting.KeyringMarker.Check(storage, usesKeys);
-
-        Assert.Equal([true, true, true, false, false], new[] { false, true, true, false, false }.Select(Starts));
-    }
-
-    [Fact]
     public void A_missing_key_is_named_with_the_command_that_makes_it()
     {
         var keys = new KeyFolder(_folder.Path);

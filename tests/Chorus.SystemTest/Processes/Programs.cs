@@ -57,6 +57,8 @@ internal sealed class Programs(Run run) : IDisposable
         };
         if (Directory.Exists(KeyFolder))
             start.Environment[Keyring.FolderVariable] = KeyFolder;
+        // Servers whose callers have tokens get the flag -auth.
+        start.Environment["CHORUS_AUTH"] = "false";
         // A worker that is killed leaves its temporary files.
         if (run.HasQueues)
             start.Environment["TMPDIR"] = run.Folder;

@@ -163,7 +163,7 @@ public sealed class AccessRuleTests : IDisposable
     public void Auth_refuses_ports_that_cannot_protect_a_token()
     {
         Assert.Contains(
-            "-cs733 cannot be used with -auth",
+            "-cs733 would bypass the keyring",
             Assert.Throws<ChorusException>((Options(auth: true, "127.0.0.1") with { Cs733 = new("", 1) }).Validate)
                 .Message);
         Assert.Contains("-tls-cert", Assert.Throws<ChorusException>(Options(auth: true, "*").Validate).Cure);
@@ -215,8 +215,8 @@ public sealed class AccessRuleTests : IDisposable
                     DataDirectory = "a",
                     Keys = _keys.Open("a"),
                     Insecure = isInsecure,
+                    Tokens = auth ? TokenRule.Implied : TokenRule.Waived,
                 },
-                RequiresTokens = auth,
             },
             Limits = new(),
             Memcached = new MemcachedOptions { Endpoint = new(memcachedHost, 11211) },

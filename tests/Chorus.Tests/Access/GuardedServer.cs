@@ -11,7 +11,7 @@ using Google.Protobuf;
 namespace Chorus.Tests.Access;
 
 /// <summary>
-/// A Kvstore with a keyring and <c>-auth</c>, for all tests of access. A process, because a keyring is process-wide.
+/// A Kvstore whose keyring implies tokens, for all tests of access. A process, because a keyring is process-wide.
 /// </summary>
 [CollectionDefinition(Collection)]
 public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposable
@@ -41,7 +41,7 @@ public sealed class GuardedServer : ICollectionFixture<GuardedServer>, IDisposab
         _http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{_ports[0]}/") };
         Process = new ReplicaProcess("a", Path.Combine(_folder.Path, "a"));
         Process.Start(
-            "-keyring", Keys.Path, "-auth", "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}", "-kafka",
+            "-keyring", Keys.Path, "-http", $":{_ports[0]}", "-memcached", $":{_ports[1]}", "-kafka",
             KafkaAddress, "-kafka-group-delay", "0", "-http-origin", Origin);
         Store = new KvClient(new ChorusClientOptions
         {

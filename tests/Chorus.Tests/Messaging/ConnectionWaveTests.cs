@@ -44,7 +44,7 @@ public sealed class ConnectionWaveTests : IDisposable
             [
                 "-keyring", keys.Path, "-http", $":{ports[0]}", "-kafka", $":{ports[1]}", "-memcached", $":{ports[2]}",
                 "-tls-cert", Path.Combine(_folder.Path, "tls.crt"), "-tls-key", Path.Combine(_folder.Path, "tls.key"),
-                .. join,
+                "-auth=false", .. join,
             ]);
         }
         _keys = keys.Open("crowd");
