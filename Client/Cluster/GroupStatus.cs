@@ -5,7 +5,7 @@ using Chorus.Common.Overview;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>What <c>Client status -o json</c> printed about a group. Needs only fields that 0.2.0 has too.</summary>
+/// <summary>What <c>Client status -o json</c> printed about a group.</summary>
 /// <param name="json">Its output; null if there was none.</param>
 /// <param name="failure">Its error, such as no leader or states that differ; null if it succeeded.</param>
 internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
@@ -83,7 +83,7 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             var node when (string?)node["leader"] != Leader => $"{name} does not follow {Leader}",
             var node when (ulong?)node["applied_index"] < index =>
                 $"{name} has applied {node["applied_index"]} of {index} entries",
-            // A Client before 0.7.0 prints no findings, and a newer one reports a silence only after some seconds.
+            // The findings report a silence only after some seconds.
             _ when !IsHeard(name) => $"the leader {Leader} does not hear {name}",
             _ => FindingsAbout(name).FirstOrDefault(),
         }).OfType<string>().Concat(GroupProblems([.. nodes]));
@@ -111,13 +111,11 @@ internal sealed class GroupStatus(JsonObject? json, ChorusException? failure)
             yield return $"{listener} does not hear from {speaker}";
     }
 
-    // It does not use the finding, which a Client before 0.7.0 lacks. Followers of 0.1.0 speak only to their leader.
     private IEnumerable<(string Listener, string Speaker)> BrokenLinks(string[] nodes) =>
         from listener in nodes
         from member in Items(NodeOf(listener), "members")
         let speaker = $"{member["id"]}"
         where (ulong?)member["silent_ms"] > 0 && nodes.Contains(speaker)
-        where VersionOf(speaker) != "0.1.0" || listener == Leader || speaker == Leader
         select (listener, speaker);
 
     // Null stands for the whole group. Other groups do not affect this group's majority.

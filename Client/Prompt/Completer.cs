@@ -74,7 +74,7 @@ internal sealed partial class Completer(ClusterAccess cluster, KeyText text, Tim
         {
             byte[] bytes = text.Read(text.IsHex ? prefix[..(prefix.Length / 2 * 2)] : prefix, "key");
             await foreach (KvEntry entry in cluster.Queries(limit.Token)
-                .ScanAsync(bytes, keysOnly: true, sortsOldServers: false).ConfigureAwait(false))
+                .ScanAsync(bytes, keysOnly: true).ConfigureAwait(false))
             {
                 string key = text.IsHex ? text.Show(entry.Key.Span) : ByteText.Decode(entry.Key.Span);
                 if (!key.StartsWith(prefix, StringComparison.Ordinal))

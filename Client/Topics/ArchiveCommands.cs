@@ -130,7 +130,7 @@ internal static class ArchiveCommands
         return ArchiveActionResult.Parser.ParseOrNull(response.Payload.Span) is { Understood: true } result
             ? result
             : throw ChorusException.Failed(
-                "refused", $"the Logger at {logger} does not know this command", "Upgrade it to 0.6.0 or later");
+                "refused", $"the Logger at {logger} does not know this command", "Upgrade it");
     }
 
     private static ChorusException Unfinished(string why) => ChorusException.Failed(

@@ -24,10 +24,8 @@ internal static class LagCheck
             ? WarnAsync(topics, topic, "new messages count as that much older", _ => true)
             : Task.CompletedTask;
 
-    // From 0.9.0 on, dates follow the clocks unless the lag is longer than any pause.
-    private static bool AreDatesLate(Status status) =>
-        status.ClockAheadMs > LogClock.PauseMicrosMax / 1_000
-        || (Version.TryParse(status.Version, out Version? release) && release < new Version(0, 9));
+    // Dates follow the clocks unless the lag is longer than any pause.
+    private static bool AreDatesLate(Status status) => status.ClockAheadMs > LogClock.PauseMicrosMax / 1_000;
 
     private static async Task WarnAsync(
         TopicOperations topics, string topic, string effect, Func<Status, bool> hasEffect)

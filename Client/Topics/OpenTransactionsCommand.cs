@@ -27,9 +27,7 @@ internal static class OpenTransactionsCommand
     private static async Task<int> ListAsync(TopicOperations topics, string prefix)
     {
         List<TransactionDescription> found = await TransactionListing
-            .ReadAsync(topics.Cluster.Topics.Client, prefix, withIdle: false, topics.Stop).ConfigureAwait(false)
-            ?? throw ChorusException.Failed(
-                "unsupported", "this server cannot list transactions", "Use Kvstore 0.8.0 or later");
+            .ReadAsync(topics.Cluster.Topics.Client, prefix, withIdle: false, topics.Stop).ConfigureAwait(false);
         TransactionDescription[] open = [.. found.OrderByDescending(one => one.Bytes)];
         topics.Print(() => TableOf(open), open.Select(JsonOf));
         return ExitCodes.Ok;

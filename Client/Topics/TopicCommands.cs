@@ -161,7 +161,6 @@ internal sealed class TopicCommands(CommandContext context)
                 if (options == new TopicOptions())
                     throw ChorusException.Usage("there is nothing to set", "Pass -age, -size or another setting");
                 await RequireCompactionAsync(topics, name, options).ConfigureAwait(false);
-                await OldLeaderCheck.RequireAsync(topics, name, options).ConfigureAwait(false);
                 await topics.Topic(name).ConfigureAsync(options, topics.Stop).ConfigureAwait(false);
                 await DiskSpaceCheck.WarnAsync(topics, name).ConfigureAwait(false);
                 return await topics.ShowAsync(name).ConfigureAwait(false);

@@ -152,8 +152,7 @@ public sealed class ChorusClient : ICommandClient, IAsyncDisposable, IDisposable
         async ValueTask<ClientResult> RepeatAsync(ValueTask<ClientResult> first)
         {
             ClientResult result = await first.ConfigureAwait(false);
-            while (RefusalReason.IsVerifying(result.Code, result.Payload.Span)
-                || ReleasedTexts.SaysVerifying(result.Code, result.Cure))
+            while (RefusalReason.IsVerifying(result.Code, result.Payload.Span))
             {
                 waiting?.Invoke(result.Message);
                 result = await Submit(kind, body, cancellation).ConfigureAwait(false);

@@ -102,7 +102,7 @@ internal static class CommandVersions
         Operation.KafkaGroupWrite or Operation.KafkaCommit => Kafka,
         Operation.EnableVersion => Settings,
         Operation.KafkaTransaction => Transactions,
-        Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => 0,
+        Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => 0,
         Operation.ShardReport or Operation.ShardExport or Operation.TopicQuery or Operation.TopicFetch => 0,
         Operation.KafkaGroupQuery or Operation.KafkaHeartbeat or Operation.KafkaTransactionQuery => 0,
         Operation.KafkaTransactionList => 0,

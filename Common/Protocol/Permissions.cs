@@ -62,7 +62,7 @@ internal static class Permissions
     /// <summary>A command of the key-value stores, in addition to the request that carries it.</summary>
     public static Rights OfCommand(Operation operation) => operation switch
     {
-        Operation.Get or Operation.Read or Operation.Scan or Operation.List or Operation.ReadMany => Rights.Read,
+        Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => Rights.Read,
         Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
             Rights.Write,
         Operation.TopicQuery or Operation.TopicFetch => Rights.Read,

@@ -9,8 +9,8 @@ namespace Chorus.Common.Protocol;
 internal static class RefusalReason
 {
     /// <summary>What a person does who sees <see cref="Moved"/>: clients that route follow it by themselves.</summary>
-    public const string MovedCure = "Use a client that routes (Client or KvClient 0.3.0 or later), or an HTTP or "
-        + "memcached port of any group";
+    public const string MovedCure = "Use a client that routes (Client or KvClient), or an HTTP or memcached port of "
+        + "any group";
 
     /// <summary>
     /// With <see cref="Code.Overloaded"/>: a removal waits until the voters have verified their files. Unlike the

@@ -6,7 +6,7 @@ namespace Chorus.Common.Protocol;
 /// </summary>
 internal static class ReleasedTexts
 {
-    /// <summary>Whether a server has refused a command because it is too old for it, or is no Kvstore.</summary>
+    /// <summary>Whether a server has refused a command because it is no Kvstore.</summary>
     public static bool SaysUnknownOperation(Code code, string message) =>
         code == Code.BadRequest && message == KvCommandView.UnknownOperation;
 
@@ -21,17 +21,9 @@ internal static class ReleasedTexts
     public static bool SaysUnknownStep(Code code, string message) =>
         code == Code.BadRequest && message == TopicRules.UnknownStep;
 
-    /// <summary>Whether a leader before 0.7.0 holds back a removal while the voters verify their files.</summary>
-    public static bool SaysVerifying(Code code, string cure) =>
-        code == Code.Overloaded && cure == TopicRules.VerifyingCure;
-
     /// <summary>Whether a join was refused because the node belongs to another cluster.</summary>
     public static bool SaysOtherCluster(JoinReply reply) => reply.Code == Code.BadRequest
         && reply.Message.EndsWith(" has the data of another cluster", StringComparison.Ordinal);
-
-    /// <summary>Whether a Logger before 0.7.0 has deleted history for lack of space.</summary>
-    public static bool SaysLoggerHasDeleted(Following following) =>
-        following.Notice.Contains("-unattended has deleted old log or messages", StringComparison.Ordinal);
 
     /// <summary>Whether the refusal of a full topic names another message than the one at a position.</summary>
     /// <remarks>Sessions store that refusal, so command version 6 has fixed its fields and its words.</remarks>

@@ -109,7 +109,7 @@ internal readonly ref struct StoreCommand
             Operation.Get or Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment
                 or Operation.Read or Operation.ReadMany when !key.IsEmpty => StorePart.Keys,
             Operation.Edit when !key.IsEmpty && (isUsualEdit || KvEditView.IsSound(bytes)) => StorePart.Keys,
-            Operation.Scan or Operation.List when !fields.IsMalformed => StorePart.Keys,
+            Operation.List when !fields.IsMalformed => StorePart.Keys,
             Operation.ShardChange or Operation.ShardStep or Operation.ShardReport or Operation.ShardExport =>
                 StorePart.Shards,
             Operation.TopicWrite or Operation.TopicQuery or Operation.TopicFetch => StorePart.Topics,
@@ -155,7 +155,7 @@ internal readonly ref struct StoreCommand
     public int Slot => ShardSlots.Of(Key);
 
     /// <summary>Whether it lists keys, topics or Kafka's groups, and so concerns all slots.</summary>
-    public bool IsListing => Operation is Operation.List or Operation.Scan
+    public bool IsListing => Operation == Operation.List
         || (Operation == Operation.KafkaGroupQuery && Key.IsEmpty)
         || (Operation == Operation.TopicQuery && TopicQuery.Parser.ParseOrNull(TopicBody) is { Prefix: true });
 

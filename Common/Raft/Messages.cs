@@ -181,7 +181,7 @@ internal sealed record HeartbeatResponse(
 {
     /// <summary>
     /// The sender's <see cref="RaftOptions.LeaseMicros"/>: the longest lease that the leader may base on this response.
-    /// 0 if the sender does not say, as releases before 0.7.0 do not.
+    /// 0 if the sender does not say.
     /// </summary>
     internal long LeaseMicros { get; init; }
 }

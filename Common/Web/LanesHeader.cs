@@ -3,12 +3,12 @@ using Microsoft.AspNetCore.Routing;
 
 namespace Chorus.Web;
 
-/// <summary>Tells clients that a publish may name a lane, which servers before 0.10.0 refuse.</summary>
+/// <summary>Tells clients that a publish may name a lane.</summary>
 internal static class LanesHeader
 {
     public const string Name = "X-Chorus-Lanes";
 
-    /// <summary>Adds it to all responses: a client takes a 400 without it for the refusal of an older server.</summary>
+    /// <summary>Adds it to all responses: a client of 0.11.0 takes a 400 without it for a lack of lanes.</summary>
     public static void AddTo(IEndpointRouteBuilder routes) =>
         ((IApplicationBuilder)routes).Use(next => context =>
         {

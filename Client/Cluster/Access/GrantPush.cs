@@ -161,12 +161,7 @@ internal sealed class GrantPush
             return $"{name} does not respond at {recipient.Address}, or refuses this folder's key";
         ServerDetails actual = FindingCodec.DecodeDetails(details);
         if (!actual.HasKeysDigest)
-        {
-            if (recipient.Server is null)
-                return $"{name} does not report its grants";
-            Context.Warn($"{name} has the files, but does not report its grants, as servers do since 0.9.0");
-            return null;
-        }
+            return $"{name} does not report its grants";
         bool tokensDiffer = actual.HasTokensDigest && actual.TokensDigest != expected.TokensDigest;
         if (actual.KeysDigest != expected.KeysDigest || tokensDiffer)
             return $"{name} has other grants in force, which Client doctor names";

@@ -271,8 +271,8 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
             .ConfigureAwait(false);
     }
 
-    // The words that Kubernetes expands name other pods, and are left out. That, or an image before 0.10.0, may spoil
-    // the check, so it counts only if the present flags pass it.
+    // The words that Kubernetes expands name other pods, and are left out. That may spoil the check, so it counts
+    // only if the present flags pass it.
     private async Task TryFlagsAsync(Rollout rollout, ServerProcess server, JsonNode pod)
     {
         List<string> present = ServerFlags.SharedBy(rollout.Before!, server);

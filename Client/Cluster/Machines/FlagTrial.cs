@@ -74,15 +74,9 @@ internal sealed class FlagTrial(LaunchContext context, Rollout rollout) : IDispo
     {
         string who = Plan.HostOf(server) is { } host ? $"{server.Name} on {host.Host}" : server.Name;
         string output = string.Join('\n', result[1..]);
-        if (result[0] == "old" && Plan.GuestsOf(server).Any())
-        {
-            throw ChorusException.Failed(
-                "old_programs", $"{who} needs the programs of 0.10.0 or later to record another cluster",
-                $"Nothing was changed. Run upgrade -dir {context.Folder.Path} with such programs");
-        }
         if (result[0] == "unsure")
             context.Warn($"{who} may not start, unless your drop-ins cure this: {ProgramResult.LastLines(output)}");
-        else if (result[0] is not ("0" or "old"))
+        else if (result[0] != "0")
             throw Rollout.Refusal(server, who, output.Length > 0 ? output : $"exit code {result[0]}");
     }
 }

@@ -6,8 +6,8 @@ namespace Chorus.Client.Cluster;
 /// <summary>Keeps a command from starting founders whose volumes are missing.</summary>
 /// <remarks>
 /// They would found an empty cluster, whose writes vanish when the volumes return. <c>-founded</c> does not help plain
-/// processes, whose whole home directory may be the volume, or servers before 0.10.0. So the launch folder notes each
-/// node's mount point, which stays the same when the data is deleted on purpose.
+/// processes, whose whole home directory may be the volume. So the launch folder notes each node's mount point, which
+/// stays the same when the data is deleted on purpose.
 /// </remarks>
 internal sealed class VolumeGuard(LaunchContext context, MachineTarget target)
 {

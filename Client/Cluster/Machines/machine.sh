@@ -50,18 +50,13 @@ remove_old_programs() {
   [ -e bin ] || ln -s current bin
 }
 
-# try_flags DATA VARIABLES PROGRAM FLAG...: says "old" for a program that cannot check flags, and otherwise the exit
-# code and the output of the check.
+# try_flags DATA VARIABLES PROGRAM FLAG...: says the exit code and the output of the check.
 try_flags() {
   data=$1 variables=$2 program=$3
   shift 3
   # At the end, it could become the value of another flag, and the server would start.
   output=$(as_server "$data" "$variables" "$program" -check-flags "$@" 2>&1 </dev/null)
   code=$?
-  if [ $code != 0 ] && ! "$program" -help 2>&1 | grep -q -e -check-flags && "$program" -version >/dev/null 2>&1; then
-    say old
-    return
-  fi
   # Exit code 2 stands for wrong flags. Another failure may be due to a setting that as_server has left out.
   if [ $code = 0 ] || [ $code = 2 ] || is_like_server "$data"; then say $code; else say unsure; fi
   printf '%s' "$output" | say_input

@@ -20,8 +20,7 @@ internal static class RevokeCommand
         return new Command(
             "revoke", "Removes the token, the signer and the trusted CURVE keys of an owner. Servers that use this "
                 + "keyring close their connections within two seconds. It records the revocation in the folder "
-                + $"'{Keyring.TrustFolder}', so copy that to all other servers. Servers before 0.9.0 ignore the "
-                + "record: repeat the command on their keyrings.")
+                + $"'{Keyring.TrustFolder}', so copy that to all other servers.")
         {
             name,
         }

@@ -49,8 +49,6 @@ internal sealed record PortProbe
             new(node.Id, "-hrecov", node.TransferAddress),
             new(node.Id, "-feed", node.FeedAddress),
             new(node.Id, "-hjoin", HostEndpoint.ForOthers(node.JoinAddress, self.ClientAddress)),
-            // A server before 0.8.0 names only this one of its other ports, and does not say whether it uses TLS.
-            new(node.Id, ProtocolProbe.KafkaFlag, details.Ports.Count == 0 ? node.KafkaAddress : ""),
             .. PortsOf(node.Id, details, self.ClientAddress),
         ];
     }

@@ -32,13 +32,12 @@ internal static class SetupAdvice
         {
             if (logger.Description?.Following is not { } following)
                 continue;
-            // Loggers report their version since 0.7.0.
-            if ((ReleaseOf(following.Version) ?? new Version(0, 6)) >= newest)
+            bool isOlder = ReleaseOf(following.Version) is { } release && release < newest;
+            if (!isOlder)
                 continue;
             string id = logger.Description.Id;
-            string version = following.Version.Length > 0 ? following.Version : "0.6.0 or earlier";
             yield return FindingCatalogue.LoggerOutdated.At(
-                id, $"the Logger {id} runs version {version}, which is older than the replicas",
+                id, $"the Logger {id} runs version {following.Version}, which is older than the replicas",
                 "Upgrade it before you switch the command version. After the switch it refuses the snapshots, and its "
                     + "bucket gets no new bases");
         }

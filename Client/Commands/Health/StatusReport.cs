@@ -109,7 +109,6 @@ internal static class StatusReport
         ? ["states are not compared: their state machine has no digest (IStateMachine.Digest)"]
         : [];
 
-    // Older nodes do not say it.
     private static IEnumerable<string> Libraries(ClusterStatus status) =>
         from node in status.Answered
         where node.Status!.Zmq.Length > 0
@@ -138,7 +137,7 @@ internal static class StatusReport
         ? "-"
         : (member.LagMs / 1e3).ToString("0.000", CultureInfo.InvariantCulture);
 
-    /// <summary>A version for a table; Loggers before 0.7.0 and silent members do not tell theirs.</summary>
+    /// <summary>A version for a table; silent members do not tell theirs.</summary>
     public static string VersionText(string? version) => string.IsNullOrEmpty(version) ? "-" : version;
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);

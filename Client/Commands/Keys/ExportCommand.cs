@@ -40,7 +40,7 @@ internal sealed class ExportCommand(CommandContext context)
         SnapshotExport? copy =
             parsed.GetValue(_consistent) ? await CopyAsync(parsed, stop).ConfigureAwait(false) : null;
         await using IAsyncEnumerator<KvEntry> entries = (copy?.Queries() ?? cluster.Queries())
-            .ScanAsync(prefixBytes, keysOnly: false, sortsOldServers: false).GetAsyncEnumerator(stop);
+            .ScanAsync(prefixBytes, keysOnly: false).GetAsyncEnumerator(stop);
         // Before the file is opened: a cluster that does not answer must not cost the last export.
         bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
         using WholeFile? file = parsed.GetValue(_file) is { } path

@@ -81,7 +81,7 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     public async Task<int> ListAsync(string prefix, bool withValues)
     {
         await foreach (KvEntry entry in cluster.Queries()
-            .ScanAsync(text.Read(prefix, "prefix"), !withValues, sortsOldServers: true).ConfigureAwait(false))
+            .ScanAsync(text.Read(prefix, "prefix"), !withValues).ConfigureAwait(false))
         {
             byte[] key = entry.Key.ToByteArray();
             if (answer.IsJson)

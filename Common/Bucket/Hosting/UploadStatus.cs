@@ -144,8 +144,7 @@ internal sealed record UploadStatus
         }
         return BaseRefusals.Length == 0
             ? what
-            : $"{what}, and no replica has sent a snapshot ({BaseRefusals}). Replicas before 0.5.0 take none on "
-                + "request";
+            : $"{what}, and no replica has sent a snapshot ({BaseRefusals})";
     }
 }
 

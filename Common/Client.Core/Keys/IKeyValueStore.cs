@@ -22,7 +22,7 @@ public interface IKeyValueStore
     ValueTask<T?> GetAsync<T>(string key, CancellationToken cancellation = default);
 
     /// <summary>
-    /// Reads up to 10,000 keys at one index of the log, so that no transaction shows in part. Needs Kvstore 0.3.0.
+    /// Reads up to 10,000 keys at one index of the log, so that no transaction shows in part.
     /// </summary>
     /// <typeparam name="T">A type that can be null.</typeparam>
     /// <returns>The values in the order of the keys; null where a key does not exist.</returns>

@@ -21,15 +21,14 @@ public sealed record KeyListing
     /// <summary>Most bytes of keys and values in a page; 0: the server's limit.</summary>
     internal int BytesMax { get; init; }
 
-    /// <summary>The server cuts longer values off here, unless it is older than 0.7.0; null: whole values.</summary>
+    /// <summary>The server cuts longer values off here; null: whole values.</summary>
     internal int? ValueBytesMax { get; init; }
 }
 
 /// <summary>Entries in byte order of their keys, all read at one index of the log.</summary>
 /// <param name="Entries">The entries.</param>
 /// <param name="Index">
-/// The index of the log whose state they show. 0 from a server of version 0.2.0, which cannot read a page at one index,
-/// and from a sharded store, which reads each slot at one index.
+/// The index of the log whose state they show. 0 from a sharded store, which reads each slot at one index.
 /// </param>
 /// <param name="Next">The request for the next page, valid at any replica; null after the last page.</param>
 public sealed record KeyPage(IReadOnlyList<KeyEntry> Entries, ulong Index, KeyListing? Next);

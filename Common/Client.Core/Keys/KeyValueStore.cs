@@ -273,7 +273,7 @@ public sealed class KeyValueStore : IKeyValueStore, ITopics, IAsyncDisposable, I
     private IAsyncEnumerable<KvEntry> Scan(
         string prefix, string? after, bool keysOnly, CancellationToken cancellation) =>
         _requests.Queries("list", cancellation)
-            .ScanAsync(ValueCodec.Prefix(prefix), keysOnly, sortsOldServers: true, ValueCodec.Prefix(after ?? ""));
+            .ScanAsync(ValueCodec.Prefix(prefix), keysOnly, ValueCodec.Prefix(after ?? ""));
 
     private async ValueTask<KeyVersion?> TryEditAsync(string operation, KeyEdit[] edits, CancellationToken cancellation)
     {

@@ -132,7 +132,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
 
     /// <summary>
     /// Enables versions in the cluster, if they are not enabled yet: from then on, <see cref="ClientResult.Index"/> of
-    /// any write is the version of its value. Changes nothing else. Needs Chorus 0.2.0 on all members; Kvstore only.
+    /// any write is the version of its value. Changes nothing else. Kvstore only.
     /// </summary>
     public ValueTask<ClientResult> BeginVersionsAsync(CancellationToken cancellation = default) =>
         EditAsync(new KeyEdit("versions"u8.ToArray(), KvEdit.Check), cancellation);
@@ -142,8 +142,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     /// </summary>
     /// <param name="key">The key.</param>
     /// <param name="needsVersion">
-    /// Whether a version is needed. The first such request enables versions, which needs Chorus 0.2.0 or later on all
-    /// members.
+    /// Whether a version is needed. The first such request enables versions.
     /// </param>
     /// <param name="cancellation">Cancels the wait.</param>
     public async ValueTask<ClientResult> ReadAsync(
@@ -173,7 +172,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Reads several keys at one index of the log, so that no transaction is seen in part. Needs Kvstore 0.3.0.
+    /// Reads several keys at one index of the log, so that no transaction is seen in part.
     /// </summary>
     /// <param name="keys">Up to 10,000 keys; with their values at most 16 MiB.</param>
     /// <param name="cancellation">Cancels the wait.</param>
@@ -186,7 +185,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         return Queries(ReadMode.Server, cancellation).ReadManyAsync(keys);
     }
 
-    /// <summary>Reads several text keys at one index of the log. Needs Kvstore 0.3.0.</summary>
+    /// <summary>Reads several text keys at one index of the log.</summary>
     [OverloadResolutionPriority(-1)]
     public ValueTask<KeyReads> ReadManyAsync(IReadOnlyList<string> keys, CancellationToken cancellation = default) =>
         ReadManyAsync([.. keys.Select(key => (ReadOnlyMemory<byte>)Bytes(key))], cancellation);
@@ -204,8 +203,8 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Enumerates the keys with a prefix, page by page, in byte order (unordered from a 0.2.0 server). No key is
-    /// returned twice, and a key that exists throughout the scan is never missed, even across a failover. Kvstore only.
+    /// Enumerates the keys with a prefix, page by page, in byte order. No key is returned twice, and a key that exists
+    /// throughout the scan is never missed, even across a failover. Kvstore only.
     /// </summary>
     /// <param name="prefix">The key prefix; empty for all keys.</param>
     /// <param name="keysOnly">Whether the values are left out.</param>
@@ -216,7 +215,7 @@ public sealed class KvClient : IAsyncDisposable, IDisposable
         [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         await foreach (KvEntry entry in Queries(ReadMode.Server, cancellation)
-            .ScanAsync(prefix, keysOnly, sortsOldServers: false).ConfigureAwait(false))
+            .ScanAsync(prefix, keysOnly).ConfigureAwait(false))
             yield return KeyEntry.From(entry);
     }
 

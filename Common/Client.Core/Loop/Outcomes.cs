@@ -180,8 +180,7 @@ internal sealed class Outcomes(Connections connections, ClusterChoice cluster, L
             return NotLeader(
                 $"no leader was found within {time} s: {leader.Endpoint} is said to lead, but cannot be reached from "
                     + $"here ({relay}); nothing was done",
-                "Check that it runs, and that its -port or -advertise is an address that the other replicas can reach. "
-                    + "Replicas relay requests since version 0.3.0");
+                "Check that it runs, and that its -port or -advertise is an address that the other replicas can reach");
         }
 
         return NotLeader(

@@ -140,7 +140,6 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
 
     private ConsumerInfo? ReplayerIn(TopicInfo? found) => found?.Consumers.FirstOrDefault(one => one.Name == Replayer);
 
-    // Servers of 0.3.0 ignore the name, and list all consumers.
     private ValueTask<TopicInfo?> FindAsync(CancellationToken cancellation) =>
         requests.PollAsync(name, new TopicQuery { Consumers = true, Consumer = Replayer }, cancellation);
 

@@ -189,7 +189,7 @@ internal sealed class PartitionReader(
         Gap = (fetch.Offset, read.Next);
     }
 
-    // Programs for 0.4.0 that accept gaps may run where they can never reach a Logger.
+    // Programs that accept gaps may run where they can never reach a Logger.
     private bool MayPass(ReadResult wait) =>
         wait is { AwaitsLogger: true, Cause: not (WaitCause.Download or WaitCause.Renumbered) }
         && options.OnGap is not null && !IsConsumer && !sources.ExpectsLogger

@@ -5,7 +5,7 @@ using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Common.Client;
 
-/// <summary>One topic, from <see cref="KeyValueStore.Topic"/>. Needs Kvstore 0.3.0. Thread-safe.</summary>
+/// <summary>One topic, from <see cref="KeyValueStore.Topic"/>. Thread-safe.</summary>
 /// <remarks>
 /// Values are converted, and failures thrown, as by <see cref="IKeyValueStore"/>. What the topic itself refuses is a
 /// <see cref="TopicException"/>.

@@ -102,7 +102,7 @@ public sealed record ReadOptions : DeliveryOptions
     /// <summary>
     /// Patterns for the whole key, in which <c>*</c> matches any bytes and <c>\</c> escapes. If this or
     /// <see cref="Keys"/> is set, a message must fit one of their 1 to 64 entries, which have up to 4 KiB together.
-    /// Servers since 0.9.0 filter a backlog by the text before the first <c>*</c>; the client filters the rest.
+    /// Servers filter a backlog by the text before the first <c>*</c>; the client filters the rest.
     /// </summary>
     public IReadOnlyList<string>? Match { get; init; }
 

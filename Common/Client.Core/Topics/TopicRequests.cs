@@ -10,7 +10,6 @@ internal sealed class TopicRequests(ICommandClient client)
     private static readonly TimeSpan MovePause = TimeSpan.FromMilliseconds(200);
 
     private readonly TracedRequests _traced = new(client);
-    private volatile bool _hasTopics;
 
     /// <summary>Runs one group's part of a listing.</summary>
     public delegate ValueTask<ClientResult> GroupRead(
@@ -54,9 +53,6 @@ internal sealed class TopicRequests(ICommandClient client)
     public async ValueTask<(TopicReply? Reply, ClientResult Result)> TransactAsync(
         KeyEdit[] edits, TopicStep[] steps, CancellationToken cancellation)
     {
-        // A server before 0.3.0 would apply the edits and ignore the steps, but it refuses this query.
-        if (edits.Length > 0 && !_hasTopics)
-            await FindAsync(steps[0].Topic, false, cancellation).ConfigureAwait(false);
         byte[] command =
             edits.Length == 0 ? TopicCommand.Write(steps) : TopicCommand.Write(KeyEdit.ToCommand(edits), steps);
         return await TryAsync("commit", command, cancellation).ConfigureAwait(false);
@@ -67,9 +63,7 @@ internal sealed class TopicRequests(ICommandClient client)
     {
         byte[] query = TopicCommand.Query(name, new TopicQuery { Consumers = withConsumers });
         ClientResult result = await _traced.SendAsync("describe", query, false, cancellation).ConfigureAwait(false);
-        TopicInfo[] found = TopicResponses.ListOf(result);
-        _hasTopics = true;
-        return found.FirstOrDefault();
+        return TopicResponses.ListOf(result).FirstOrDefault();
     }
 
     /// <summary>The same without a span, for a caller that polls.</summary>

@@ -11,9 +11,9 @@ internal static class TopicResponses
     public static TopicReply? ReplyOf(ClientResult result)
     {
         TopicReply reply = TopicReply.Parser.ParseFrom(Explain(result).EnsureWritten().Payload.Span);
-        // The leader has changed to a server before 0.3.0.
+        // A Kvstore with -discard accepts every command.
         if (result.IsOk && reply.Results.Count == 0)
-            throw new WriteOutcomeUnknownException("the server has no topics, and has written only the keys");
+            throw new WriteOutcomeUnknownException("the server has accepted the write, but stores no topics");
         return result.IsOk || reply.Failure != Failure.None ? reply : null;
     }
 
@@ -64,7 +64,7 @@ internal static class TopicResponses
         ? full.Topic == topic
         : error is not null && IsFull(error.InnerException, topic);
 
-    // Older servers, and DiskStorage, only say that they do not know the operation.
+    // DiskStorage only says that it does not know the operation.
     private static ClientResult Explain(in ClientResult result)
     {
         if (ReleasedTexts.SaysUnknownOperation(result.Code, result.Message))
@@ -72,7 +72,7 @@ internal static class TopicResponses
             return result with
             {
                 Message = "the server has no topics",
-                Cure = "Connect to a Kvstore, because DiskStorage has none. If this is one, upgrade it",
+                Cure = "Connect to a Kvstore, because DiskStorage has none",
             };
         }
         if (ReleasedTexts.SaysUnknownStep(result.Code, result.Message))

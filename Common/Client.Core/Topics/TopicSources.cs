@@ -13,7 +13,7 @@ internal sealed class TopicSources(ICommandClient client, string topic) : ITopic
     // Null for a client that cannot choose its server, which then has neither followers nor Loggers.
     private readonly RoutedClient? _routed = client as RoutedClient;
     private readonly TimeProvider _time = ClientContext.Of(client).Time;
-    private readonly RemoteSource _remote = new(client, topic, ClientContext.Of(client).Time);
+    private readonly RemoteSource _remote = new(client, topic);
     private readonly int _slot = ShardSlots.Of(Encoding.ASCII.GetBytes(topic));
     private readonly ConcurrentDictionary<string, long> _avoidedUntil = new();
     private readonly int _preference = Random.Shared.Next();

@@ -5,12 +5,12 @@ namespace Chorus.Common.Client;
 /// <summary>Lists Kafka's transactional ids, for the shell and the Kafka port.</summary>
 internal static class TransactionListing
 {
-    /// <summary>The ids with a prefix, sorted; null if the server runs a release before 0.8.0.</summary>
+    /// <summary>The ids with a prefix, sorted.</summary>
     /// <param name="client">The way to the store.</param>
     /// <param name="prefix">May be empty.</param>
     /// <param name="withIdle">Whether ids without an open transaction are wanted too.</param>
     /// <param name="cancellation">Ends the wait.</param>
-    public static async Task<List<TransactionDescription>?> ReadAsync(
+    public static async Task<List<TransactionDescription>> ReadAsync(
         ICommandClient client, string prefix, bool withIdle, CancellationToken cancellation)
     {
         List<TransactionDescription> all = [];
@@ -19,8 +19,6 @@ internal static class TransactionListing
         {
             ClientResult result =
                 await client.ReadAsync(TransactionRules.List(prefix, query), cancellation).ConfigureAwait(false);
-            if (result is { Code: Code.BadRequest, IsDenied: false })
-                return null;
             TransactionList page = TransactionList.Parser.ParseFrom(result.EnsureAnswered().Payload.Span);
             all.AddRange(page.Transactions);
             if (!page.HasMore)

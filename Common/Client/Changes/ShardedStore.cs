@@ -71,7 +71,7 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
         ClientResult result = await network.ReadAsync(
             group, ShardCommand.Report(), new ShardCall(ReadMode.Index, null, cancellation)).ConfigureAwait(false);
         cancellation.ThrowIfCancellationRequested();
-        // DiskStorage and releases before 0.3.0 do not know the query.
+        // DiskStorage does not know the query.
         if (group is null && result is { Code: Code.BadRequest, IsDenied: false })
             return null;
         if (!result.IsOk)

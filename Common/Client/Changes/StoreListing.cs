@@ -135,11 +135,8 @@ internal sealed class StoreListing(string path)
         foreach (byte[] prefix in prefixes)
         {
             await foreach (KvEntry entry in client.Queries(ReadMode.Index, stop)
-                .ScanAsync(prefix, keysOnly: false, sortsOldServers: false).ConfigureAwait(false))
+                .ScanAsync(prefix, keysOnly: false).ConfigureAwait(false))
             {
-                // A replica of 0.8.0 lists the markers under both prefixes.
-                if (!entry.Key.Span.IsShownUnder(prefix))
-                    continue;
                 bytes.ResetWrittenCount();
                 entry.WriteTo(bytes);
                 file.Write(bytes.WrittenCount);

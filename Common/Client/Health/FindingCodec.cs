@@ -27,11 +27,11 @@ internal static class FindingCodec
     public static void AddDetails(this Status status, ServerDetails details) =>
         status.Details = ByteString.CopyFrom([.. status.Details.Span, .. details.ToByteArray()]);
 
-    /// <summary>Reads <see cref="Status.Details"/>, which are empty before 0.8.0.</summary>
+    /// <summary>Reads <see cref="Status.Details"/>.</summary>
     public static ServerDetails DecodeDetails(ByteString bytes) =>
         ServerDetails.Parser.ParseOrNull(bytes.Span) ?? new ServerDetails();
 
-    /// <summary>Null if the server has not examined itself, because it is older than 0.7.0.</summary>
+    /// <summary>Null if the server has not examined itself.</summary>
     public static IReadOnlyList<Finding>? Decode(ByteString bytes)
     {
         if (FindingList.Parser.ParseOrNull(bytes.Span) is not { Examined: true } list)

@@ -1,5 +1,3 @@
-using Chorus.Common.Protocol;
-
 namespace Chorus.Common.Health;
 
 /// <summary>What a replica has observed over time, and so cannot be read from the other fields of its status.</summary>
@@ -31,19 +29,6 @@ internal sealed record ReplicaFacts
     public IReadOnlyList<string> ForeignCallers { get; init; } = [];
 
     public ProcessFacts Process { get; init; } = new();
-
-    /// <summary>As much of this as the status of a replica before 0.7.0 shows.</summary>
-    public static ReplicaFacts OfReleased(Status status) => new()
-    {
-        LeaderlessMicros = status.Leader.Length == 0 ? long.MaxValue : 0,
-        Members = status.Members.Where(member => !member.RecentlyActive).DistinctBy(member => member.Member.Id)
-            .ToDictionary(member => member.Member.Id, member => new MemberProgress(UnheardMicrosOf(member), 0)),
-        Process = new ProcessFacts { TlsProblem = status.TlsProblem, TlsCure = status.TlsCure },
-    };
-
-    // The length of a silence is reported only for voters.
-    private static long UnheardMicrosOf(MemberStatus inactive) =>
-        inactive.Member.Kind == Member.Types.Kind.Voter ? (long)inactive.SilentMs * 1_000 : long.MaxValue;
 }
 
 /// <summary>How a member replicates, as its leader sees it.</summary>

@@ -26,9 +26,10 @@ internal static class ReplicaFindings
     private const long DiskRefusalMicrosMax = 10_000_000;
     private const ulong LagMsMax = 30_000;
 
-    /// <summary>What a replica has found. For one before 0.7.0, the same rules are applied to its status.</summary>
-    public static IReadOnlyList<Finding> Of(Status status) =>
-        FindingCodec.Decode(status.Findings) ?? Examine(status, ReplicaFacts.OfReleased(status));
+    /// <summary>What a replica has found. One that repairs its log sends no findings, so its status is examined here.
+    /// </summary>
+    public static IReadOnlyList<Finding> Of(Status status) => FindingCodec.Decode(status.Findings)
+        ?? Examine(status, new ReplicaFacts { LeaderlessMicros = status.Leader.Length == 0 ? long.MaxValue : 0 });
 
     /// <summary>Why a leader's cluster cannot store writes; null if it can.</summary>
     public static Finding? WriteObstacleOf(Status leader) =>

@@ -75,7 +75,7 @@ internal sealed class LockAttempt(DistributedLock owner) : IAsyncDisposable
 
     private ValueTask<List<KvEntry>> ReadQueueAsync(CancellationToken cancellation) =>
         owner.Requests.Queries("lock_queue", cancellation)
-            .ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true, sortsOldServers: true)
+            .ScanAsync(ValueCodec.Key(QueueOf(owner.Name)), keysOnly: true)
             .OrderBy(ticket => ticket.Version).ToListAsync(cancellation);
 
     private async Task<bool> EnqueueAsync(CancellationToken cancellation)

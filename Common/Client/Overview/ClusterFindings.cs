@@ -168,7 +168,7 @@ internal static class ClusterFindings
         [
             .. from node in status.Answered
                where voters.Contains(node.Id)
-               let unheard = status.UnheardBy(node).Where(id => voters.Contains(id) && Answers(status, id)).ToArray()
+               let unheard = ClusterStatus.UnheardBy(node).Where(id => voters.Contains(id) && Answers(status, id)).ToArray()
                where unheard.Length > 0
                orderby node.Id
                select $"{node.Id} does not hear from {string.Join(", ", unheard)}",
@@ -205,17 +205,15 @@ internal static class ClusterFindings
                 + (ms < -TrustedLagMsMin ? $", and timers can be late. {TrustAdvice(status)}" : ""));
     }
 
-    // Only a leader of 0.8.0 or later counts the keys. An earlier one also lets messages expire.
     private static string TrustAdvice(ClusterStatus status)
     {
         const string Advice = "To catch up at once, restart each voter once with -trust-clock. That deletes";
         ServerDetails? details = status.Leader is { } leader
             ? FindingCodec.DecodeDetails(leader.Status!.Details)
             : null;
-        bool isOneRelease = status.Answered.DistinctBy(node => node.Status!.Version).Count() == 1;
-        return details is { HasKeysExpiringInLag: true } && isOneRelease
+        return details is { HasKeysExpiringInLag: true }
             ? $"{Advice} {FindingText.Keys(details.KeysExpiringInLag)} whose time is then over, and no message"
-            : $"{Advice} the keys whose time is then over and, with servers before 0.8.0, even new messages";
+            : $"{Advice} the keys whose time is then over, and no message";
     }
 
     // A replica counts stalls and losses only since its own start, so one that has just restarted must not hide them.

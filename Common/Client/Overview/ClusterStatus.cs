@@ -58,11 +58,9 @@ internal sealed record ClusterStatus
         node.Status!.NoDigest && node.Status.Counters.GetValueOrDefault("chorus_applied_total") > 0);
 
     /// <summary>Names of the voters that a node should hear, and does not.</summary>
-    /// <remarks>A follower of 0.1.0 speaks to nobody but its leader.</remarks>
-    public IEnumerable<string> UnheardBy(NodeStatus node) =>
+    public static IEnumerable<string> UnheardBy(NodeStatus node) =>
         from member in node.Status?.Members ?? []
-        let other = Answered.FirstOrDefault(one => one.Id == member.Member.Id)
-        where member.SilentMs > 0 && (other?.Status!.Version != "0.1.0" || Leader == node || Leader == other)
+        where member.SilentMs > 0
         select member.Member.Id;
 
     /// <summary>Asks the named addresses, and the members that they know of, all at once.</summary>

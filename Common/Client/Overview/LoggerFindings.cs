@@ -15,16 +15,11 @@ internal static class LoggerFindings
     private const ulong StalledSecondsMax = 60;
 
     /// <summary>
-    /// What a Logger has found; nothing if it has not answered. For one before 0.7.0, or one that has no log yet, the
-    /// same rules are applied to its report.
+    /// What a Logger has found. The rules are applied here if it has not answered, or has no log yet.
     /// </summary>
-    public static IReadOnlyList<Finding> Of(LoggerStatus logger)
-    {
-        if (logger.Following is not { } following)
-            return Examine(logger, new ServerFacts(), hasDeleted: false);
-        return FindingCodec.Decode(following.Findings)
-            ?? Examine(logger, new ServerFacts(), ReleasedTexts.SaysLoggerHasDeleted(following));
-    }
+    public static IReadOnlyList<Finding> Of(LoggerStatus logger) =>
+        FindingCodec.Decode(logger.Following?.Findings ?? ByteString.Empty)
+        ?? Examine(logger, new ServerFacts(), hasDeleted: false);
 
     /// <summary>The value of <see cref="Following.Findings"/> for an otherwise complete description.</summary>
     /// <param name="description">What the Logger says about one cluster.</param>

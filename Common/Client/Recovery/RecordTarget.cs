@@ -44,7 +44,7 @@ internal sealed class RecordTarget(KvStateMachine store, SlotTarget? image = nul
         throw ChorusException.Failed(
             "no_shard_map",
             "the log is of a sharded store, and the commands lack its beginning, so keys that have moved are not known",
-            "Use -recov without -from. With -compact, the sources need 0.3.0 or later");
+            "Use -recov without -from");
     }
 
     /// <inheritdoc/>

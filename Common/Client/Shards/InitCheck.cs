@@ -116,9 +116,7 @@ internal sealed class InitCheck(ShardCalls calls)
         {
             if (report is null)
                 AddUnchecked($"{replica.Id} does not answer this caller, and may know of further writes");
-            else if (report.Spanning is null)
-                AddUnchecked($"{replica.Id} is older than 0.10.0, and does not notice writes to several topics");
-            else
+            else if (report.Spanning is not null)
                 histories.Add(report.Spanning);
         }
         return histories;
@@ -217,7 +215,7 @@ internal sealed class InitCheck(ShardCalls calls)
         }
         while (page is { HasMore: true });
         if (page is null)
-            AddUnchecked("Kafka's transactional ids cannot be listed by this caller, or at a leader before 0.8.0");
+            AddUnchecked("Kafka's transactional ids cannot be listed by this caller");
         foreach (IGrouping<ObstacleWeight, string> same in ids.GroupBy(WeightOf, id => id.TransactionalId))
         {
             string names = string.Join(", ", same.Take(NamedIdsMax).Select(TransactionRules.Show));
@@ -235,11 +233,10 @@ internal sealed class InitCheck(ShardCalls calls)
         }
     }
 
-    // A server before 0.10.0 does not say when an id was used.
     private ObstacleWeight WeightOf(TransactionDescription id)
     {
         if (id.State == TransactionDescription.Types.State.Ongoing)
             return ObstacleWeight.Blocks;
-        return id.UsedMicros == 0 || IsRecent(id.UsedMicros) ? ObstacleWeight.NeedsForce : ObstacleWeight.Warning;
+        return IsRecent(id.UsedMicros) ? ObstacleWeight.NeedsForce : ObstacleWeight.Warning;
     }
 }

@@ -66,7 +66,7 @@ internal sealed class ShardCalls(IShardNetwork network, CancellationToken cancel
         if (result.Code == Code.BadRequest && !result.IsDenied)
         {
             throw new ShardException(
-                $"{NameOf(group)} does not support sharding", "It needs Kvstore 0.3.0 or later on every member");
+                $"{NameOf(group)} does not support sharding", "Use a cluster of Kvstore");
         }
         if (result.Code == Code.NotFound)
             throw new ShardException($"{NameOf(group)} stores no keys", "Use a cluster of Kvstore without -discard");

@@ -61,12 +61,10 @@ internal sealed class CommitProbe(ITransferClientTransport transport, Guid clust
             || message.Type != TransferMessageType.Description || message.Stream < Mark
             || message.ClusterId != clusterId || LogDescription.Parser.ParseOrNull(body) is not { } description)
             return null;
-        // Replicas before 0.11.0 only say whether they know a leader.
-        bool leads = description.HasLeads ? description.Leads : !description.Leaderless;
         long askedAtMicros = (long)(message.Stream - Mark);
         Following following = description.Following ?? new Following();
         long TimeOf(long ageMicros) => askedAtMicros - Math.Clamp(ageMicros, 0, long.MaxValue / 4);
-        return new CommitAnswer(askedAtMicros, new LogIndex(description.LastIndex), leads)
+        return new CommitAnswer(askedAtMicros, new LogIndex(description.LastIndex), description.Leads)
         {
             Upstreams = following.Upstreams,
             IsDetoured = following.IsDetoured,

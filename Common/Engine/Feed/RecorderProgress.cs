@@ -72,7 +72,7 @@ internal sealed class RecorderProgress(RecordLog log, LogFollower follower, long
     }
 
     // The feed of a replica that is cut off from the majority is alive, too. A named upstream is trusted if it does not
-    // tell its contact, because it is a replica or a Logger of 0.10.0.
+    // tell its contact, because it is a replica.
     private long HeardClusterAt(Configuration members)
     {
         bool IsVoter(FeedSource source) => members.Voters.Any(voter => voter.Value == source.Who.Id);

@@ -7,7 +7,7 @@ namespace Chorus.Common.Protocol;
 /// The second frame of a message between replicas that carries no records. Version 1 is a <see cref="ProcessMark"/>.
 /// Version 2 continues with a u64 of bit fields and the sender's <see cref="StartHistory"/>. Bit 0 says that the sender
 /// has lost entries. Bits 1 to 17 are <see cref="LeaseMicros"/> and bits 18 to 63 <see cref="WallMicros"/>, both in
-/// milliseconds. Releases before 0.7.0 send these as 0 and ignore them, whereas they would not check a longer frame.
+/// milliseconds.
 /// </summary>
 /// <param name="mark">Which process sends.</param>
 /// <param name="history">The starts of its data directory; absent in version 1.</param>
@@ -25,7 +25,7 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
     private const int WallShift = 18;
     private const long WallMsMax = (1L << 46) - 1;
 
-    // The top bits of a process number say that the process reads version 2, even in a frame of version 1.
+    // A replica of 0.11.0 sends its history only to processes whose numbers have these top bits.
     private const ulong Tag = 0xC4_0A_03UL << 40;
     private const ulong RandomBits = (1UL << 40) - 1;
 
@@ -43,9 +43,6 @@ internal readonly ref struct ProcessFrame(ProcessMark mark, StartHistory history
 
     /// <summary>The sender's wall clock, in microseconds since 1970; 0: unknown.</summary>
     public long WallMicros { get; init; }
-
-    /// <summary>Whether the sender keeps a history and reads those of others. Version 0.2.0 does not.</summary>
-    public bool KnowsHistories => (Mark.Process & ~RandomBits) == Tag;
 
     /// <summary>Makes the number of a process from random bits.</summary>
     public static ulong ProcessNumber(ulong random) => Tag | (random & RandomBits);

@@ -52,12 +52,12 @@ internal sealed class ObserverReports
 internal readonly record struct ObserverReport(
     NodeId Id, ulong Incarnation, LogIndex DurableIndex, long DurableTimeMicros, long ReceivedAtMicros)
 {
-    /// <summary>It has copied all messages that were trimmed before this index; 0 before 0.6.0.</summary>
+    /// <summary>It has copied all messages that were trimmed before this index.</summary>
     internal LogIndex ArchivedUntil { get; init; }
 
-    /// <summary>The newest command version that it supports; 0 before 0.7.0.</summary>
+    /// <summary>The newest command version that it supports.</summary>
     internal uint CommandVersion { get; init; }
 
-    /// <summary>A bit for each kind of finding that it has (<c>ReportedFindings</c>); 0 before 0.9.0.</summary>
+    /// <summary>A bit for each kind of finding that it has (<c>ReportedFindings</c>).</summary>
     internal ulong Findings { get; init; }
 }

@@ -420,7 +420,7 @@ internal static class SlotMessages
     /// <summary>The operation is one of Kvstore.</summary>
     public static string Unsupported(Operation operation) => operation switch
     {
-        Operation.Scan or Operation.List =>
+        Operation.List =>
             "DiskStorage has no locks, and cannot list its keys; use Kvstore for locks, and read keys by number or "
             + "print all with 'Client export -consistent'",
         Operation.ReadMany => "DiskStorage cannot read several keys at once; read them one by one, or use Kvstore",

@@ -69,6 +69,9 @@ public sealed class KvStateMachine : IStateMachine, IStateParts, IStateSize, IKe
     /// <summary>The memory of the keys. Unlike the quota's estimate, it includes room that is not in use.</summary>
     internal long KeysHeapBytes => _store.Entries.HeapBytes;
 
+    /// <summary>The keys.</summary>
+    internal KvStore Keys => _store;
+
     /// <summary>The part of the state that concerns sharding.</summary>
     internal ShardMachine Shards => _shards;
 

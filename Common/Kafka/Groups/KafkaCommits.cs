@@ -31,7 +31,7 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
     private readonly IdleGroups _idleGroups = new(store);
     private readonly SubscribedTopics _subscribed = new(store);
 
-    /// <summary>A group's consumer in a topic. A replica of 0.3.0 sends all of them.</summary>
+    /// <summary>A group's consumer in a topic.</summary>
     public static ConsumerInfo? ConsumerOf(TopicInfo? topic, string group) =>
         topic?.Consumers.FirstOrDefault(consumer => consumer.Name == group);
 

@@ -91,7 +91,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         (TopicInfo? info, KafkaOutcome failure) = await FindAsync(lane.Topic, query).ConfigureAwait(false);
         if (info is null)
             return (null, failure);
-        // A replica of 0.4.0 ignores the question, and a missing partition has no answer. Then the command decides.
+        // A missing partition has no answer. Then the command decides.
         KafkaBatchResult result = info.Checked ?? new KafkaBatchResult();
         if (result.Verdict == Verdict.Forgotten && !MayBeLateRetry(batch))
             result.Verdict = Verdict.HistoryLost;

@@ -52,8 +52,6 @@ internal sealed class PartitionDescriptions(IKafkaStore store, TopicRequests req
             return new(index, found.Error, []);
         if (topic.Partitions.ElementAtOrDefault(index) is not { } partition)
             return new(index, KafkaError.UnknownTopicOrPartition, []);
-        if (topic.KafkaProducers is null)
-            return new(index, KafkaError.UnsupportedVersion, [], "the leader runs an older release; upgrade it");
         // The messages of an open transaction have no offsets yet. They would begin at the end if it committed now.
         IEnumerable<DescribeProducersResponse.Producer> producers =
             from entry in topic.KafkaProducers.Entries

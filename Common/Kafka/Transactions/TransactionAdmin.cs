@@ -23,8 +23,8 @@ internal sealed class TransactionAdmin(ICommandClient client, IKafkaStore broker
         if (cluster.Own.Id != cluster.Leader.Id)
             return new(KafkaError.None, unknown, []);
         bool withIdle = request is { DurationFilter: < 0, StateFilters: not [nameof(IdState.Ongoing)] };
-        if (await TransactionListing.ReadAsync(client, "", withIdle, call.Closed).ConfigureAwait(false) is not { } all)
-            return new(KafkaError.UnsupportedVersion, unknown, []);
+        List<TransactionDescription> all =
+            await TransactionListing.ReadAsync(client, "", withIdle, call.Closed).ConfigureAwait(false);
         HashSet<string> states = [.. request.StateFilters];
         HashSet<long> producers = [.. request.ProducerIdFilters];
         long nowMs = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
@@ -56,9 +56,7 @@ internal sealed class TransactionAdmin(ICommandClient client, IKafkaStore broker
         TransactionReply reply = TransactionReply.Parser.ParseFrom(result.Payload.Span);
         if (reply is { Verdict: TransactionReply.Types.Verdict.Sharded } or { Description.State: IdState.Dead })
             return Described.Refusal(KafkaError.TransactionalIdNotFound, id);
-        // A leader of 0.7.0 ignores the question.
-        if (reply.Description is not { } found)
-            return Described.Refusal(KafkaError.UnsupportedVersion, id);
+        TransactionDescription found = reply.Description;
         IEnumerable<DescribeTransactionsResponse.TopicData> topics =
             from topic in found.Topics
             where call.Has(Rights.Read, topic.Name)

@@ -101,8 +101,6 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
         JoinReply? reply = Ask(target, request.ToByteArray(), ConfirmTimeoutMs, out string trouble);
         if (reply is not null && ReleasedTexts.SaysOtherCluster(reply))
         {
-            // Servers before 0.8.0 advise the holder of the data to begin without it.
-            reply.Cure = JoinRequestHandler.OtherClusterCure(request.Member);
             Raft.Member[] voters = [.. members.Where(member => member.Kind == Raft.MemberKind.Voter)];
             bool isLogger = request.Member.Kind == Member.Types.Kind.Observer;
             if (voters is [{ } only] && (isLogger || only.Id.Value == request.Member.Id))
@@ -112,12 +110,6 @@ internal sealed class JoinClient(ZmqContext context, ILogger logger)
             return null;
         }
         bool isNonVoter = request.ProtocolVersion == JoinRequestHandler.NonVoterVersion;
-        if (isNonVoter && reply is { Code: Code.BadRequest })
-        {
-            // The leader may be of 0.3.0. It can note new addresses, but must not admit the node as a future voter.
-            const uint Version = JoinRequestHandler.ProtocolVersion;
-            return Confirm(target, new JoinRequest(request) { ProtocolVersion = Version, Moved = true }, members);
-        }
         ThrowIfRefused(target, reply);
         if (isNonVoter && reply?.Members.Any(member => member.Id == request.Member.Id && !member.Held) == true)
             logger.NonVoterVotes(request.Member.Id);

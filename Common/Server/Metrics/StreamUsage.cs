@@ -14,14 +14,14 @@ internal sealed class StreamUsage(long memoryBytes, long descriptors)
     private const int StreamBytes = 96 << 10;
     private const long RefusalMs = 30_000;
 
-    // 0.8.0 admitted this many whatever its limit of open files, which an operator may also raise later. If the
+    // This many are admitted whatever the limit of open files, which an operator may also raise later. If the
     // descriptors run out first, DescriptorReserve protects the server.
-    private const int ReleasedStreamsMax = 9_000;
+    private const int AlwaysAdmitted = 9_000;
 
     private readonly long _maxByMemory = memoryBytes / StreamBytes;
 
     // The rest is for workers, short requests and the other ports.
-    private readonly long _maxByDescriptors = Math.Max(ReleasedStreamsMax, descriptors * 7 / 8);
+    private readonly long _maxByDescriptors = Math.Max(AlwaysAdmitted, descriptors * 7 / 8);
     private long _refusesUntilMs;
 
     /// <summary>Shared by all HTTP addresses of this process.</summary>

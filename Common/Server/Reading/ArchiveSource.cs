@@ -25,10 +25,9 @@ internal sealed class ArchiveSource : IPageSource
         _view = view;
         _record = record;
         _topic = topic;
-        _waits = new SplitSource(FetchAsync, () => new(view.DescribeTopic(topic, record)), TimeProvider.System)
-        {
-            NextChange = () => view.ArchiveChanges.NextChange(topic),
-        };
+        _waits = new SplitSource(
+            FetchAsync, () => new(view.DescribeTopic(topic, record)), () => view.ArchiveChanges.NextChange(topic),
+            TimeProvider.System);
     }
 
     /// <summary>How long a read may take. It may spend three quarters of that waiting for its lane.</summary>

@@ -26,7 +26,6 @@ internal sealed class ClientRelay(
     private readonly long _bytesMax = MemoryBudget.Share(32, 64 << 20);
     private readonly Dictionary<Endpoint, RelayLink> _links = [];
     private readonly RelayReplies _replies = new(clients);
-    private readonly StrandedClients _stranded = new(options.Reads);
     private long _relayedTotal;
     private int _framesInRound;
     private int _requestsInRound;
@@ -46,16 +45,10 @@ internal sealed class ClientRelay(
         while (_framesInRound < FramesPerRound && _requestsInRound < options.RequestsPerRound
             && clients.TryReceive(out connection, out frame))
         {
-            string address = "";
-            if (RelayFormat.TryUnwrap(frame, out ReadOnlySpan<byte> named, out ReadOnlySpan<byte> requests))
-            {
-                frame = requests;
-                address = Encoding.UTF8.GetString(named[..Math.Min(named.Length, RelayFormat.OverheadBytesMax)]);
-            }
-            else if (!_stranded.NeedsRelay(connection, frame, Routes, NowMs))
-            {
+            if (!RelayFormat.TryUnwrap(frame, out ReadOnlySpan<byte> named, out ReadOnlySpan<byte> requests))
                 return true;
-            }
+            frame = requests;
+            string address = Encoding.UTF8.GetString(named[..Math.Min(named.Length, RelayFormat.OverheadBytesMax)]);
             if (!TryRelay(connection, address.Length > 0 ? address : Routes.OtherLeader, frame))
                 return true;
             _framesInRound++;

@@ -16,8 +16,6 @@ internal sealed class RelayRoutes(ReplicaContext replica, StoreExtension store, 
     public string OtherLeader =>
         replica.Node.Role == Role.Leader ? "" : replica.Link.ClientAddressOf(replica.Node.Leader);
 
-    public Term Term => replica.Node.Term;
-
     public bool IsOwn(Endpoint target) => Matches(ownAddress, target);
 
     /// <summary>The cluster of the member with this client address, in any group; otherwise null.</summary>

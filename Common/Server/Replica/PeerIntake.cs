@@ -88,10 +88,6 @@ internal sealed class PeerIntake(
     private bool MaySpeak(in PeerMessage message, ProcessFrame frame, RaftNode node)
     {
         (PeerEnvelope envelope, ProcessMark mark) = (message.Envelope, frame.Mark);
-        link.NoteVersion(envelope.From, frame.KnowsHistories);
-        // The sender has not heard this node since its upgrade. The response to a heartbeat tells it to send a history.
-        if (frame.KnowsHistories && frame.History.IsAbsent)
-            return message.Message is HeartbeatRequest;
         if (processes.Admits(envelope, frame, out ProcessGate.Known other))
         {
             if (message.Message is HeartbeatRequest && envelope.From == _refusedLeader.Id)

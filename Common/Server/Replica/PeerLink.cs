@@ -31,7 +31,6 @@ internal sealed class PeerLink
     private readonly Dictionary<NodeId, Learned> _learned = [];
     private readonly byte[] _header = new byte[PeerCodec.HeaderBytesMax];
     private readonly byte[] _mark = new byte[ProcessFrame.BytesMax];
-    private readonly HashSet<NodeId> _withoutHistories = [];
     private readonly List<NodeId> _awaitingResponse = [];
     private ulong _found;
     private Configuration _configuration = Configuration.Empty;
@@ -67,15 +66,6 @@ internal sealed class PeerLink
 
     /// <summary>The directory begins a new history after a hard state: marks name that one as found.</summary>
     public void Renumber(ulong number) => _found = Math.Max(_found, number);
-
-    /// <summary>Notes whether a peer reads histories; one that does not gets the frame that it can check.</summary>
-    public void NoteVersion(NodeId peer, bool knowsHistories)
-    {
-        if (knowsHistories)
-            _withoutHistories.Remove(peer);
-        else if (_configuration.Find(peer) is not null)
-            _withoutHistories.Add(peer);
-    }
 
     /// <summary>A hard state has been queued; messages that count on it wait from now on.</summary>
     public void HardStateQueued(long hardStates) => _hardStatesQueued = hardStates;
@@ -297,7 +287,7 @@ internal sealed class PeerLink
             return default;
         var frame = new ProcessFrame(
             new ProcessMark(Process, _found, _log.DurableHardStateNumber),
-            new StartHistory(_withoutHistories.Contains(message.To) ? null : _log.DurableStarts?.History),
+            new StartHistory(_log.DurableStarts?.History),
             HasLostEntries)
         {
             LeaseMicros = (message as HeartbeatResponse)?.LeaseMicros ?? 0,

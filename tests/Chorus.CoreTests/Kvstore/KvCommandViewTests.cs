@@ -126,7 +126,7 @@ public sealed class KvCommandViewTests
         {
         }
         bool known = expected is not null && Enum.IsDefined(expected.Operation) && HasKey(expected.Operation)
-            && (!expected.Key.IsEmpty || expected.Operation is Operation.Scan or Operation.List)
+            && (!expected.Key.IsEmpty || expected.Operation == Operation.List)
             && (expected.Operation != Operation.Edit || KvEditView.IsSound(bytes));
         if (known != read && !HasOverlongNumber(bytes))
             Assert.Fail(Convert.ToHexString(bytes));

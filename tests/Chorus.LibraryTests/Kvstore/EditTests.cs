@@ -240,32 +240,6 @@ public sealed class EditTests
     }
 
     [Fact]
-    public void Keys_are_found_by_their_beginning_some_at_a_time()
-    {
-        for (int i = 0; i < 40_000; i++)
-            Set($"{(i % 2 == 0 ? "even" : "odd")}/{i}", "v");
-        var query = new KvCommand { Operation = KvCommand.Types.Operation.Scan, KeysOnly = true };
-        query.Key = Google.Protobuf.ByteString.CopyFromUtf8("even/");
-        var found = new HashSet<string>();
-        int answers = 0;
-        do
-        {
-            _answer.ResetWrittenCount();
-            Assert.Equal(Code.Ok, _machine.Query(Google.Protobuf.MessageExtensions.ToByteArray(query), _answer, out _));
-            KvEntries some = KvEntries.Parser.ParseFrom(_answer.WrittenSpan);
-            Assert.All(some.Entries, entry => Assert.True(found.Add(entry.Key.ToStringUtf8()) && entry.Value.IsEmpty));
-            query.Cursor = some.Next;
-            answers++;
-        }
-        while (query.Cursor != 0);
-        Assert.Equal((20_000, true), (found.Count, answers > 1));
-        query.Cursor = 1ul << 40;
-        Assert.Equal(Code.Refused, _machine.Query(
-            Google.Protobuf.MessageExtensions.ToByteArray(query), _answer, out string message));
-        Assert.Contains("another replica", message, StringComparison.Ordinal);
-    }
-
-    [Fact]
     public void Changes_of_keys_tell_each_key_of_an_edit_and_lose_none_between()
     {
         var reader = new KeyChangeReader(Guid.Empty);

@@ -4,7 +4,6 @@ using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Raft;
-using Google.Protobuf;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Tests.Kvstore;
@@ -16,7 +15,6 @@ public sealed class ListingTests
 
     private readonly KvStateMachine[] _replicas = [new(), new()];
     private readonly KeyQueries _queries;
-    private Func<int, bool> _isOld = _ => false;
     private Func<int, int> _replicaFor = _ => 0;
     private long _nowMicros = StartMicros;
     private ulong _index;
@@ -24,18 +22,15 @@ public sealed class ListingTests
 
     public ListingTests() => _queries = new KeyQueries(Ask, failure => new ClientException(failure));
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task Pages_continue_by_key_at_any_replica(bool isOld)
+    [Fact]
+    public async Task Pages_continue_by_key_at_any_replica()
     {
         foreach (string key in (string[])["b/2", "a", "b/", "b0", "b/10", "b/1", "b"])
             Put(key);
-        _isOld = _ => isOld;
         _replicaFor = asked => asked % 2;
         KeyPage first = await _queries.ListAsync(new KeyListing { Prefix = Bytes("b/"), Limit = 2 });
         Assert.Equal(["b/", "b/1"], KeysOf(first));
-        Assert.Equal(isOld ? 0 : _index, first.Index);
+        Assert.Equal(_index, first.Index);
         Apply(new KeyEdit(Bytes("b/1"), KvEdit.Delete));
         KeyPage second = await _queries.ListAsync(first.Next!);
         Assert.Equal(["b/10", "b/2"], KeysOf(second));
@@ -45,31 +40,16 @@ public sealed class ListingTests
         Assert.Empty((await _queries.ListAsync(new() { Prefix = Bytes("a"), After = Bytes("a") })).Entries);
     }
 
-    [Theory]
-    [InlineData(int.MaxValue)]
-    [InlineData(2)]
-    [InlineData(0)]
-    public async Task A_scan_returns_each_key_once_when_the_server_changes(int oldFrom)
+    [Fact]
+    public async Task A_scan_returns_each_key_once_when_the_server_changes()
     {
         string[] keys = [.. Enumerable.Range(0, 3_000).Select(i => $"{i}")];
         foreach (string key in keys)
             Put(key, new string('v', 500));
-        _isOld = asked => asked >= oldFrom;
         _replicaFor = asked => asked < 4 ? 0 : 1;
-        List<KvEntry> found = await _queries.ScanAsync(default, keysOnly: false, sortsOldServers: true).ToListAsync();
+        List<KvEntry> found = await _queries.ScanAsync(default, keysOnly: false).ToListAsync();
         Assert.Equal(keys.Order(StringComparer.Ordinal), found.Select(entry => entry.Key.ToStringUtf8()));
         Assert.True(_asked > 4);
-    }
-
-    [Fact]
-    public async Task A_page_of_an_old_server_ends_before_the_first_entry_that_does_not_fit()
-    {
-        foreach ((string key, int length) in new[] { ("c", 9 << 20), ("a", 9 << 20), ("d", 1), ("b", 1) })
-            Put(key, new string('v', length));
-        _isOld = _ => true;
-        KeyPage page = await _queries.ListAsync(new KeyListing());
-        Assert.Equal(["a", "b"], KeysOf(page));
-        Assert.Equal("b"u8.ToArray(), page.Next!.After.ToArray());
     }
 
     [Fact]
@@ -98,14 +78,11 @@ public sealed class ListingTests
         Assert.Equal(Code.TooLarge, (await RefusalAsync([Bytes("a"), Bytes("b")], bytesMax: 2)).Code);
         Assert.Contains("empty", (await RefusalAsync([Bytes("a"), Bytes("")])).Message, StringComparison.Ordinal);
         Assert.Equal(Code.BadRequest, (await RefusalAsync([.. Enumerable.Repeat(Bytes("a"), 10_001)])).Code);
-        _isOld = _ => true;
-        Assert.Contains("0.3.0", (await RefusalAsync([Bytes("a")])).Cure, StringComparison.Ordinal);
     }
 
     [Theory]
     [InlineData(Operation.Get)]
     [InlineData(Operation.Read)]
-    [InlineData(Operation.Scan)]
     [InlineData(Operation.List)]
     [InlineData(Operation.ReadMany)]
     public async Task No_query_returns_an_expired_value_although_no_command_has_removed_it(Operation operation)
@@ -124,11 +101,11 @@ public sealed class ListingTests
     [Theory]
     [InlineData("", false)]
     [InlineData("_chorus", true)]
-    public async Task The_scan_of_older_clients_has_markers_only_if_its_prefix_asks(string prefix, bool hasMarker)
+    public async Task A_listing_has_markers_only_if_its_prefix_asks(string prefix, bool hasMarker)
     {
         Put("_chorus/txn/marker");
 
-        ClientResult result = await Ask(KvClient.Encode(Operation.Scan, Bytes(prefix), default));
+        ClientResult result = await Ask(KvClient.Encode(Operation.List, Bytes(prefix), default));
 
         Assert.Equal((Code.Ok, hasMarker), (result.Code, result.Text.Contains("marker")));
     }
@@ -163,14 +140,8 @@ public sealed class ListingTests
 
     private ValueTask<ClientResult> Ask(byte[] query)
     {
-        int asked = _asked++;
-        KvCommand command = KvCommand.Parser.ParseFrom(query);
-        // A server of 0.2.0 treats the later operations as this one treats an unknown number.
-        if (_isOld(asked) && command.Operation > Operation.Scan)
-            command.Operation = (Operation)99;
         var response = new ArrayBufferWriter<byte>();
-        Code code = _replicas[_replicaFor(asked)]
-            .QueryAt(_nowMicros, command.ToByteArray(), response, out string message);
+        Code code = _replicas[_replicaFor(_asked++)].QueryAt(_nowMicros, query, response, out string message);
         return new(new ClientResult(code, response.WrittenMemory, _index, message, ""));
     }
 }

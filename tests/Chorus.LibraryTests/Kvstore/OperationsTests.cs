@@ -30,7 +30,7 @@ public sealed class OperationsTests
     private static readonly Operation[] InMemoryOnly = [Operation.Edit];
 
     /// <summary>What can only be asked as a query.</summary>
-    private static readonly Operation[] Queries = [Operation.Read, Operation.Scan, Operation.List, Operation.ReadMany];
+    private static readonly Operation[] Queries = [Operation.Read, Operation.List, Operation.ReadMany];
 
     [Theory]
     [InlineData(false)]

@@ -6,27 +6,13 @@ using Google.Protobuf;
 
 namespace Chorus.Tests.Topics;
 
-/// <summary>Waiting for two partitions at a server that takes only one at a time.</summary>
-public sealed class SplitSourceTests : ICommandClient
+/// <summary>Waiting for two partitions at an archive, which takes only one at a time.</summary>
+public sealed class SplitSourceTests
 {
     private readonly ManualTime _time = new();
     private readonly TopicInfo _topic = new() { Id = 1, Partitions = { new PartitionInfo(), new PartitionInfo() } };
     private readonly ArchiveSignal _signal = new();
     private int _polls;
-
-    [Fact]
-    public async Task A_released_replica_is_polled_less_often_while_its_topic_is_idle()
-    {
-        var source = new RemoteSource(this, "t", _time);
-        await WaitAsync(source, offset: 0);
-        await WaitAsync(source, offset: 0);
-        Assert.Equal(1 + 4, _polls);
-
-        _topic.Partitions[1].End = 1;
-        Assert.Equal(ReadOutcome.Messages, (await WaitAsync(source, offset: 0)).Outcome);
-        await WaitAsync(source, offset: 1);
-        Assert.Equal(1 + 20, _polls);
-    }
 
     [Fact]
     public async Task A_logger_wakes_its_readers_and_does_not_poll()
@@ -54,23 +40,9 @@ public sealed class SplitSourceTests : ICommandClient
         Assert.Equal(ReadOutcome.TopicGone, (await WaitAsync(OpenArchive(), offset: 1)).Outcome);
     }
 
-    ValueTask<ClientResult> ICommandClient.WriteAsync(ReadOnlyMemory<byte> command, CancellationToken cancellation) =>
-        throw new NotSupportedException();
-
-    ValueTask<ClientResult> ICommandClient.ReadAsync(ReadOnlyMemory<byte> query, CancellationToken cancellation)
-    {
-        var command = new StoreCommand(query.Span);
-        byte[] payload = command.Operation == KvCommand.Types.Operation.TopicFetch
-            ? PageOf(TopicFetch.Parser.ParseFrom(command.TopicBody))
-            : new TopicList { Topics = { Describe() } }.ToByteArray();
-        return new(new ClientResult(Code.Ok, payload, 0, "", ""));
-    }
-
-    private SplitSource OpenArchive() =>
-        new((fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()), _time)
-        {
-            NextChange = () => _signal.NextChange("orders"),
-        };
+    private SplitSource OpenArchive() => new(
+        (fetch, _) => new(ReadResult.Of(fetch, new FetchedPage(PageOf(fetch)))), () => new(Describe()),
+        () => _signal.NextChange("orders"), _time);
 
     private byte[] PageOf(TopicFetch fetch) =>
         new TopicPage { Next = _topic.Partitions[(int)fetch.Partition].End }.ToByteArray();
@@ -82,7 +54,7 @@ public sealed class SplitSourceTests : ICommandClient
     }
 
     // Without a synchronization context, the source continues within the call that advances the clock.
-    private Task<ReadResult> WaitAsync(IPageSource source, ulong offset) => Task.Run(() =>
+    private Task<ReadResult> WaitAsync(SplitSource source, ulong offset) => Task.Run(() =>
     {
         _polls = 0;
         TopicFetch fetch = new TopicFetch { TopicId = 1, WaitMs = 1_000 }.At((0u, 0ul), (1u, offset));

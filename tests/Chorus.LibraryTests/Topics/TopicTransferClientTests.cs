@@ -69,7 +69,7 @@ public sealed class TopicTransferClientTests
     [Theory]
     [InlineData(false, 0)]
     [InlineData(true, 1)]
-    public void A_source_without_topics_gets_no_request_that_an_old_server_would_not_know(bool asksAnyway, int sent)
+    public void A_source_without_topics_gets_no_request_about_them(bool asksAnyway, int sent)
     {
         int requests = 0;
         var sources = new InlineSources((_, _) => new ExtentList { KnownUntil = (ulong)++requests })

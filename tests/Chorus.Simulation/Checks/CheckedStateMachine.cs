@@ -1,4 +1,5 @@
 using System.Buffers;
+using System.Text;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
@@ -90,26 +91,37 @@ internal sealed class CheckedStateMachine(string node, AppliedLog log, IStateMac
     public Code QueryAt(long timeMicros, ReadOnlySpan<byte> query, IBufferWriter<byte> response, out string message)
     {
         if (KvCommandView.TryRead(query, out KvCommandView view) && view.Operation == KvCommand.Types.Operation.List
-            && Shards?.Table is null)
-            CheckOrder(timeMicros);
+            && Shards?.Table is null && inner.Find<KvStateMachine>() is { } store)
+            CheckOrder(store.Keys, timeMicros);
         return inner.QueryAt(timeMicros, query, response, out message);
     }
 
-    // SCAN does not use the order of keys, so it shows what a listing must contain.
-    private void CheckOrder(long timeMicros)
+    // The places of the table do not depend on the order of keys, so they show what a listing must contain.
+    private void CheckOrder(KvStore keys, long timeMicros)
     {
-        KvEntry[] listed = All(KvCommand.Types.Operation.List, timeMicros);
-        KvEntry[] scanned = All(KvCommand.Types.Operation.Scan, timeMicros);
-        if (!listed.SequenceEqual(scanned.OrderBy(entry => entry.Key.ToStringUtf8(), StringComparer.Ordinal)))
+        _answer.ResetWrittenCount();
+        var query = new KvCommand { Operation = KvCommand.Types.Operation.List };
+        inner.QueryAt(timeMicros, query.ToByteArray(), _answer, out _);
+        KvEntry[] listed = [.. KvEntries.Parser.ParseFrom(_answer.WrittenSpan).Entries];
+        IEnumerable<(string, string)> pairs = listed.Select(one => (one.Key.ToStringUtf8(), one.Value.ToStringUtf8()));
+        if (!pairs.SequenceEqual(StoredAt(keys, timeMicros).OrderBy(pair => pair.Key, StringComparer.Ordinal)))
             throw new Violation("a listing has all keys in order", $"{node} lists other keys at {_last}");
         if (listed.Any(entry => entry.ExpiresMs > 0 && (long)entry.ExpiresMs <= timeMicros / 1_000))
             throw new Violation("no expired value is served", $"{node} lists one at {_last}");
     }
 
-    private KvEntry[] All(KvCommand.Types.Operation operation, long timeMicros)
+    private static IEnumerable<(string Key, string Value)> StoredAt(KvStore keys, long timeMicros)
     {
-        _answer.ResetWrittenCount();
-        inner.QueryAt(timeMicros, new KvCommand { Operation = operation }.ToByteArray(), _answer, out _);
-        return [.. KvEntries.Parser.ParseFrom(_answer.WrittenSpan).Entries];
+        KvTable table = keys.Entries;
+        long nowMs = Math.Max(timeMicros, keys.TimeMicros) / 1_000;
+        for (int place = 0; place < table.PlacesUntil; place++)
+        {
+            if (!table.At(place).IsTaken || !table.KeyAt(place).IsShownUnder(default))
+                continue;
+            long expiresMs = table.ReadAttributes(place).ExpiresMs;
+            if (expiresMs > 0 && expiresMs <= nowMs)
+                continue;
+            yield return (Encoding.UTF8.GetString(table.KeyAt(place)), Encoding.UTF8.GetString(table.ValueAt(place)));
+        }
     }
 }

@@ -74,8 +74,8 @@ internal enum RunKind
     /// Half have the .NET client's own consumer member (MemberProgram), hosted or in a loop that ignores the errors
     /// of its commits, while it is paused, killed and stopped. Half also run the reader of partitions against
     /// replicas and two Loggers. A quarter, also of the runs with compaction, have a FetchingConsumer, which runs
-    /// the rules of Kafka's fetch by a call, by a socket, and against a replica that acts as one of 0.6.0. No fetch
-    /// may omit a partition with news, or wait for a message that is there.
+    /// the rules of Kafka's fetch by a call or by a socket. No fetch may omit a partition with news, or wait for a
+    /// message that is there.
     /// </remarks>
     Topics,
 

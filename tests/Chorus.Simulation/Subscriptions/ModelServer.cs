@@ -42,7 +42,7 @@ internal sealed class ModelServer : ITopicPages, IPageSource
         Firsts = new ulong[world.Partitions.Length];
         Ends = new ulong[world.Partitions.Length];
         if (isLogger)
-            _archive = new SplitSource(ReadAsync, DescribeSlowlyAsync, world.Time) { NextChange = () => _change.Task };
+            _archive = new SplitSource(ReadAsync, DescribeSlowlyAsync, () => _change.Task, world.Time);
         var options = new DispatchOptions
         {
             Time = world.PreemptingTime,

@@ -36,7 +36,7 @@ internal sealed class FetchingConsumer(Cluster cluster, TopicCaller caller)
             throw new Violation("a fetch ends when its time is over", "one of Kafka's consumers still waits");
         if (!_connection.IsCompleted || cluster.Nodes.Where(node => !node.IsRetired).ToArray() is not [_, ..] nodes)
             return;
-        PortLink link = caller.Random.Pick([PortLink.Call, PortLink.Call, PortLink.Socket, PortLink.SocketToRelease]);
+        PortLink link = caller.Random.Pick([PortLink.Call, PortLink.Call, PortLink.Socket, PortLink.Socket]);
         var port = new SimulatedPort(caller, caller.Random.Pick<SimulatedNode>(nodes), link, Resume);
         _ports.Add(port);
         Resume(() => _connection = ConsumeAsync(port));

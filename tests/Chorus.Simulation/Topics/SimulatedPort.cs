@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.Client;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
@@ -16,9 +15,6 @@ internal enum PortLink
 {
     Call,
     Socket,
-
-    /// <summary>The replica treats fetches as one before 0.7.0 does.</summary>
-    SocketToRelease,
 }
 
 /// <summary>The production sources of a port that reads from one replica. It checks all that they return.</summary>
@@ -28,7 +24,6 @@ internal sealed class SimulatedPort : ITopicPages, ICommandClient
     private readonly SimulatedNode _node;
     private readonly PortLink _link;
     private readonly Action<Action> _resume;
-    private readonly Dictionary<string, RemoteSource> _remotes = [];
     private readonly SemaphoreSlim _diskTurn = new(1);
 
     /// <param name="caller">Its connection.</param>
@@ -67,12 +62,6 @@ internal sealed class SimulatedPort : ITopicPages, ICommandClient
         TopicFetch? fetch = command.Operation == KvCommand.Types.Operation.TopicFetch
             ? TopicFetch.Parser.ParseFrom(command.TopicBody)
             : null;
-        if (fetch is not null && _link == PortLink.SocketToRelease)
-        {
-            TopicFetch known = fetch.At(fetch.Positions().First());
-            known.BytesMin = 0;
-            sent = TopicCommand.Fetch(Encoding.UTF8.GetString(command.Key), known);
-        }
         var answered = new TaskCompletionSource<ClientResult>();
         long waitMicros = (fetch?.WaitMs ?? 0) * 1_000L;
         _caller.Read(_node.ClientAddress, sent, waitMicros, result => _resume(() => answered.SetResult(result)));
@@ -113,7 +102,7 @@ internal sealed class SimulatedPort : ITopicPages, ICommandClient
             void Post(Action work) => Later(1, () => (Reads == reads ? work : null)?.Invoke());
             return new LocalSource(reads, topic, _diskTurn, Time) { Post = Post };
         }
-        return _remotes.GetValueOrDefault(topic) ?? (_remotes[topic] = new RemoteSource(this, topic, Time));
+        return new RemoteSource(this, topic);
     }
 
     private async ValueTask<ReadResult> ReadCheckedAsync(string topic, TopicFetch fetch, CancellationToken stop)

@@ -66,7 +66,6 @@ public sealed class AccessTableTests(GuardedServer server)
 
         Query(Operation.Get, Readers),
         Query(Operation.Read, Readers),
-        Query(Operation.Scan, Readers),
         Query(Operation.List, Readers),
         Query(Operation.ReadMany, Readers),
         Request("read", Readers, Limit.OwnKeys, key => new() { Read = Further(Operation.ReadMany, key) }),

@@ -32,7 +32,7 @@ internal static class ClientSamples
         Of("client/session-opened", new SessionOpened { Session = 300, TimeoutMs = 60_000, SequencesMax = 4096 },
             SessionOpened.Parser),
         Of("client/status", StatusOf(), Status.Parser),
-        Of("client/entries", new KvEntries { Entries = { EntryOf() }, Next = 9 }, KvEntries.Parser),
+        Of("client/page", new KvEntries { Entries = { EntryOf() } }, KvEntries.Parser),
         Of("join/request", new JoinRequest
         {
             ProtocolVersion = 1,
@@ -77,13 +77,8 @@ internal static class ClientSamples
             ByteString get = ByteString.CopyFrom(KvClient.Encode(Operation.Get, key, default));
             yield return ($"get-{mode}", new Request { Id = 1, Read = get, Reads = mode });
         }
-        foreach (Operation operation in (Operation[])[Operation.Read, Operation.Scan])
-        {
-            var query = new KvCommand { Operation = operation, Key = ByteString.CopyFrom(key) };
-            if (operation == Operation.Scan)
-                (query.Cursor, query.KeysOnly) = (9, true);
-            yield return ($"query-{operation}", new Request { Id = 1, Read = query.ToByteString() });
-        }
+        var query = new KvCommand { Operation = Operation.Read, Key = ByteString.CopyFrom(key) };
+        yield return ("query-Read", new Request { Id = 1, Read = query.ToByteString() });
         yield return ("status-request", new Request { Id = 1, Status = new StatusRequest() });
         yield return ("remove-member", new Request { Id = 1, RemoveMember = new RemoveMember { Id = "node1" } });
         foreach (Action action in Enum.GetValues<Action>())

@@ -285,7 +285,7 @@ public sealed class StoredFormatsTests : IDisposable
         ReplayedState state = StateReplay.Run(
             StoredFormats.Copy(2, directory, _folder.Path), null, withUncommitted: false, default);
         var answer = new ArrayBufferWriter<byte>();
-        state.Store.Query(KvClient.Encode(KvCommand.Types.Operation.Scan, default, default), answer, out _);
+        state.Store.Query(KvClient.Encode(KvCommand.Types.Operation.List, default, default), answer, out _);
         (string Key, string Value, ulong Version, uint Flags, ulong ExpiresMs)[] expected =
         [
             ("a", "two", 25, 0, 0),

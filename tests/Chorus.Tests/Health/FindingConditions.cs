@@ -177,7 +177,7 @@ internal static class FindingConditions
     private static void ExpireSoon(HealthScene scene)
     {
         (scene.Follower.TlsProblem, scene.Follower.TlsCure) = ("it expires", "Replace it");
-        scene.FollowerFacts = ReplicaFacts.OfReleased(scene.Follower);
+        scene.FollowerFacts = new() { Process = new() { TlsProblem = "it expires", TlsCure = "Replace it" } };
     }
 
     private static void Demote(HealthScene scene, params string[] ids)

@@ -15,14 +15,6 @@ namespace Chorus.Tests.Health;
 /// <summary>Every view shows each finding as the catalogue says.</summary>
 public sealed class FindingViewTests : IDisposable
 {
-    // The status of a server before 0.7.0 has no trace of these.
-    private static readonly string[] OnlyOfNewServers =
-    [
-        "certificate_invalid", "not_heard_by_leader", "replica_starting", "memory_low", "disk_slow",
-        "other_cluster_calls", "connections_refused", "certificate_not_reloaded", "descriptors_low",
-        "streams_refused", "streams_near_limit", "logger_impaired",
-    ];
-
     // These depend on the flags or on the keyring of Client, and have tests of their own.
     private static readonly string[] OfTheCaller =
         ["server_down", "old_key_trusted", "key_without_role", "grants_differ"];
@@ -31,20 +23,16 @@ public sealed class FindingViewTests : IDisposable
 
     public static TheoryData<string> Codes => [.. FindingConditions.Codes];
 
-    public static TheoryData<string> CodesOfReleasedServers => [.. FindingConditions.Codes.Except(OnlyOfNewServers)];
-
     public void Dispose() => _scene.Dispose();
 
     [Fact]
     public void Every_code_of_the_catalogue_has_a_condition() => Assert.Equal(
         FindingCatalogue.All.Select(kind => kind.Code).Order(), FindingConditions.Codes.Concat(OfTheCaller).Order());
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public void A_healthy_cluster_has_no_finding_in_any_view(bool isReleased)
+    [Fact]
+    public void A_healthy_cluster_has_no_finding_in_any_view()
     {
-        _scene.Start(isReleased);
+        _scene.Start();
 
         Assert.Equal((0, 0, 0), (Run("doctor"), Run("status", "-check"), Run("wait", "-time=0")));
         Assert.Equal("good", (string?)Top()["summary"]!["kind"]);
@@ -82,17 +70,6 @@ public sealed class FindingViewTests : IDisposable
         Assert.Equal(
             kind.Source == FindingSource.Server,
             _scene.Metrics().Contains($"chorus_finding{{code=\"{code}\",severity=\"{kind.SeverityName}\"}}"));
-    }
-
-    [Theory]
-    [MemberData(nameof(CodesOfReleasedServers))]
-    public async Task A_finding_is_derived_from_the_status_of_a_released_server(string code)
-    {
-        await FindingConditions.CauseAsync(code, _scene);
-        _scene.Start(isReleased: true);
-
-        Assert.Equal(4, Run("doctor"));
-        Assert.Contains($"[{code}]", _scene.Program.Out);
     }
 
     [Fact]
@@ -230,42 +207,35 @@ public sealed class FindingViewTests : IDisposable
     }
 
     [Theory]
-    [InlineData("voter_not_replicating", false, true)]
-    [InlineData("voter_not_replicating", true, true)]
-    [InlineData("reads_stalled", false, true)]
-    [InlineData("commits_hang", false, true)]
-    [InlineData("voter_down", false, false)]
-    [InlineData("link_broken", false, false)]
-    [InlineData("publishes_refused", false, false)]
-    [InlineData("messages_missing", false, false)]
-    [InlineData("no_room_for_messages", false, false)]
-    [InlineData("memory_quota_reached", false, false)]
-    [InlineData("clock_differs", false, false)]
-    [InlineData("versions_differ", true, false)]
-    [InlineData("logger_not_recording", false, false)]
-    public async Task An_upgrade_restarts_c_only_if_the_other_voters_can_go_on(string code, bool isOld, bool waits)
+    [InlineData("voter_not_replicating", true)]
+    [InlineData("reads_stalled", true)]
+    [InlineData("commits_hang", true)]
+    [InlineData("voter_down", false)]
+    [InlineData("link_broken", false)]
+    [InlineData("publishes_refused", false)]
+    [InlineData("messages_missing", false)]
+    [InlineData("no_room_for_messages", false)]
+    [InlineData("memory_quota_reached", false)]
+    [InlineData("clock_differs", false)]
+    [InlineData("versions_differ", false)]
+    [InlineData("logger_not_recording", false)]
+    public async Task An_upgrade_restarts_c_only_if_the_other_voters_can_go_on(string code, bool waits)
     {
         await FindingConditions.CauseAsync(code, _scene);
-        _scene.Start(isReleased: isOld);
+        _scene.Start();
         Run("status", "-o=json");
         JsonObject json = JsonNode.Parse(_scene.Program.Out)!.AsObject();
-        if (isOld)
-            json.Remove("findings");
 
         Assert.Equal(waits, new GroupStatus(json, null).Problems(["a", "b"], 10).Any());
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task An_upgrade_does_not_restart_the_leader_while_the_others_cannot_hear_each_other(bool isOld)
+    [Fact]
+    public async Task An_upgrade_does_not_restart_the_leader_while_the_others_cannot_hear_each_other()
     {
         await FindingConditions.CauseAsync("link_broken", _scene);
         _scene.Start();
         Run("status", "-o=json");
         JsonObject json = JsonNode.Parse(_scene.Program.Out)!.AsObject();
-        if (isOld)
-            json.Remove("findings");
         var status = new GroupStatus(json, null);
         Assert.Equal(["b has just started", "b does not hear from c"], status.Problems(["b", "c"], 10));
 

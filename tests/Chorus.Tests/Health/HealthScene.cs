@@ -113,17 +113,16 @@ internal sealed class HealthScene : IDisposable
     }
 
     /// <summary>Lets the servers answer.</summary>
-    /// <param name="isReleased">Whether they send no findings, like those before 0.7.0.</param>
-    public void Start(bool isReleased = false)
+    public void Start()
     {
         foreach (Status replica in Replicas.Values)
         {
             ReplicaFacts facts = replica.Id switch { "a" => LeaderFacts, "b" => FollowerFacts, _ => new() };
-            replica.Findings = isReleased ? ByteString.Empty : ReplicaFindings.Encode(replica, facts);
+            replica.Findings = ReplicaFindings.Encode(replica, facts);
             _cluster.Statuses[AddressOf(replica.Id)] = replica;
         }
         if (Logger is { } report)
-            StartLogger(report, isReleased);
+            StartLogger(report);
     }
 
     /// <summary>The names of the checks of <c>/readyz</c> that fail at any server.</summary>
@@ -144,7 +143,7 @@ internal sealed class HealthScene : IDisposable
 
     public void Dispose() => Program.Dispose();
 
-    private void StartLogger(FollowingReport report, bool isReleased)
+    private void StartLogger(FollowingReport report)
     {
         var log = new LogView();
         log.Show(new LogExtent(ClusterId, new LogIndex(1), new RecordHeader { Index = new LogIndex(10) }, []));
@@ -157,9 +156,8 @@ internal sealed class HealthScene : IDisposable
             View = log,
             Storage = storage,
             Following = following,
-            Examine = description => description.Following.Findings = isReleased
-                ? ByteString.Empty
-                : LoggerFindings.Encode(description, report, LoggerProcess, LoggerCall, HasLoggerDeleted),
+            Examine = description => description.Following.Findings =
+                LoggerFindings.Encode(description, report, LoggerProcess, LoggerCall, HasLoggerDeleted),
         };
         _logger.Add(new RecordedLog("log", ".", storage, log) { Source = source });
         _cluster.Descriptions[LoggerAddress] = _logger.Records[0].Describe()!;

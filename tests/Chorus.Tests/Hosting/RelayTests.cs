@@ -16,7 +16,6 @@ namespace Chorus.Tests.Hosting;
 /// <summary>Clients that reach one replica of three.</summary>
 public sealed class RelayTests : IDisposable
 {
-    private const ulong SearchId = PendingRequests.ReservedSlot;
 
     private readonly TemporaryDirectory _folder = new();
     private readonly List<RunningReplica> _nodes = [];
@@ -111,21 +110,6 @@ public sealed class RelayTests : IDisposable
         // Refused while the last member's promotion is not committed.
         Waiting.Until(() => (response = peer.Ask(removal)).Code != Code.Refused, "the removal");
         Assert.Equal((Code.Ok, "n0 (voter), n2 (voter)"), (response!.Code, response.Payload.ToStringUtf8()));
-    }
-
-    [Fact]
-    public async Task A_released_client_that_keeps_looking_for_the_leader_is_relayed()
-    {
-        await StartAsync();
-        using var peer = new RawClient(Address(1));
-        var write = new Requests { Requests_ = { new Request { Id = 7, Write = Set } } };
-        Assert.Equal(Code.NotLeader, peer.Ask(write).Code);
-        var search = new Requests { Requests_ = { new Request { Id = SearchId, Status = new() } } };
-        Waiting.Until(
-            () => Status.Parser.ParseFrom(peer.Ask(search).Payload).Role == "leader" && peer.Ask(write).Code == Code.Ok,
-            "a relayed write");
-        var own = new Requests { Requests_ = { new Request { Id = 8, Status = new() } } };
-        Assert.Equal("n1", Status.Parser.ParseFrom(peer.Ask(own).Payload).Id);
     }
 
     [Fact]

@@ -12,7 +12,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Kafka;
 
-/// <summary>Fetches of many partitions from a server that takes one at a time, as those of 0.6.0 do.</summary>
+/// <summary>Fetches of many partitions from an archive, which takes one at a time, and whose topics keep changing.</summary>
 public sealed class WideFetchTests : IDisposable
 {
     private const int Partitions = 256;
@@ -271,6 +271,8 @@ public sealed class WideFetchTests : IDisposable
     {
         public const int FilledPartition = 77;
 
+        private const int ChangeMs = 50;
+
         public bool MayLag => false;
 
         public int Lookups => LookedUp.Count;
@@ -318,7 +320,8 @@ public sealed class WideFetchTests : IDisposable
         public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => throw new NotSupportedException();
 
         public TieredPartition Open(string topic) => new(new SplitSource(
-            (fetch, _) => ReadAsync(topic, fetch), () => FindAsync(topic, default), TimeProvider.System));
+            (fetch, _) => ReadAsync(topic, fetch), () => FindAsync(topic, default),
+            () => Task.Delay(ChangeMs), TimeProvider.System));
 
         private ValueTask<ReadResult> ReadAsync(string topic, TopicFetch fetch)
         {

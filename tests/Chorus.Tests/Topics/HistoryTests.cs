@@ -300,7 +300,7 @@ public sealed class HistoryTests : IDisposable
             ReadResult result = await loggers.ReadAsync(asked, trimmed, default);
             Assert.Equal((ReadOutcome.Wait, WaitCause.Renumbered), (result.Outcome, result.Cause));
 
-            // To an id that it has never seen, the Logger responds as one of 0.6.0 does to an earlier id.
+            // The Logger has never seen this id.
             var unknown = new TopicFetch(asked) { TopicId = asked.TopicId - 1 };
             result = await loggers.ReadAsync(unknown, trimmed, default);
             Assert.Equal("the topic may have just changed", result.Obstacle);

@@ -19,13 +19,11 @@ public sealed class IdleReaderTests
 {
     private const int Partitions = 256;
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task The_library_waits_for_all_partitions_together(bool isReleasedServer)
+    [Fact]
+    public async Task The_library_waits_for_all_partitions_together()
     {
         await using ChorusTestCluster cluster = await ChorusTestCluster.StartAsync(1, () => new KvStateMachine());
-        var client = new WatchedClient(cluster.Client, isReleasedServer);
+        var client = new WatchedClient(cluster.Client);
         TopicClient topic = new KeyValueStore(cluster.Client).Topic("t");
         await topic.CreateAsync(new TopicOptions { Partitions = Partitions });
         using var stop = new CancellationTokenSource(TimeSpan.FromMinutes(1));
@@ -54,7 +52,7 @@ public sealed class IdleReaderTests
     {
         await using ChorusTestCluster cluster = await ChorusTestCluster.StartAsync(1, () => new KvStateMachine());
         await new KeyValueStore(cluster.Client).Topic("t").CreateAsync(new TopicOptions { Partitions = Partitions });
-        var client = new WatchedClient(cluster.Client, isReleasedServer: false);
+        var client = new WatchedClient(cluster.Client);
         var shard = new OtherShard(new ClusterPages(new TopicRequests(client), NullLogger.Instance));
         HostEndpoint endpoint = FreePorts.Endpoints(1)[0];
         using var port = new KafkaPort(shard, null, NullLoggerFactory.Instance);
@@ -92,8 +90,8 @@ public sealed class IdleReaderTests
         public ValueTask<KafkaListing> ListAsync(CancellationToken cancellation) => throw new NotSupportedException();
     }
 
-    /// <summary>Notes the fetches. As a server of 0.6.0, it refuses long ones and ignores further positions.</summary>
-    private sealed class WatchedClient(ICommandClient client, bool isReleasedServer) : ICommandClient
+    /// <summary>Notes the fetches.</summary>
+    private sealed class WatchedClient(ICommandClient client) : ICommandClient
     {
         private int _requests;
 
@@ -112,16 +110,8 @@ public sealed class IdleReaderTests
             if (command.Operation != KvCommand.Types.Operation.TopicFetch)
                 return client.ReadAsync(query, cancellation);
             TopicFetch fetch = TopicFetch.Parser.ParseFrom(command.TopicBody);
-            if (!isReleasedServer)
-            {
-                Fetches.Enqueue(fetch.MorePartitions.Count == Partitions - 1);
-                return client.ReadAsync(query, cancellation);
-            }
-            // A shared wait ends with a fetch that does not wait, as do only the very first ones.
-            Fetches.Enqueue(fetch.WaitMs == 0 && Fetches.Count > 2 * Partitions);
-            return command.TopicBody.Length > byte.MaxValue
-                ? new(new ClientResult(Code.BadRequest, default, 0, "the query is not a TopicFetch", ""))
-                : client.ReadAsync(TopicCommand.Fetch("t", fetch.At(fetch.Positions().First())), cancellation);
+            Fetches.Enqueue(fetch.MorePartitions.Count == Partitions - 1);
+            return client.ReadAsync(query, cancellation);
         }
     }
 }

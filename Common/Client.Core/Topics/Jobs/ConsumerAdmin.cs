@@ -149,9 +149,7 @@ internal sealed class ConsumerAdmin(
                    where TopicDescription.LagOf(found, position) > 0
                    select new ListedJob(state, position.Partition, position.Offset);
         }
-        OpenJobs open = found.OpenJobs
-            ?? throw new TopicException(TopicError.Other, "the server cannot list jobs; use Kvstore 0.6.0 or later");
-        return open.Jobs.Select(job => new ListedJob(NameOf(job.State), job.Partition, job.Offset)
+        return found.OpenJobs.Jobs.Select(job => new ListedJob(NameOf(job.State), job.Partition, job.Offset)
         {
             Attempt = job.Attempts,
             Due = job.DueMicros > 0 ? TimeOf(job.DueMicros) : null,

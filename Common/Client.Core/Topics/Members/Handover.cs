@@ -26,7 +26,7 @@ internal sealed class Handover(string newcomer, TimeSpan finishTime)
 
     private const long ShortStepMicrosMax = 3_000_000;
 
-    // A hosted consumer of 0.4.0 makes its third renewal only when it has finished. Other clients do not signal.
+    // For members that do not signal, such as clients in other languages.
     private const int RenewalsWithoutSignal = 3;
 
     private const long SlowLookMs = 2_000;

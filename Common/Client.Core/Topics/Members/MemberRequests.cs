@@ -46,7 +46,6 @@ internal sealed class MemberRequests(IMemberHost host, MemberOptions options, st
     /// <summary>Describes the topic, and the consumer if it exists. A missing topic is null.</summary>
     public void Describe(Callback<TopicInfo> done)
     {
-        // Servers of 0.3.0 ignore the name, and list all consumers.
         var query = new TopicQuery { Consumers = true, Consumer = options.Consumer };
         host.Read(
             TopicCommand.Query(options.Topic, query),

@@ -9,7 +9,7 @@ internal static class KeyHints
 {
     private const int KeyBytesMax = 128;
 
-    // A replica refuses a fetch above 4 KiB, even one of 0.8.0, which would ignore the hints.
+    // A replica refuses a fetch above 4 KiB.
     private const int EncodedBytesMax = 3 << 10;
 
     /// <summary>Null if the patterns rule out no key by its beginning.</summary>

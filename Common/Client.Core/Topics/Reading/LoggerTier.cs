@@ -144,7 +144,7 @@ internal sealed class LoggerTier(ITopicServers servers)
         if (result.Outcome == ReadOutcome.Wait || !isTopicUnknown)
             return result;
 
-        // A Logger before 0.7.0 does not say that a topic has only got a new id, with more partitions.
+        // A Logger that has never seen this id cannot say that the topic has only got a new one, with more partitions.
         var again = new TopicFetch(fetch) { Offset = trimmed.Offset, WaitMs = 0 };
         return await servers.ReadAsync(again, cancellation).ConfigureAwait(false) is { Outcome: ReadOutcome.Gap }
             ? result

@@ -3,51 +3,36 @@ using Chorus.Common.Protocol;
 namespace Chorus.Common.Client;
 
 /// <summary>
-/// Answers any fetch from a server that takes only one partition at a time: a Logger, or a replica before 0.7.0. A wait
-/// for each partition would keep that server busy, so it polls where the topic ends, and reads one partition with news.
-/// Within a Logger it is woken instead.
+/// Answers any fetch from a Logger's archive, which takes only one partition at a time. It waits until the topic
+/// changes, and then reads one partition with news.
 /// </summary>
 /// <param name="read">Gets only fetches of one partition that do not wait.</param>
-/// <param name="describe">Finds the topic at that server.</param>
+/// <param name="describe">Finds the topic in the archive.</param>
+/// <param name="nextChange">Gives a task that ends when the topic next changes.</param>
 /// <param name="time">The clock.</param>
 internal sealed class SplitSource(
     Func<TopicFetch, CancellationToken, ValueTask<ReadResult>> read, Func<ValueTask<TopicInfo?>> describe,
-    TimeProvider time) : IPageSource
+    Func<Task> nextChange, TimeProvider time) : IPageSource
 {
-    private const int PauseMs = 50;
-    private const int IdleAfterMs = 1_000;
-
     // Shared by all fetches that wait.
-    private Task<TopicInfo?>? _poll;
     private Sighting? _woken;
-    private long _newsAtMs = time.NowMs();
-
-    /// <summary>The pause between polls once no fetch has found news for a second.</summary>
-    public int IdlePauseMs { get; init; } = PauseMs;
-
-    /// <summary>Gives a task that ends when the server's topics next change; null if they must be polled.</summary>
-    public Func<Task>? NextChange { get; init; }
 
     public async ValueTask<ReadResult> ReadAsync(TopicFetch fetch, CancellationToken cancellation)
     {
         if (fetch is { WaitMs: 0, MorePartitions.Count: 0 })
             return await read(fetch, cancellation).ConfigureAwait(false);
         long untilMs = time.NowMs() + fetch.WaitMs;
-        var seen = new Sighting(NextChange?.Invoke(), DescribeAfterAsync(0));
+        var seen = new Sighting(nextChange(), DescribeAsync());
         TopicInfo? topic = await seen.Topic.WaitAsync(cancellation).ConfigureAwait(false);
         while (NewsIn(topic, fetch).Length == 0 && time.NowMs() < untilMs)
         {
-            seen = seen.Change is null
-                ? new Sighting(null, PollAsync(untilMs))
-                : await AwaitChangeAsync(seen.Change, untilMs, cancellation).ConfigureAwait(false);
+            seen = await AwaitChangeAsync(seen.Change, untilMs, cancellation).ConfigureAwait(false);
             topic = await seen.Topic.WaitAsync(cancellation).ConfigureAwait(false);
         }
         var prompt = new TopicFetch(fetch) { WaitMs = 0 };
         if (fetch.TopicId != 0 && topic?.Id > fetch.TopicId)
             return await ReadReplacedAsync(prompt, cancellation).ConfigureAwait(false);
         ReadResult[] news = NewsIn(topic, fetch);
-        if (news.Length > 0)
-            _newsAtMs = time.NowMs();
         // Even without news it reads a page, because only that says whether the server lags.
         TopicFetch first = prompt.At(news is [{ } one, ..] ? (one.Partition, one.Offset) : fetch.Positions().First());
         return await read(first, cancellation).ConfigureAwait(false) with { Further = [.. news.Skip(1)] };
@@ -81,19 +66,11 @@ internal sealed class SplitSource(
         cancellation.ThrowIfCancellationRequested();
         if (change.IsCompleted && _woken is { Change.IsCompleted: false } current)
             return current;
-        return _woken = new Sighting(NextChange!(), DescribeAfterAsync(0));
+        return _woken = new Sighting(nextChange(), DescribeAsync());
     }
 
-    private Task<TopicInfo?> PollAsync(long untilMs)
+    private async Task<TopicInfo?> DescribeAsync()
     {
-        long nowMs = time.NowMs();
-        long pauseMs = nowMs - _newsAtMs < IdleAfterMs ? PauseMs : Math.Clamp(untilMs - nowMs, PauseMs, IdlePauseMs);
-        return _poll = _poll is { IsCompleted: false } running ? running : DescribeAfterAsync(pauseMs);
-    }
-
-    private async Task<TopicInfo?> DescribeAfterAsync(long pauseMs)
-    {
-        await Task.Delay(TimeSpan.FromMilliseconds(pauseMs), time, CancellationToken.None).ConfigureAwait(false);
         try
         {
             return await describe().ConfigureAwait(false);
@@ -105,5 +82,5 @@ internal sealed class SplitSource(
     }
 
     // A description, and the change that outdates it. The change is taken first, so that none falls between the two.
-    private sealed record Sighting(Task? Change, Task<TopicInfo?> Topic);
+    private sealed record Sighting(Task Change, Task<TopicInfo?> Topic);
 }

@@ -25,7 +25,6 @@ internal static class TimerRequests
     {
         TopicInfo? found =
             await requests.PollAsync(topic, new TopicQuery { Timers = query }, cancellation).ConfigureAwait(false);
-        // A server before 0.7.0 ignores the query, and has no timers.
-        return found is null ? null : found.TimerPage ?? new TimerPage();
+        return found?.TimerPage;
     }
 }

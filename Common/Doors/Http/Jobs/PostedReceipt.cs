@@ -45,7 +45,6 @@ internal sealed record PostedReceipt(TakenJob Job, TakeSettings Settings)
         foreach (ulong number in numbers)
             writer.Write7BitEncodedInt64((long)number);
         writer.Write(Settings.DeadLetters);
-        // Last, where a server of 0.5.0 ignores it.
         if (Settings.RetryFor > TimeSpan.Zero)
             writer.Write7BitEncodedInt64(Settings.RetryFor.Ticks);
         writer.Write(ChecksumOf(bytes.ToArray(), topic, consumer));

@@ -19,10 +19,9 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private const int QuestionMsMax = 1_000;
     private const string LetterRefused = "its dead letter was refused";
 
-    // A header and not a parameter, which servers before 0.9.0 would refuse.
     private const string SuspectHeader = "X-Chorus-Holds-Suspect";
 
-    // With it, a worker behind a slow link takes only what arrives within its lease. Servers before 0.11.0 ignore it.
+    // With it, a worker behind a slow link takes only what arrives within its lease.
     private const string BytesHeader = "X-Chorus-Bytes-Max";
     private const string ReceiptHeader = "X-Chorus-Receipt";
 

@@ -32,7 +32,7 @@ internal sealed record TimeNote(long LagSkippedAtMicros, PauseJumps Jumps, long 
             : null;
     }
 
-    /// <summary>The payload of its record. Release 0.8.0 reads only the first field, which must stay first.</summary>
+    /// <summary>The payload of its record.</summary>
     public byte[] ToPayload() => new CommandOutcomes
     {
         LagSkippedAtMicros = LagSkippedAtMicros,

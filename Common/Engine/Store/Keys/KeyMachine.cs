@@ -16,7 +16,6 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
     private const int DueBytesMax = 1 << 20;
 
     private readonly KvEditor _editor = new(store);
-    private readonly KvScan _scan = new(store);
     private readonly KvListings _listings = new(store);
     private readonly KvSize _size = new(store.Entries);
 
@@ -78,8 +77,7 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
             return refusal;
         return query.Operation switch
         {
-            Operation.Read => _scan.Read(query.Key, response),
-            Operation.Scan => _scan.Next(query.Bytes, query.Key, response, out message),
+            Operation.Read => Read(query.Key, response),
             Operation.List => _listings.List(query.Bytes, query.Key, response),
             Operation.ReadMany => _listings.ReadMany(query.Bytes, query.Key, response, out message),
             _ => Get(query.Key, response),
@@ -115,11 +113,7 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
     }
 
     /// <inheritdoc/>
-    public void Clear()
-    {
-        store.Clear();
-        _scan.BeginAnew();
-    }
+    public void Clear() => store.Clear();
 
     /// <inheritdoc/>
     public bool TryLoad(ReadOnlySpan<byte> record)
@@ -184,6 +178,15 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
         if (place < 0)
             return Code.NotFound;
         response.Write(store.Entries.ValueAt(place));
+        return Code.Ok;
+    }
+
+    private Code Read(ReadOnlySpan<byte> key, IBufferWriter<byte> response)
+    {
+        int place = store.Find(key);
+        if (place < 0)
+            return Code.NotFound;
+        KvEntryWriter.Write(response, store, place, default);
         return Code.Ok;
     }
 

@@ -177,7 +177,7 @@ internal sealed class ShardTable
         if (query.IsListing)
         {
             // Only a router puts the pages of several groups together.
-            return ServesAll || (query.Operation != Operation.Scan && stamp.Group != 0)
+            return ServesAll || stamp.Group != 0
                 ? null
                 : ShardRefusal.Moved(RouteOf(Array.FindIndex(_uses, use => use != SlotUse.Served)));
         }

@@ -52,10 +52,7 @@ internal readonly record struct ArchiveFreshness
     /// <summary>The slots of its shard, as in <see cref="TopicCatalog.ServedSlots"/>.</summary>
     public ByteString? ServedSlots { get; init; }
 
-    /// <summary>
-    /// False if a topic of this name is known to belong to another shard. Replicas before 0.9.0 do not name their
-    /// slots, and beside them a subscriber must still be able to wait for a topic that does not exist yet.
-    /// </summary>
+    /// <summary>False if a topic of this name is known to belong to another shard.</summary>
     public bool MayHold(string topic)
     {
         if (ServedSlots is not { Length: ShardSlots.Count / 8 } bits)

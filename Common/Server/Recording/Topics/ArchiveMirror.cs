@@ -12,7 +12,7 @@ namespace Chorus.Common.Hosting;
 /// </remarks>
 internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs, ArchiveStream stream)
 {
-    // With many partitions, a replica before 0.8.0 serves a batch up to a second after it lists it.
+    // How long a partition waits for its nearest sources before the others are asked, too.
     private const long UnwrittenMicrosMax = 2_000_000;
     private const long Never = long.MinValue;
 

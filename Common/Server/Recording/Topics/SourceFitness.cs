@@ -17,7 +17,7 @@ internal sealed class SourceFitness(ArchiveMirror mirror, IClock clock)
     private const long ElectionMicrosMax = 3_000_000;
 
     // An upstream's archive must know of the records that this Logger has had for so long. Each Logger of a chain
-    // passes that on within a second, or within seven if it is of 0.10.0.
+    // passes that on within a second.
     private const long RecordedMicros = 10_000_000;
 
     private readonly UpstreamWatch _watch = new();

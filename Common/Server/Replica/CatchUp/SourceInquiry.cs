@@ -9,7 +9,7 @@ internal sealed record CatchUpSource(NodeId Id, bool IsObserver, string Transfer
 
 /// <summary>
 /// Asks the leader where the members serve state transfer. A node that was away may know none of them, and messages
-/// between replicas do not carry that address. A leader before 0.8.0 names no members.
+/// between replicas do not carry that address.
 /// </summary>
 internal sealed class SourceInquiry(Forwarding forwarding)
 {

@@ -19,7 +19,7 @@ internal sealed class SessionProofs(byte[] serverSecret)
 {
     private static readonly Denial Missing = new(
         "a CURVE key with a prefix limit or the role consumer must send session_proof with its session",
-        "Use a client of version 0.3.0 or later, or write without a session");
+        "Send the proof that opening the session has returned, or write without a session");
 
     // As for any unknown session, a client opens a new one. That also happens once when the cluster's key is replaced.
     private static readonly Denial Wrong = new(SessionMessages.Expired, SessionMessages.ExpiredCure)

@@ -15,8 +15,7 @@ internal sealed class JoinRequestHandler(
     /// <summary>Version of the join protocol.</summary>
     public const uint ProtocolVersion = 1;
 
-    /// <summary>The version in which a non-voter joins. Leaders before 0.4.0, which would promote it, refuse it.
-    /// </summary>
+    /// <summary>The version in which a non-voter joins.</summary>
     public const uint NonVoterVersion = 2;
 
     private const int FramesPerRound = 16;
@@ -25,7 +24,7 @@ internal sealed class JoinRequestHandler(
     public ForeignCallers? ForeignCallers { get; init; }
 
     /// <summary>What to do about a node whose join has reached another cluster.</summary>
-    public static string OtherClusterCure(Protocol.Member caller) =>
+    private static string OtherClusterCure(Protocol.Member caller) =>
         "Has the node at -join started without its volume, and founded an empty cluster? Then stop it, and start it "
         + $"with its data. Otherwise correct -join. Only if {caller.Id} should begin without its data, "
         + (IsObserver(caller)

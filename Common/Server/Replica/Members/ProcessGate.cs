@@ -11,7 +11,7 @@ namespace Chorus.Common.Replica;
 /// </summary>
 /// <remarks>
 /// A process reports only what is durable, so after a restart its <see cref="StartHistory"/> holds every state that it
-/// has reported. Version 0.2.0 keeps no history; there the numbers of hard states are compared, which a copy raises by
+/// has reported. If a frame has no history, the numbers of hard states are compared, which a copy raises by
 /// starting. The numbers also decide between two processes whose histories are equal: the one that started last
 /// continues. Leaders' entries carry no mark, but a process whose votes are not counted does not become leader.
 /// </remarks>
@@ -54,7 +54,7 @@ internal sealed class ProcessGate(IReadOnlyList<HeardStart> stored)
         ProcessMark mark = frame.Mark;
         if (!_known.TryGetValue(key, out known))
             known = new Known(default, "", 0, StoredFor(from));
-        StartMark latest = frame.KnowsHistories ? frame.History.Latest : new StartMark(mark.Process, mark.Newest);
+        StartMark latest = frame.History.IsAbsent ? new StartMark(mark.Process, mark.Newest) : frame.History.Latest;
         bool isSame = known.Mark.Process == mark.Process;
         bool hasAdvanced = latest.Number > known.Latest.Number;
         if (!isSame && IsCopy(frame, known, hasAdvanced))

@@ -296,7 +296,7 @@ internal sealed class LogClock
     }
 
     // Only a leader jumps. A follower keeps the step in case it is elected, unless its leader goes on writing with the
-    // old time, as one of 0.7.0 does: a later jump would age those writes.
+    // old time: a later jump would age those writes.
     private void FollowStep(long stepMicros, long now, bool leads)
     {
         _majorityStepAt ??= now;

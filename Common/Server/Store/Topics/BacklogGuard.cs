@@ -41,7 +41,6 @@ internal sealed class BacklogGuard(RaftNode node, TopicService topics, ObserverR
         question.WantsKeptFiles = true;
         return answer =>
         {
-            // A replica before 0.7.0 does not say.
             if (TopicSummary.Parser.ParseOrNull(answer.Topics.Span)?.Kept is { } files)
                 _kept[member] = (files, answer.Incarnation, clock.MonotonicMicros);
         };

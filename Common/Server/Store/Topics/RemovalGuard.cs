@@ -55,7 +55,6 @@ internal sealed class RemovalGuard(
     /// <inheritdoc/>
     public void Answer(StatusRequest question, Status answer)
     {
-        // A leader of 0.3.0 takes any summary for missing messages.
         if (!question.VerifyFiles.IsEmpty
             && VerifyFiles.Parser.ParseOrNull(question.VerifyFiles.Span) is { } request)
             answer.Topics = new TopicSummary { Verified = topics.Verify(request) }.ToByteString();
@@ -145,7 +144,7 @@ internal sealed class RemovalGuard(
         node.Configuration.Target.Find(member.Id) is { Incarnation: not 0 } now
         && now.Incarnation != member.Incarnation;
 
-    // The report is null if the voter cannot verify, as 0.3.0 cannot.
+    // A voter that sends no report counts as stuck.
     private void Take(NodeId member, VerifyFiles asked, FilesVerified? report)
     {
         report ??= new FilesVerified { BytesLeft = 1, Stuck = true };

@@ -65,7 +65,7 @@ internal sealed class PageFinder(TopicState state, MessageStore store, Freshness
     /// <summary>Says in a page that its files are damaged or missing.</summary>
     public static void MarkUnavailable(TopicPage page)
     {
-        // With another state, readers before 0.6.0 would ask a Logger.
+        // With another state, readers would ask a Logger.
         if (page.Compacted)
             page.Lagging = page.Damaged = true;
         else

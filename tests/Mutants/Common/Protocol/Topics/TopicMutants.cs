@@ -50,8 +50,6 @@ internal static class TopicMutants
         OnlyFirstPartitionWakes = false,
         // A fetch misses the appends just after it has looked for messages.
         AppendsBeforeWaitMissed = false,
-        // The response of a server before 0.7.0 counts for all partitions of a fetch.
-        OldResponsesCoverAll = false,
         // A topic that keeps messages until they are consumed trims them by size.
         UnconsumedTrimmed = false,
         // A lowered size limit removes whole extents, however large they are.

@@ -21,7 +21,7 @@ internal sealed record TopicExchange(ulong Id, TransferMessageType Type, byte[] 
 /// Replicas, Loggers and backups all treat a failed source by the rule of this class. A source that refuses a request
 /// or stays silent loses all its open requests, and those that follow end at once until its pause is over. After that,
 /// as at the start, it must describe itself before it gets any other request. So a dead source costs one short timeout
-/// for each pause, and a server before 0.3.0 gets no message that it does not know. See "Failed sources" in
+/// for each pause, and a source without topics gets no requests about them. See "Failed sources" in
 /// docs/design/copying.md.
 /// </remarks>
 /// <param name="transport">Used by nothing else.</param>
@@ -55,7 +55,7 @@ internal sealed class TopicTransferClient(
     /// <summary>How often a source has said that it has never had a topic.</summary>
     public long NoTopicsTotal { get; private set; }
 
-    /// <summary>Whether such a source gets the requests all the same. Safe for shards, which came with 0.3.0.</summary>
+    /// <summary>Whether such a source gets the requests all the same.</summary>
     public bool AsksEmptySources { get; set; }
 
     /// <summary>When <see cref="Work"/> is due although nothing has arrived.</summary>
