@@ -2,11 +2,9 @@ using System.Globalization;
 
 namespace Chorus.Client.Cluster;
 
-/// <summary>A plan as shell assignments, which scripts/launch of 0.2.0 wrote and can still source.</summary>
+/// <summary>A plan as shell assignments, with a line for each server.</summary>
 /// <remarks>
-/// Up to 0.9.0, a plan gave only the numbers of servers, from which their names, machines and ports follow. That form
-/// is written while it suffices. Otherwise each server gets a line, and <c>count</c> is left out, so that those
-/// releases refuse the plan instead of starting the wrong servers.
+/// A stored plan may instead give only the numbers of servers, from which their names, machines and ports follow.
 /// </remarks>
 internal sealed class PlanText
 {
@@ -28,23 +26,15 @@ internal sealed class PlanText
             text.WriteLine($"{name}={ShellWords.Quote(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
         void Many(string name, IEnumerable<string> words) => text.WriteLine($"{name}=( {ShellWords.Join(words)} )");
 
-        int[] counts = [.. plan.GroupNumbers.Select(group => plan.NodesOf(group).Count())];
-        ClusterHost?[] firstHosts = [.. plan.Groups[0].Hosts];
-        int[] loggerHosts =
-            [.. plan.Loggers.Select(logger => Array.IndexOf(firstHosts, plan.HostOf(logger))).Where(at => at >= 0)];
-        bool isCounted = IsCountable(plan, counts, loggerHosts);
         text.WriteLine("# Made by Client cluster; describes what it started here.");
-        // 0.8.0 would start such servers as plain processes without TLS. It refuses a plan that lacks "on".
+        // The name of this line says whether the plan is secure.
         One(plan.IsSecure ? "target" : "on", plan.On);
         One("program", plan.Program);
-        One("loggers", plan.Loggers.Count());
         One("port", plan.Port);
         One("kafka", plan.Kafka);
         One("rsh", plan.Rsh);
         foreach ((int number, GroupPlan group) in plan.Groups.Index())
         {
-            if (isCounted)
-                One($"{PrefixOf(number)}count", counts[number]);
             One($"{PrefixOf(number)}founders", group.Founders);
             if (group.ClusterId.Length > 0)
                 One($"{PrefixOf(number)}cluster_id", group.ClusterId);
@@ -61,9 +51,9 @@ internal sealed class PlanText
         One("found_data", plan.FoundData ? "yes" : "no");
         One("unattended", plan.IsUnattended ? "yes" : "no");
         One("keyring", plan.Keyring);
-        if (isCounted)
-            Many("logger_machines", plan.GuessesLoggerHosts ? [] : loggerHosts.Select(index => $"{index}"));
-        foreach ((ServerProcess process, ClusterHost? host, int offset) in isCounted ? [] : plan.Servers)
+        if (plan.GuessesLoggerHosts)
+            One("guesses_logger_machines", "yes");
+        foreach ((ServerProcess process, ClusterHost? host, int offset) in plan.Servers)
             Many("server", [process.Name, $"{offset}", host?.Host ?? "", host?.Address ?? ""]);
         foreach (var same in plan.Servers.GroupBy(server => server.Standing, server => server.Process.Name))
         {
@@ -84,25 +74,6 @@ internal sealed class PlanText
             Many("components", plan.Components);
         }
         return text.ToString();
-    }
-
-    private static bool IsCountable(ClusterPlan plan, int[] counts, int[] loggerHosts)
-    {
-        if (plan.Guests.Count + plan.Attachments.Count > 0
-            || plan.Servers.Any(server => server.Standing == ServerStanding.Outside))
-            return false;
-        return Counted(plan, counts, plan.Loggers.Count(), loggerHosts).Servers
-            .SequenceEqual(plan.Servers.Select(server => server with { Standing = ServerStanding.Expected }));
-    }
-
-    private static ClusterPlan Counted(ClusterPlan plan, int[] counts, int loggers, int[] loggerHosts)
-    {
-        plan = (plan with { Servers = [] }).WithFirst(loggers, ServerProcess.Logger(0));
-        foreach ((PlannedServer logger, int index) in plan.Servers.Zip(loggerHosts))
-            plan = plan.With(logger with { Host = plan.Groups[0].HostAt(index) });
-        foreach ((int group, int count) in counts.Index())
-            plan = plan.WithFirst(count, ServerProcess.Node(0, group));
-        return plan;
     }
 
     private static string PrefixOf(int group) => group == 0 ? "" : $"{GroupPlan.NameOf(group)}_";
@@ -188,6 +159,7 @@ internal sealed class PlanText
             IsAbandoned = Optional("abandoned") == "yes",
             FoundData = Optional("found_data") == "yes",
             IsUnattended = Optional("unattended") == "yes",
+            GuessesLoggerHosts = Optional("guesses_logger_machines") == "yes",
             Keyring = Optional("keyring"),
             Context = Optional("context"),
             Kubeconfig = Optional("kubeconfig"),
@@ -236,6 +208,11 @@ internal sealed class PlanText
             throw new FormatException("count or loggers is out of range");
         int[] loggerHosts = [.. Words("logger_machines").Select(Number)];
         plan = plan with { GuessesLoggerHosts = plan.UsesSsh && loggerHosts.Length < loggers };
-        return Counted(plan, counts, loggers, loggerHosts);
+        plan = plan.WithFirst(loggers, ServerProcess.Logger(0));
+        foreach ((PlannedServer logger, int index) in plan.Servers.Zip(loggerHosts))
+            plan = plan.With(logger with { Host = plan.Groups[0].HostAt(index) });
+        foreach ((int group, int count) in counts.Index())
+            plan = plan.WithFirst(count, ServerProcess.Node(0, group));
+        return plan;
     }
 }

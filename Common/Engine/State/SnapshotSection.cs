@@ -13,17 +13,17 @@ public enum SnapshotSection : byte
     Sessions = 2,
 
     /// <summary>
-    /// The state machine's, as <see cref="State"/>, in a form that versions before 0.2.0 do not know, and so refuse.
+    /// A store whose keys have versions. This and the sections up to <see cref="Version8"/> are only read.
     /// </summary>
     Versions = 3,
 
-    /// <summary>As <see cref="Versions"/>, of a group of a sharded store. Versions before 0.3.0 refuse it.</summary>
+    /// <summary>As <see cref="Versions"/>, of a group of a sharded store.</summary>
     Shards = 4,
 
     /// <summary>As <see cref="Shards"/>, of a cluster that has had topics, sharded or not.</summary>
     Topics = 5,
 
-    /// <summary>As <see cref="Topics"/>, with the retention of 0.4.0. Earlier versions refuse it.</summary>
+    /// <summary>As <see cref="Topics"/>, with the retention of command version 4.</summary>
     Retention = 6,
 
     /// <summary>As <see cref="Retention"/>, with the members of Kafka's consumer groups.</summary>
@@ -44,7 +44,7 @@ public enum SnapshotSection : byte
     /// <summary>As <see cref="Version7"/>, with command version 8.</summary>
     Version8 = 11,
 
-    /// <summary>As <see cref="Version8"/>, with command version 9.</summary>
+    /// <summary>As <see cref="Version8"/>, of any store up to command version 9.</summary>
     Version9 = 12,
 
     /// <summary>As <see cref="Version9"/>, with command version 10.</summary>

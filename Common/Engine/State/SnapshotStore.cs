@@ -218,7 +218,7 @@ internal static class SnapshotNames
     /// <summary>A snapshot that is being fetched from another node; worth nothing after a crash.</summary>
     public const string Fetched = "snapshot.fetched";
 
-    /// <summary>The restart snapshot. Versions before 0.4.0 ignore this file.</summary>
+    /// <summary>The restart snapshot.</summary>
     internal const string Restart = "snapshot.restart";
 
     private const string Prefix = "snapshot-";

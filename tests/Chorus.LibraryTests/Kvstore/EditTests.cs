@@ -186,7 +186,6 @@ public sealed class EditTests
         _time += 2 * Second;
         Set("late", "4");
         IStateSnapshot snapshot = _machine.BeginSnapshot();
-        Assert.Equal(SnapshotSection.Versions, snapshot.Section);
         Do(Edit("k", "changed later"));
         KvStateMachine copy = Copy(snapshot);
         _machine = copy;
@@ -211,12 +210,12 @@ public sealed class EditTests
     }
 
     [Fact]
-    public void A_state_without_edits_is_written_as_it_always_was()
+    public void A_state_without_edits_has_only_keys_and_values_in_the_section_of_version_9()
     {
         Set("old", "1");
         Assert.False(_machine.HasVersions);
         using IStateSnapshot snapshot = _machine.BeginSnapshot();
-        Assert.Equal(SnapshotSection.State, snapshot.Section);
+        Assert.Equal(SnapshotSection.Version9, snapshot.Section);
         var piece = new ArrayBufferWriter<byte>();
         snapshot.TryWrite(piece, 1 << 20);
         Assert.Equal([3, 0, 0, 0, 1, 0, 0, 0, .. "old1"u8], piece.WrittenSpan.ToArray());

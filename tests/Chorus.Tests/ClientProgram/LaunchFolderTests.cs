@@ -20,7 +20,7 @@ public sealed class LaunchFolderTests : IDisposable
     public void Dispose() => Directory.Delete(_folder.Path, recursive: true);
 
     [Fact]
-    public void A_secure_plan_lacks_the_line_that_older_releases_need()
+    public void A_secure_plan_is_known_by_the_name_of_its_first_line()
     {
         _folder.Write(Plan);
 

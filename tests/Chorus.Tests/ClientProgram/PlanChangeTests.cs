@@ -30,11 +30,13 @@ public sealed class PlanChangeTests
     }
 
     [Fact]
-    public void Earlier_releases_can_read_a_plan_only_while_counts_describe_it()
+    public void A_plan_lists_its_servers_and_remembers_that_their_machines_are_a_guess()
     {
-        Assert.Contains("count='2'", PlanText.Of(Formed.Without(ServerProcess.Node(2))));
-        Assert.DoesNotContain("count=", PlanText.Of(Formed.Without(ServerProcess.Node(0))));
-        Assert.DoesNotContain("count=", PlanText.Of(Formed.WithStanding(new(true, 0), ServerStanding.Outside)));
+        string text = PlanText.Of(Formed with { GuessesLoggerHosts = true });
+
+        Assert.Equal(Formed.Servers.Count, text.Split("\nserver=").Length - 1);
+        Assert.True(PlanText.Parse(text).GuessesLoggerHosts);
+        Assert.False(Formed.GuessesLoggerHosts);
     }
 
     [Fact]

@@ -67,7 +67,6 @@ public sealed class ServicePlanTests
         string text = PlanText.Of(plan with { Guests = [guest] });
         plan = PlanText.Parse(text).With(ServerProcess.Logger(1));
 
-        Assert.DoesNotContain("count=", text);
         Assert.Equal(
             "-id log0,disk-log0 -logfolder data -join b:13001,d:13000 -raft *:12500,*:12501 -http *:18500,*:18501 "
                 + "-kafka *:9592, -advertise a -keyring own/keys,g/disk-log0/keys "

@@ -149,13 +149,10 @@ public sealed class CommandVersionTests : IDisposable
     }
 
     [Theory]
-    [InlineData(5, SnapshotSection.Version5)]
-    [InlineData(6, SnapshotSection.Version6)]
-    [InlineData(7, SnapshotSection.Version7)]
-    [InlineData(8, SnapshotSection.Version8)]
+    [InlineData(5, SnapshotSection.Version9)]
     [InlineData(9, SnapshotSection.Version9)]
     [InlineData(10, SnapshotSection.Version10)]
-    public void The_switch_marks_snapshots_so_that_older_replicas_refuse_them(byte version, SnapshotSection section)
+    public void Only_the_newest_version_marks_snapshots_as_too_new(byte version, SnapshotSection section)
     {
         var store = new KvStateMachine();
         Assert.Equal(Code.BadRequest, store.Validate(CommandVersions.Enable(CommandVersions.Newest + 1), out _));

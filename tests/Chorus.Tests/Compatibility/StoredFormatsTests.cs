@@ -411,10 +411,17 @@ public sealed class StoredFormatsTests : IDisposable
         HardStateFile.Open(storage, out _).Dispose();
         using (HardStateFile file = HardStateFile.Open(storage, out _))
             file.Save(new HardState(new Term(3), new NodeId("a1"), new LogIndex(4)));
-        byte[] format = new byte[4];
-        using (IStorageFile file = storage.Open(HardStateFile.Name, writable: false))
-            file.Read(8, format);
-        Assert.Equal([1, 0, 0, 0], format);
+        using (IStorageFile file = storage.Open(HardStateFile.Name, writable: true))
+        {
+            byte[] slot = new byte[4096];
+            file.Read(0, slot);
+            Assert.Equal(2, slot[8]);
+            slot[8] = 1;
+            slot.AsSpan(104..).Clear();
+            BitConverter.TryWriteBytes(slot.AsSpan(4), Crc32C.Compute(slot.AsSpan(8..104)));
+            file.Write(0, slot);
+            file.Write(slot.Length, slot);
+        }
         using HardStateFile again = HardStateFile.Open(storage, out string? note);
         Assert.Null(note);
         Assert.Equal((3ul, 4ul), (again.Recovered.Term.Value, again.Recovered.Commit.Value));

@@ -1,5 +1,4 @@
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Google.Protobuf;
 using static Chorus.Tests.Kafka.GroupWorld;
@@ -156,7 +155,6 @@ public sealed class GroupMembershipTests
 
         _world.Pass(3 * SessionMs);
         Assert.True(_world.Group is { Phase: KafkaPhase.Empty, Members.Count: 0, Invited.Count: 0 });
-        Assert.Equal(SnapshotSection.Kafka, _world.Store.BeginSnapshot().Section);
         _world.NowMicros += KafkaGroupRules.DayMicros;
         _world.Pass(100);
         Assert.Equal(0ul, _world.Store.Digest);

@@ -9,7 +9,7 @@ namespace Chorus.Common.Log;
 /// format u32, length of the vote u32, sequence u64, term u64, commit u64, vote (64 bytes, padded with zeros). Format 2
 /// goes on with crc32c u32 of the rest, flags u32 (1: entries were lost), number of the newest segment u64. From
 /// byte 120 on a replica stores a <see cref="StartRecord"/>, and at the end a <see cref="BootMark"/>, the
-/// <see cref="PauseJumps"/>, a <see cref="LagSkip"/> and a <see cref="RunRecord"/>. Older versions ignore these.
+/// <see cref="PauseJumps"/>, a <see cref="LagSkip"/> and a <see cref="RunRecord"/>. Format 1 is only read.
 /// </summary>
 /// <remarks>
 /// Every state is written to both slots, one after the other, each durable before the next is touched: a crash
@@ -230,9 +230,8 @@ internal sealed class HardStateFile : IDisposable
     {
         Span<byte> slot = _slot;
         slot.Clear();
-        bool isExtended = NewestSegment > 0 || _state.HasLostEntries;
         BinaryPrimitives.WriteUInt32LittleEndian(slot, Magic);
-        BinaryPrimitives.WriteUInt32LittleEndian(slot[8..], isExtended ? Format : BaseFormat);
+        BinaryPrimitives.WriteUInt32LittleEndian(slot[8..], Format);
         int vote = Encoding.UTF8.GetBytes(_state.VotedFor.Value ?? "", slot[40..BaseBytes]);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[12..], (uint)vote);
         BinaryPrimitives.WriteUInt64LittleEndian(slot[16..], _sequence);
@@ -244,8 +243,6 @@ internal sealed class HardStateFile : IDisposable
         Jumps.Encode(slot[JumpsAt..]);
         LagSkip.Encode(LagSkippedAtMicros, slot[LagSkipAt..]);
         _run?.Encode(slot[RunAt..]);
-        if (!isExtended)
-            return;
         BinaryPrimitives.WriteUInt32LittleEndian(slot[108..], _state.HasLostEntries ? LostFlag : 0);
         BinaryPrimitives.WriteUInt64LittleEndian(slot[112..], NewestSegment);
         BinaryPrimitives.WriteUInt32LittleEndian(slot[104..], Crc32C.Compute(slot[108..UsedBytes]));

@@ -4,8 +4,8 @@ namespace Chorus.Common.Log;
 
 /// <summary>What a replica's process stores with its hard state for the next process on the same directory.</summary>
 /// <remarks>
-/// It stands at the end of each slot of <see cref="HardStateFile"/>. Releases before 0.7.0 ignore that part, and clear
-/// it when they write. Little-endian: crc32c u32 of the rest, then the three numbers as i64.
+/// It stands at the end of each slot of <see cref="HardStateFile"/>.
+/// Little-endian: crc32c u32 of the rest, then the three numbers as i64.
 /// </remarks>
 /// <param name="PromiseMicros">For how long after a start the node must not help to elect another leader.</param>
 /// <param name="LogTimeMicros">A time that the log had reached while the process ran; 0 if it knew none.</param>

@@ -10,7 +10,8 @@ namespace Chorus.Common.Log;
 /// priority u8, incarnation u64, and five texts (id, peer address, client address, transfer address, feed address),
 /// each a length u8 and UTF-8. That is version 2. Version 3 has flags u8 (bit 0: held back) in front of each kind and,
 /// behind the members, how many the previous half of a joint configuration has (u8, 0: not joint) and these. It is
-/// written only where version 2 cannot say it. Version 1, still read, has the first three texts.
+/// written only where version 2 cannot say it: each founder encodes the first record of the log by itself, and all must
+/// get the same bytes, whatever their release. Version 1, still read, has the first three texts.
 /// </summary>
 internal static class ConfigurationCodec
 {

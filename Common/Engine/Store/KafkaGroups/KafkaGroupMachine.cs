@@ -1,7 +1,6 @@
 using System.Buffers;
 using System.Text;
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Google.Protobuf;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
@@ -187,7 +186,7 @@ internal sealed class KafkaGroupMachine(ISlots slots) : IStorePart, IKafkaGroups
         lock (_lock)
         {
             foreach (KafkaGroup group in _groups.Values)
-                snapshot.Add(StorePart.KafkaGroups, SnapshotSection.Kafka, group.Encode());
+                snapshot.Add(StorePart.KafkaGroups, group.Encode());
         }
     }
 

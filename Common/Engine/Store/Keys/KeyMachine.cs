@@ -1,6 +1,5 @@
 using System.Buffers;
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
@@ -109,7 +108,7 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
         if (!store.HasVersions)
             return;
         byte[] versions = KvPieces.EncodeVersions(store.VersionsFrom, store.TimeMicros);
-        snapshot.Add(StorePart.Keys, SnapshotSection.Versions, versions, isHead: true);
+        snapshot.Add(StorePart.Keys, versions, isHead: true);
     }
 
     /// <inheritdoc/>

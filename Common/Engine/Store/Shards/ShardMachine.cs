@@ -194,7 +194,7 @@ internal sealed class ShardMachine(
     public void Save(StoreSnapshot snapshot)
     {
         if (Table is { } table)
-            snapshot.Add(StorePart.Shards, SnapshotSection.Shards, table.Bytes, isHead: true);
+            snapshot.Add(StorePart.Shards, table.Bytes, isHead: true);
     }
 
     /// <inheritdoc/>

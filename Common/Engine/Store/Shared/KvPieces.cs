@@ -9,7 +9,7 @@ namespace Chorus.Common.KeyValue;
 /// u32, length of the value u32, key, value. In no order; no key comes twice. Kvstore and DiskStorage write the same.
 /// </summary>
 /// <remarks>
-/// In a section of its own (<see cref="Snapshots.SnapshotSection.Versions"/>) the highest bit of the key's length says
+/// From <see cref="Snapshots.SnapshotSection.Versions"/> on, the highest bit of the key's length says
 /// that version u64, expiry i64 and flags u32 stand between the lengths and the key. There an entry without a key is
 /// a record of the <see cref="StorePart"/> that its flags name. Records come before the keys. That of the keys is the
 /// index from which on versions are counted u64, and the time of the state i64; that of the shards is a serialized

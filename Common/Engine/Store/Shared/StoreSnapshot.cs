@@ -22,8 +22,9 @@ internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
     /// <inheritdoc/>
     public ulong Digest => digest;
 
-    /// <inheritdoc/>
-    public SnapshotSection Section { get; private set; } = SnapshotSection.State;
+    /// <summary>The newest that the previous release reads, unless a part holds what that release must refuse.
+    /// </summary>
+    public SnapshotSection Section { get; set; } = SnapshotSection.Version9;
 
     /// <inheritdoc/>
     public bool IsLost => Keys.IsLost || Timers is { IsLost: true };
@@ -33,12 +34,10 @@ internal sealed class StoreSnapshot(ulong digest) : IStateSnapshot
 
     /// <summary>Adds a record.</summary>
     /// <param name="part">The part that loads it.</param>
-    /// <param name="since">The first section that may hold it, so that older programs refuse the snapshot.</param>
     /// <param name="record">Kept.</param>
     /// <param name="isHead">Whether it says how to read the rest, and so stands before all other records.</param>
-    public void Add(StorePart part, SnapshotSection since, byte[] record, bool isHead = false)
+    public void Add(StorePart part, byte[] record, bool isHead = false)
     {
-        Section = since > Section ? since : Section;
         if (isHead)
             KvPieces.WriteRecord(_head, part, record);
         else

@@ -11,7 +11,6 @@ namespace Chorus.Common.KeyValue;
 /// u64, 24 offset of the first message u64, 32 time of the record i64. Then in form 0 a serialized
 /// <see cref="TopicMessages"/>, and in form 1 a <see cref="CompressedBatch"/>.
 /// </summary>
-/// <remarks>Programs before 0.5.0 read the form as part of the partition, and so refuse form 1.</remarks>
 /// <param name="bytes">Begins with the header.</param>
 internal readonly ref struct BatchFrame(ReadOnlySpan<byte> bytes)
 {

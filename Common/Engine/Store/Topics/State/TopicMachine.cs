@@ -197,19 +197,10 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
     /// <inheritdoc/>
     public void Save(StoreSnapshot snapshot)
     {
-        SnapshotSection since = _state switch
-        {
-            { EnabledVersion: >= CommandVersions.SafeDefaults } => SnapshotSection.Version10,
-            { EnabledVersion: CommandVersions.FifoQueues } => SnapshotSection.Version9,
-            { EnabledVersion: CommandVersions.ReopenedJobs } => SnapshotSection.Version8,
-            { EnabledVersion: CommandVersions.Timers } => SnapshotSection.Version7,
-            { EnabledVersion: CommandVersions.Jobs } => SnapshotSection.Version6,
-            { EnabledVersion: CommandVersions.Settings } => SnapshotSection.Version5,
-            { KeepsOldestExtents: true } => SnapshotSection.Retention,
-            _ => SnapshotSection.Topics,
-        };
+        if (_state.EnabledVersion >= CommandVersions.SafeDefaults)
+            snapshot.Section = SnapshotSection.Version10;
         foreach (byte[] record in _state.Encode())
-            snapshot.Add(StorePart.Topics, since, record);
+            snapshot.Add(StorePart.Topics, record);
         lock (_state.Lock)
             snapshot.Timers = _state.Timers.BeginSnapshot();
     }
