@@ -18,7 +18,6 @@ internal sealed class LockCommand(CommandContext context)
     {
         Description = "a program and its arguments, after --",
         Arity = ArgumentArity.OneOrMore,
-        RareFlags = ["-servers", "-lease", "-wait", "-keyring", "-zmq"],
     };
 
     private readonly FlagOption<double> _lease = Flag.Seconds(

@@ -24,11 +24,6 @@ internal sealed class WorkCommand(CommandContext context)
     {
         Description = "a program and its arguments, after --",
         Arity = ArgumentArity.OneOrMore,
-        RareFlags =
-        [
-            "-servers", "-consumer", "-parallel", "-tries", "-retry-delay", "-time-limit", "-lease", "-dead-letters",
-            "-stop-at-end", "-retry-for", "-grace", "-keyring", "-zmq", "-fifo",
-        ],
     };
 
     private readonly FlagOption<string?> _consumer = Flag.Value<string?>(

@@ -67,8 +67,6 @@ internal static class CommandHost
             if (parsed.Action is not { ClearsParseErrors: true })
             {
                 Check(parsed, words.Error);
-                if (words.Note is { } note)
-                    error.WriteLine(note);
                 if (parsed.GetValue(zmq) is { } library)
                     ZeroMq.Choose(library);
                 keys.Apply(parsed);

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Help;
 using Chorus.Raft;
 
 namespace Chorus.Common.Hosting;
@@ -48,9 +47,9 @@ internal sealed class CommandWords
             {
                 isBeforeArguments = false;
                 arguments++;
-                if (arguments == command.Arguments.Count && command.Arguments[^1] is ProgramArgument program
-                    && !TakesFlagsBehind(program, FlagsOf(root, command), args[(at + 1)..]))
+                if (arguments == command.Arguments.Count && command.Arguments[^1] is ProgramArgument)
                 {
+                    RefuseOwnFlags(FlagsOf(root, command), args[(at + 1)..]);
                     _others.Add(EndOfFlags);
                     break;
                 }
@@ -65,9 +64,6 @@ internal sealed class CommandWords
 
     /// <summary>What is wrong with a flag's value; null: nothing.</summary>
     public ChorusException? Error { get; private set; }
-
-    /// <summary>What the user should know about how the words were read; null: nothing.</summary>
-    public string? Note { get; private set; }
 
     /// <summary>Reads what the process was given.</summary>
     public static CommandWords Read(RootCommand root, string[] args) => new(root, args);
@@ -89,42 +85,15 @@ internal sealed class CommandWords
     private static Option[] FlagsOf(RootCommand root, Command command) =>
         [.. command.Options, .. root.Options.Where(flag => flag.Recursive)];
 
-    // Whether the flags behind a program's name, up to --, are ours. In 0.4.0 they always were, and any other flag
-    // there was an error. So a line that has only ours keeps its meaning, unless they look like those of the program.
-    private bool TakesFlagsBehind(ProgramArgument program, Option[] ours, string[] line)
+    // Without -- before a program's name, a flag after it that we also have could be meant for either of us.
+    private void RefuseOwnFlags(Option[] ours, string[] programWords)
     {
-        string[] words = [.. line.TakeWhile(word => word != EndOfFlags)];
-        bool hasEnd = words.Length < line.Length;
-        string[] names = [.. words.Where(IsFlag).Select(NameOf)];
-        string[] shared = [.. names.Where(name => _flags.TryGetValue(name, out Option? flag) && ours.Contains(flag))];
-        if (shared.Length < names.Length)
-            return RefuseIfAny(shared);
-        if (shared.Where(name => _flags[name] is HelpOption).ToArray() is [_, ..] help)
-            return RefuseIfAny(help);
-
-        string[] common = [.. shared.Where(name => !program.RareFlags.Contains(_flags[name].Name))];
-        bool isMarked = hasEnd || shared.Any(name => _flags[name].Name == "-servers");
-        // As in "kubectl get pods -o json": they follow an argument of the program, in the spelling of most programs.
-        string[] foreign = [.. common.Where(name => name is [_, _] or [_, '-', ..])];
-        if (!isMarked && foreign is not [] && !IsFlag(words[0]))
-            return RefuseIfAny(foreign);
-        if (common is not [] || hasEnd)
-        {
-            Note = $"note: the program does not get {string.Join(" and ", hasEnd ? [.. common, EndOfFlags] : common)}. "
-                + "Write -- before its name to give it all that follows";
-        }
-        return true;
-    }
-
-    private bool RefuseIfAny(string[] names)
-    {
-        if (names is [var name, ..])
-        {
-            Error ??= ChorusException.Usage(
-                $"it is not clear whether '{name}' is meant for the program that is to be run",
-                "Write -- before the program's name: all that follows is then the program's");
-        }
-        return false;
+        bool HasName(string name) => ours.Any(flag => flag.Name == name || flag.Aliases.Contains(name));
+        if (programWords.Select(NameOf).FirstOrDefault(name => name == EndOfFlags || HasName(name)) is not { } shared)
+            return;
+        Error ??= ChorusException.Usage(
+            $"it is not clear whether '{shared}' is meant for the program that is to be run",
+            "Write -- before the program's name: all that follows is then the program's");
     }
 
     private void AddFlags(Command command)

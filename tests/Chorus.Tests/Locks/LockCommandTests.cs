@@ -55,39 +55,20 @@ public sealed class LockCommandTests : IDisposable
 
     [LinuxFact]
     [System.Runtime.Versioning.SupportedOSPlatform("linux")]
-    public void Flags_behind_the_program_keep_their_meaning_unless_they_look_like_its_own()
+    public void A_flag_after_the_program_is_refused_if_it_could_be_meant_for_either()
     {
         string script = Path.Combine(_servers.Program.Folder, "x");
         File.WriteAllText(script, "echo \"$@\" > arguments");
         File.SetUnixFileMode(script, UnixFileMode.UserRead | UnixFileMode.UserExecute);
 
-        // Version 0.4.0 ran these in the same way.
-        Runs("x prod -wait 0 --lease 5", "prod", isNoted: false);
-        Runs("x -timeout 30", "", isNoted: true);
-        Runs("x -o json --timeout 30 prod", "prod", isNoted: true);
-        Runs("x prod -timeout=30", "prod", isNoted: true);
-        Runs("x -- -l", "-l", isNoted: true);
-        Runs("x prod --timeout 30 -- -o json", "prod -o json", isNoted: true);
-        Runs($"x prod -o json --servers {_servers.Home.ClientAddress}", "prod", isNoted: true);
-        // It refused this one.
-        Runs("x log --oneline -- file", "log --oneline -- file", isNoted: false);
-        foreach (string line in (string[])["x pods -o json", "x up --timeout 300", "x -l -timeout 30", "x --help"])
+        string[] lines =
+            ["prod -wait 0", "-timeout=30", "pods -o json", "up --timeout 300", "-l -lease 5", "--help", "log -- file"];
+        foreach (string line in lines)
         {
-            Assert.Equal(2, Run(line));
+            Assert.Equal(2, Lock(["./x", .. line.Split(' ')]));
             Assert.Contains("Write -- before", _servers.Program.Error, StringComparison.Ordinal);
-        }
-
-        int Run(string line) => _servers.Program.Run(
-        [
-            "lock", "job", .. line.Contains("--servers") ? [] : (string[])["-servers", _servers.Home.ClientAddress],
-            .. $"./{line}".Split(' '),
-        ]);
-
-        void Runs(string line, string arguments, bool isNoted)
-        {
-            Assert.True(Run(line) == 0, $"{line}: {_servers.Program.Error}");
-            Assert.Equal(arguments, Read("arguments"));
-            Assert.Equal(isNoted, _servers.Program.Error.StartsWith("note: ", StringComparison.Ordinal));
+            Assert.Equal(0, Lock(["--", "./x", .. line.Split(' ')]));
+            Assert.Equal(line, Read("arguments"));
         }
     }
 
