@@ -12,8 +12,7 @@ internal static class SettingsFile
     {
         try
         {
-            string text = UserText.Read(path, BytesMax);
-            return text.Contains('\0') ? throw new IOException("it is not text; save it as UTF-8") : text;
+            return UserText.Read(path, BytesMax);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {

@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Client;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Import;
 
@@ -40,7 +41,8 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
     /// <exception cref="DumpException">An entry is wrong; those before it have been returned.</exception>
     public IEnumerable<(long Line, KeyEdit Edit)> Read()
     {
-        var scanner = new DumpScanner(input);
+        using StreamReader text = UserText.Open(input);
+        var scanner = new DumpScanner(text);
         while (scanner.Peek() >= 0)
         {
             foreach (DumpEntry entry in scanner.Peek() == '[' ? ReadArray(scanner) : ReadObject(scanner, false))

@@ -8,26 +8,24 @@ namespace Chorus.Client.Import;
 /// Reads JSON piece by piece and counts lines, so that a dump needs no more memory than its largest entry, whether it
 /// has an entry a line or all of them in one array.
 /// </summary>
-internal sealed class DumpScanner
+/// <param name="input">From <see cref="UserText.Open"/>.</param>
+internal sealed class DumpScanner(TextReader input)
 {
     /// <summary>Longest JSON value. A longer one is refused.</summary>
     public const int ValueBytesMax = 128 << 20;
 
     private const int FirstBufferBytes = 64 << 10;
 
-    private readonly Stream _input;
+    private readonly char[] _characters = new char[FirstBufferBytes / 8];
+    private readonly Encoder _encoder = Encoding.UTF8.GetEncoder();
     private byte[] _buffer = new byte[FirstBufferBytes];
     private int _start;
     private int _end;
     private bool _isAtEnd;
     private byte _previous;
 
-    /// <param name="input">In any encoding of <see cref="UserText"/>. Not disposed here.</param>
-    public DumpScanner(Stream input)
-    {
-        Stream text = UserText.Open(input, out Encoding encoding);
-        _input = encoding is UTF8Encoding ? text : Encoding.CreateTranscodingStream(text, encoding, Encoding.UTF8);
-    }
+    // The buffer ends where the input stops being valid. That is reported once the entries before it are taken.
+    private bool _hasMetInvalidText;
 
     /// <summary>The current line, from 1.</summary>
     public long Line { get; private set; } = 1;
@@ -120,21 +118,27 @@ internal sealed class DumpScanner
     {
         if (_isAtEnd)
             return false;
+        if (_hasMetInvalidText)
+        {
+            Advance(Pending.Length);
+            throw new DumpException(
+                Line, $"the input is {UserText.NotUtf8}",
+                "Save it as UTF-8, and write binary data as key_hex or value_hex");
+        }
         int kept = Pending.Length;
-        byte[] target = kept + wanted > _buffer.Length ? new byte[kept + wanted] : _buffer;
+        int room = kept + wanted + Encoding.UTF8.GetMaxByteCount(_characters.Length);
+        byte[] target = room > _buffer.Length ? new byte[room] : _buffer;
         Pending.CopyTo(target);
         (_buffer, _start, _end) = (target, 0, kept);
-        try
+        while (_end - kept < wanted && !_isAtEnd && !_hasMetInvalidText)
         {
-            _end += _input.ReadAtLeast(_buffer.AsSpan(kept), wanted, throwOnEndOfStream: false);
+            ReadOnlySpan<char> text = _characters.AsSpan(..input.Read(_characters));
+            _isAtEnd = text.IsEmpty;
+            int invalid = UserText.IndexOfInvalid(text);
+            _hasMetInvalidText = invalid >= 0;
+            _end += _encoder.GetBytes(_hasMetInvalidText ? text[..invalid] : text, _buffer.AsSpan(_end), _isAtEnd);
         }
-        catch (DecoderFallbackException)
-        {
-            throw new DumpException(
-                Line, "the input is not in the encoding that its byte order mark names", "Save it as UTF-8");
-        }
-        _isAtEnd = _end - kept < wanted;
-        return _end > kept;
+        return _end > kept || Fill(wanted);
     }
 }
 

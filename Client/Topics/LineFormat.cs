@@ -16,9 +16,6 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
 {
     private readonly byte[] _separator = Encoding.UTF8.GetBytes(separator ?? "");
 
-    /// <summary>Whether the line is the value, byte by byte.</summary>
-    public bool IsRaw => !isHex && !isJson && separator is null;
-
     /// <summary>Longer lines cannot be a message. JSON escapes a byte with up to six, and may list headers thrice.
     /// </summary>
     public int LineBytesMax => (TopicLimits.BatchBytesMax * (isJson ? 18 : isHex ? 2 : 1)) + _separator.Length;
@@ -50,7 +47,7 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
         }
         try
         {
-            JsonElement json = JsonFields.TryParse(line) ?? throw JsonFields.Invalid("the line by itself is not JSON");
+            JsonElement json = JsonFields.TryParse(line) ?? throw JsonFields.Invalid("the line by itself is not JSON in UTF-8");
             PostedMessage read = PostedMessage.Read(json, isHex);
             read.Message.Headers.Add(common.Headers);
             if (common.HasKey && !read.Message.HasKey)

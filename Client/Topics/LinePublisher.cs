@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.Report;
 using Chorus.Common.Client;
@@ -130,22 +129,21 @@ internal sealed class LinePublisher(
 
     private void NoteBareCarriageReturn(byte[] line)
     {
-        if (!line.AsSpan().TrimEnd("\r\0"u8).Contains((byte)'\r'))
+        if (!line.AsSpan().TrimEnd((byte)'\r').Contains((byte)'\r'))
             return;
         topics.Warn("note: line 1 has a carriage return, which does not end a line. If it should, pipe the input "
             + @"through tr '\r' '\n'");
     }
 
-    // Values are bytes, so they are not converted. Without a mark they may only look like UTF-16.
-    private byte[] WithoutByteOrderMark(byte[] line)
+    // Values are bytes, so they are not converted.
+    private static byte[] WithoutByteOrderMark(byte[] line)
     {
-        const string Cure = "Convert it with iconv -f utf-16 -t utf-8, or use -hex for binary values";
-        if (UserText.EncodingOf(line, out int markBytes) is UTF8Encoding)
-            return line[markBytes..];
-        if (markBytes > 0 || !format.IsRaw)
-            throw ChorusException.Usage("the input is UTF-16", Cure);
-        topics.Warn($"warning: the input looks like UTF-16, and is published byte by byte. {Cure}.");
-        return line;
+        if (line is [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] or [0, 0, 0xFE, 0xFF, ..])
+        {
+            throw ChorusException.Usage(
+                "the input is UTF-16 or UTF-32", "Convert it to UTF-8 with iconv, or use -hex for binary values");
+        }
+        return UserText.WithoutMark(line).ToArray();
     }
 
     private async ValueTask AwaitAllAsync()

@@ -1,7 +1,6 @@
 using System.Net.Security;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text.RegularExpressions;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Hosting;
@@ -10,7 +9,7 @@ namespace Chorus.Common.Hosting;
 /// <param name="Certificate">The server's certificate, followed by its intermediates.</param>
 /// <param name="Key">Its private key.</param>
 /// <param name="ClientCa">The CAs that issue client certificates; null: clients need none.</param>
-internal sealed partial record TlsFiles(string Certificate, string Key, string? ClientCa)
+internal sealed record TlsFiles(string Certificate, string Key, string? ClientCa)
 {
     private const int FileBytesMax = 1 << 20;
 
@@ -78,11 +77,8 @@ internal sealed partial record TlsFiles(string Certificate, string Key, string? 
                 path, FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
             if (!file.CanSeek || file.Length > FileBytesMax)
                 throw Error($"{flag}: {path} is not a regular file of at most 1 MiB", "Name a PEM file");
-            byte[] bytes = new byte[file.Length];
-            int count = file.ReadAtLeast(bytes, bytes.Length, throwOnEndOfStream: false);
-            // A chain is often concatenated from files in different encodings, or without a final line end.
-            return NotPem().Replace(UserText.Decode(bytes.AsSpan(..count)), "")
-                .Replace("----------BEGIN", "-----\n-----BEGIN");
+            // A chain is often concatenated from files without a final line end.
+            return UserText.Read(path, FileBytesMax).Replace("----------BEGIN", "-----\n-----BEGIN");
         }
         catch (Exception error) when (error is FileNotFoundException or DirectoryNotFoundException)
         {
@@ -90,7 +86,7 @@ internal sealed partial record TlsFiles(string Certificate, string Key, string? 
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
-            throw Error($"{flag}: cannot read {path}: {error.Message}", "Name a file that this user may read");
+            throw Error($"{flag}: cannot read {path}: {error.Message}", "Name a PEM file that this user may read");
         }
     }
 
@@ -111,9 +107,6 @@ internal sealed partial record TlsFiles(string Certificate, string Key, string? 
             throw Error($"{flag}: {path} has an incomplete certificate", "Copy the whole file");
         return certificates.Count > 0 ? certificates : throw Error($"{flag}: {path} has no certificate", cure);
     }
-
-    [GeneratedRegex(@"[^\t\n -~]")]
-    private static partial Regex NotPem();
 
     private static ChorusException Error(string cause, string cure) => ChorusException.Failed("tls", cause, cure);
 

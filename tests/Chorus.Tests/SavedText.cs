@@ -6,7 +6,10 @@ namespace Chorus.Tests;
 public static class SavedText
 {
     public static TheoryData<string> Forms =>
-        ["utf-8 crlf", "utf-8 mark crlf", "utf-16 mark crlf", "utf-16BE mark", "utf-16", "utf-16BE", "utf-32 mark"];
+        ["utf-8 crlf", "utf-8 mark crlf", "utf-16 mark crlf", "utf-16BE mark", "utf-32 mark"];
+
+    /// <summary>UTF-16 without a byte order mark.</summary>
+    public static TheoryData<string> UnmarkedForms => ["utf-16", "utf-16BE"];
 
     public static byte[] As(string form, string text)
     {

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Report;
@@ -89,12 +88,11 @@ internal static class CheckHistoryCommand
     {
         try
         {
-            // Replacing invalid bytes would make different values equal.
-            return parse(UserText.DecodeExactly(File.ReadAllBytes(path)));
-        }
-        catch (DecoderFallbackException error)
-        {
-            throw ChorusException.Failed("no_history", $"{shown} is not UTF-8", "Save it as UTF-8.", error);
+            string text = UserText.Decode(File.ReadAllBytes(path));
+            // With their invalid bytes replaced, different values could be equal.
+            if (UserText.IndexOfInvalid(text) >= 0)
+                throw ChorusException.Failed("no_history", $"{shown} is {UserText.NotUtf8}", "Save it as UTF-8.");
+            return parse(text);
         }
         catch (HistoryFormatException error)
         {

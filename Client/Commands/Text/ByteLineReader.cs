@@ -1,22 +1,21 @@
 using System.Text;
-using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
 /// <summary>
-/// Lines of standard input as <see cref="ByteText"/>. Nothing is read before the first line is asked for.
+/// Lines of standard input as <see cref="ByteText"/>. A byte order mark names their encoding.
 /// </summary>
 internal sealed class ByteLineReader(Stream input) : TextReader
 {
     private const char Replacement = '\uFFFD';
 
-    private StreamReader? _reader;
+    // Without a mark, each byte is read as one character, so that those which are not UTF-8 are kept.
+    private readonly StreamReader _reader = new(input, Encoding.Latin1, leaveOpen: true);
 
     /// <inheritdoc/>
     public override string? ReadLine()
     {
-        _reader ??= Open();
         if (_reader.ReadLine() is not { } line)
             return null;
         return _reader.CurrentEncoding.CodePage == Encoding.Latin1.CodePage
@@ -24,9 +23,11 @@ internal sealed class ByteLineReader(Stream input) : TextReader
             : line.Replace(Replacement, ByteText.Lost);
     }
 
-    // UTF-8 is read a letter a byte, so that invalid bytes are kept.
-    private StreamReader Open() => new(
-        UserText.Open(input, out Encoding encoding),
-        encoding is UTF8Encoding ? Encoding.Latin1 : Encoding.GetEncoding(encoding.CodePage),
-        detectEncodingFromByteOrderMarks: false);
+    /// <inheritdoc/>
+    protected override void Dispose(bool disposing)
+    {
+        if (disposing)
+            _reader.Dispose();
+        base.Dispose(disposing);
+    }
 }

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using System.Text.Unicode;
 using Chorus.Common.Messaging;
@@ -32,12 +31,12 @@ internal readonly struct JsonFields
     {
         try
         {
-            body = UserText.ToUtf8(body);
+            body = UserText.WithoutMark(body);
             ReadEscapedStrings(body);
             if (Utf8.IsValid(body))
                 return JsonElement.Parse(body.Length > 0 ? body : "{}"u8);
         }
-        catch (Exception error) when (error is JsonException or InvalidOperationException or DecoderFallbackException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
         }
         return null;

@@ -1,4 +1,3 @@
-using System.Text;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Common.Toml;
@@ -37,20 +36,13 @@ internal sealed class TomlDocument
     /// <exception cref="TomlException">It is not TOML.</exception>
     public static TomlDocument Parse(ReadOnlySpan<byte> utf8, string file)
     {
-        Encoding encoding = UserText.EncodingOf(utf8, out int markBytes);
-        ReadOnlySpan<byte> bytes = utf8[markBytes..];
-        try
-        {
-            return Parse(encoding.GetString(bytes), file);
-        }
-        catch (DecoderFallbackException error)
-        {
-            ReadOnlySpan<byte> sound = bytes[..Math.Clamp(error.Index, 0, bytes.Length)];
-            int line = 1 + sound.Count((byte)'\n');
-            int column = 1 + Encoding.UTF8.GetCharCount(sound[(sound.LastIndexOf((byte)'\n') + 1)..]);
-            throw new TomlException(
-                file, new TomlPosition(line, column), "the file is not UTF-8; save it in that encoding");
-        }
+        string text = UserText.Decode(utf8.ToArray());
+        int invalid = UserText.IndexOfInvalid(text);
+        if (invalid < 0)
+            return Parse(text, file);
+        ReadOnlySpan<char> sound = text.AsSpan(..invalid);
+        var position = new TomlPosition(1 + sound.Count('\n'), invalid - sound.LastIndexOf('\n'));
+        throw new TomlException(file, position, "the file is not UTF-8; save it in that encoding");
     }
 
     /// <summary>Reads a document from a text.</summary>

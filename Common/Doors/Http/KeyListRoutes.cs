@@ -146,7 +146,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         List<ReadOnlyMemory<byte>> keys = [];
         try
         {
-            var json = new Utf8JsonReader(UserText.ToUtf8(body));
+            var json = new Utf8JsonReader(UserText.WithoutMark(body));
             if (json.Read() && json.TokenType == JsonTokenType.StartArray)
             {
                 while (json.Read() && json.TokenType == JsonTokenType.String && keys.Count <= KvListing.EntriesMax)
@@ -155,7 +155,7 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
                     return keys;
             }
         }
-        catch (Exception error) when (error is JsonException or InvalidOperationException or DecoderFallbackException)
+        catch (Exception error) when (error is JsonException or InvalidOperationException)
         {
         }
         throw new ProblemException(Problem.BadRequest(

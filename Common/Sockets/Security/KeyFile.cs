@@ -92,8 +92,7 @@ public sealed class KeyFile
     internal static Dictionary<string, string> ValuesOf(string text)
     {
         Dictionary<string, string> values = [];
-        // Windows PowerShell appends UTF-16 to any file, and a role that is added so must not be missed.
-        foreach (string line in text.Replace("\0", "").Split('\n'))
+        foreach (string line in text.Split('\n'))
         {
             // Keys have such signs themselves: the first one parts the name from the value.
             int equals = line.IndexOf('=', StringComparison.Ordinal);

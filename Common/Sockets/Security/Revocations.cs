@@ -35,7 +35,7 @@ internal sealed class Revocations(string folder)
     public static void Add(string folder, string name, string fingerprint)
     {
         string path = Path.Combine(folder, name + End);
-        string[] earlier = File.Exists(path) ? LinesOf(UserText.Read(path)) : [];
+        string[] earlier = File.Exists(path) ? LinesOf(UserText.ReadUnchecked(path)) : [];
         Write(path, earlier.Union([fingerprint]));
     }
 

@@ -38,13 +38,17 @@ internal static class TrustedFiles
     // Kubernetes swaps a link and removes its old target, which can make one attempt fail for a file that stays.
     private static string ReadText(string path)
     {
+        // A damaged line must not end the other revocations in its file. Their reader reports it.
+        string ReadOnce() => Path.GetExtension(path) == Revocations.End
+            ? UserText.ReadUnchecked(path)
+            : UserText.Read(path);
         try
         {
-            return UserText.Read(path);
+            return ReadOnce();
         }
         catch (IOException)
         {
-            return UserText.Read(path);
+            return ReadOnce();
         }
     }
 }

@@ -20,8 +20,7 @@ public sealed class ByteLineReaderTests
         Assert.Equal(
             ["set a ü", "b"], Lines([.. Encoding.Unicode.Preamble, .. Encoding.Unicode.GetBytes("set a ü\nb")]));
         Assert.Equal(
-            ["set a ü", ByteText.Decode([(byte)'b', 0xfc])],
-            Lines([.. Encoding.UTF8.Preamble, .. "set a ü\nb"u8, 0xfc]));
+            ["set a ü", $"b{ByteText.Lost}"], Lines([.. Encoding.UTF8.Preamble, .. "set a ü\nb"u8, 0xfc]));
     }
 
     private static List<string> Lines(byte[] input)

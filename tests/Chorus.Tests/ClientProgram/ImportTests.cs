@@ -41,7 +41,7 @@ public sealed class ImportTests : IDisposable
 
     [Theory]
     [InlineData("""{"key":"a","key":"b","value":"1"}""", "the field 'key' appears twice")]
-    [InlineData("""{"key":"a","value":"ü in Latin-1"}""", "'value' is not UTF-8")]
+    [InlineData("""{"key":"a","value":"ü in Latin-1"}""", "the input is not UTF-8")]
     [InlineData("""{"key":"a","value":5}""", "'value' must be a string")]
     [InlineData("""{"key":"a"}""", "'value' is missing")]
     [InlineData("""{"key":"","value":"1"}""", "'key' is empty")]

@@ -22,8 +22,6 @@ public sealed class SavedFileTests
         }
         string key = KeyFile.Make("a").PublicKey;
         Assert.Equal(key, KeyFile.Read(Save("a.key", $"public-key = \"{key}\"\n")).PublicKey);
-        string appended = Encoding.UTF8.GetString(SavedText.As("utf-16 crlf", "role = \"reader\"\n"));
-        Assert.Equal(KeyRole.Reader, KeyFile.Parse($"public-key = \"{key}\"\n{appended}", "a")?.Role);
         Save("a.token", "name = \"é\"\n");
         Assert.Equal("name = \"é\"\n", TrustedFiles.Read(folder.Path, ".token", [])["a.token"]);
         Assert.Equal("one\ntwo\n", SettingsFile.Read(Save("hosts", "one\ntwo\n")));
@@ -34,5 +32,56 @@ public sealed class SavedFileTests
         using var dump = new MemoryStream(SavedText.As(form, """{"key":"a","value":"é"}""" + "\n"));
         Assert.Equal(
             "é"u8.ToArray(), new DumpReader(dump, DumpFormat.Auto, Assert.Fail).Read().Single().Edit.Value.ToArray());
+    }
+
+    [Theory]
+    [MemberData(nameof(SavedText.UnmarkedForms), MemberType = typeof(SavedText))]
+    public void Unmarked_UTF16_is_refused_with_its_cause(string form)
+    {
+        using var folder = new TemporaryDirectory();
+        string path = Path.Combine(folder.Path, "a.key");
+        File.WriteAllText(path, $"public-key = \"{KeyFile.Make("a").PublicKey}\"\n");
+        File.AppendAllBytes(path, SavedText.As(form, "role = \"reader\"\n"));
+        using var dump = new MemoryStream(SavedText.As(form, """{"key":"a","value":"b"}"""));
+        List<string> troubles = [];
+
+        Assert.Null(TrustedFiles.Read(folder.Path, ".key", troubles)["a.key"]);
+        string[] errors =
+        [
+            Assert.Single(troubles),
+            Assert.Throws<KeyringException>(() => KeyFile.Read(path)).Message,
+            Assert.Throws<TomlException>(() => TomlDocument.Load(path)).Message,
+            Assert.Throws<DumpException>(() => new DumpReader(dump, DumpFormat.Auto, Assert.Fail).Read().ToList())
+                .Message,
+        ];
+        Assert.All(errors, error => Assert.Contains("not UTF-8", error));
+    }
+
+    [Fact]
+    public void A_line_in_another_encoding_does_not_end_the_revocations_before_it()
+    {
+        using var folder = new TemporaryDirectory();
+        string fingerprint = Revocations.FingerprintOf("a");
+        Revocations.Add(folder.Path, "a", fingerprint);
+        File.AppendAllBytes(
+            Path.Combine(folder.Path, "a.revoked"), SavedText.As("utf-16", Revocations.FingerprintOf("b")));
+        var revocations = new Revocations(folder.Path);
+        List<string> troubles = [];
+
+        revocations.Read(troubles);
+
+        Assert.True(revocations.Contains(fingerprint));
+        Assert.Contains("not a fingerprint", Assert.Single(troubles));
+    }
+
+    [Fact]
+    public void A_dump_keeps_characters_that_span_its_buffers()
+    {
+        string value = string.Concat(Enumerable.Repeat("é😀\uFFFDab", 50_000));
+        using var dump = new MemoryStream(Encoding.UTF8.GetBytes($$"""{"key":"a","value":"{{value}}"}"""));
+
+        ReadOnlyMemory<byte> read = new DumpReader(dump, DumpFormat.Auto, Assert.Fail).Read().Single().Edit.Value;
+
+        Assert.Equal(value, Encoding.UTF8.GetString(read.Span));
     }
 }

@@ -105,18 +105,24 @@ public sealed class TopicRuleTests(DoorServers servers)
     }
 
     [Theory]
-    [MemberData(nameof(SavedText.Forms), MemberType = typeof(SavedText))]
-    public async Task A_body_of_JSON_is_read_however_an_editor_has_saved_it(string form)
+    [InlineData("utf-8 crlf", true)]
+    [InlineData("utf-8 mark crlf", true)]
+    [InlineData("utf-16 mark crlf", false)]
+    [InlineData("utf-16", false)]
+    public async Task A_body_of_JSON_must_be_UTF8_and_may_have_a_byte_order_mark(string form, bool isAccepted)
     {
-        async Task<string> PostAsync(string path, string json)
+        (string Path, string Json)[] requests =
+        [
+            ("topic/saved/messages?batch", """[{"value":"é"}]"""), ("key", """{"saved":"é"}"""),
+            ("keys", """["saved"]"""),
+        ];
+        foreach ((string path, string json) in requests)
         {
             using var body = new ByteArrayContent(SavedText.As(form, json + "\n"));
             using HttpResponseMessage response = await servers.Http.PostAsync(path, body);
-            return await response.EnsureSuccessStatusCode().Content.ReadAsStringAsync();
+            Assert.Equal(isAccepted, response.IsSuccessStatusCode);
+            Assert.Equal(!isAccepted, (await response.Content.ReadAsStringAsync()).Contains("in UTF-8"));
         }
-        await PostAsync("topic/saved/messages?batch", """[{"value":"é"}]""");
-        await PostAsync("key", $$"""{"saved":"é {{form}}"}""");
-        Assert.Equal($"é {form}", (string?)JsonNode.Parse(await PostAsync("keys", """["saved"]"""))!["saved"]);
     }
 
     private async Task<HttpResponseMessage> SendAsync(string line, string? header = null, string? body = null)

@@ -39,7 +39,7 @@ public sealed class EntranceTests(KafkaServer server)
         if (state == "replaced")
             await PublishAsync(client, "c", "d", "e");
 
-        ReadResult read = await new RemoteSource(client, _name, TimeProvider.System)
+        ReadResult read = await new RemoteSource(client, _name)
             .ReadAsync(new TopicFetch { TopicId = id, Offset = (ulong)offset }, default);
 
         Assert.Equal(

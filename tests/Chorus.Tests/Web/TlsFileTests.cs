@@ -72,11 +72,20 @@ public sealed class TlsFileTests : IDisposable
         using ServerTls tls = Unwatched(Files with { ClientCa = In("ca") });
         Assert.Equal(["CN=issuer by CN=root"], IntermediatesOf(tls));
         File.WriteAllText(In("tls.crt"), Second.Certificate.ExportCertificatePem());
-        File.AppendAllBytes(In("tls.crt"), SavedText.As(form, Issuer.ChainPem));
+        File.AppendAllBytes(In("tls.crt"), SavedText.As("utf-8 mark crlf", Issuer.ChainPem));
         File.WriteAllText(In("tls.key"), Second.KeyPem);
         tls.Reload();
         Assert.Equal("CN=second", SubjectOf(tls));
         Assert.Equal(["CN=issuer by CN=root"], IntermediatesOf(tls));
+    }
+
+    [Fact]
+    public void A_chain_with_a_part_in_another_encoding_is_refused()
+    {
+        File.WriteAllText(In("tls.crt"), First.Certificate.ExportCertificatePem());
+        File.AppendAllBytes(In("tls.crt"), SavedText.As("utf-16 mark", Issuer.ChainPem));
+
+        Assert.Contains("not UTF-8", Assert.Throws<ChorusException>(() => Files.Read()).Message);
     }
 
     [LinuxFact]

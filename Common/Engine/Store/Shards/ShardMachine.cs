@@ -1,6 +1,5 @@
 using System.Buffers;
 using Chorus.Common.Protocol;
-using Chorus.Common.Snapshots;
 using Chorus.Raft;
 using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.ShardStep.Types.Kind;
