@@ -47,7 +47,8 @@ internal sealed class LineFormat(TopicMessage common, bool isHex, bool isJson, s
         }
         try
         {
-            JsonElement json = JsonFields.TryParse(line) ?? throw JsonFields.Invalid("the line by itself is not JSON in UTF-8");
+            JsonElement json = JsonFields.TryParse(line)
+                ?? throw JsonFields.Invalid("the line by itself is not JSON in UTF-8");
             PostedMessage read = PostedMessage.Read(json, isHex);
             read.Message.Headers.Add(common.Headers);
             if (common.HasKey && !read.Message.HasKey)

@@ -16,7 +16,7 @@ internal static class DeadLetters
     // The tag and the length of a message in its batch.
     private const int FramingBytesMax = 4;
 
-    // Stands before the others, because replays of 0.5.0 look for those at the end.
+    // Stands before the others, because a replay looks for those at the end.
     private const string AttemptsHeader = "chorus-attempts";
 
     // In the order in which they end the headers of a letter.

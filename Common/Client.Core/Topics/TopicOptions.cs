@@ -63,7 +63,7 @@ public sealed record TopicOptions
         Age = TimeSpan.FromMilliseconds((long)settings.AgeMs),
         Bytes = (long)settings.Bytes,
         UntilConsumed = settings.UntilConsumed,
-        // Programs for 0.4.0 compare and copy these options, so the default must not show.
+        // Programs compare and copy these options, so the default must not show.
         Compression = settings is { HasCompression: true, Compression: not Protocol.Compression.Producer }
             ? (TopicCompression)settings.Compression
             : null,

@@ -168,7 +168,8 @@ internal static class ClusterFindings
         [
             .. from node in status.Answered
                where voters.Contains(node.Id)
-               let unheard = ClusterStatus.UnheardBy(node).Where(id => voters.Contains(id) && Answers(status, id)).ToArray()
+               let unheard = ClusterStatus.UnheardBy(node)
+                   .Where(id => voters.Contains(id) && Answers(status, id)).ToArray()
                where unheard.Length > 0
                orderby node.Id
                select $"{node.Id} does not hear from {string.Join(", ", unheard)}",

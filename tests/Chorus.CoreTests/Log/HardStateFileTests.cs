@@ -100,15 +100,14 @@ public sealed class HardStateFileTests
     }
 
     [Fact]
-    public void The_newest_segment_and_a_loss_come_back_in_a_format_that_an_older_version_refuses()
+    public void The_newest_segment_and_a_loss_come_back()
     {
         HardState lost = New with { HasLostEntries = true };
         using (HardStateFile file = HardStateFile.Open(_storage, out _))
         {
-            Assert.Equal(1, Bytes(_storage)[8]);
+            Assert.Equal(2, Bytes(_storage)[8]);
             file.Save(lost);
             file.NoteSegment(77);
-            Assert.Equal(2, Bytes(_storage)[8]);
         }
         Flip(109);
         using HardStateFile again = HardStateFile.Open(_storage, out string? note);

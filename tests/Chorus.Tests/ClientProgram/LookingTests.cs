@@ -201,7 +201,8 @@ public sealed class LookingTests : IDisposable
         second.MemoryQuotaBytes = 50 << 20;
         Assert.Equal(0, _program.Run("doctor", "-servers", ":11000"));
         (second.Limits["-valuemax"], second.StateBytes) = (500, 45 << 20);
-        (second.TlsProblem, second.TlsCure) = ("the certificate expires", "Replace it");
+        second.Findings = ReplicaFindings.Encode(
+            second, new() { Process = new() { TlsProblem = "the certificate expires", TlsCure = "Replace it" } });
         Assert.Equal(4, _program.Run("doctor", "-servers", ":11000"));
         Assert.Contains("-valuemax differs between the members: 1000 (a, c), 500 (b)", _program.Out);
         Assert.Contains("quota differs between the members: 100.0 MiB (a, c), 50.0 MiB (b)", _program.Out);

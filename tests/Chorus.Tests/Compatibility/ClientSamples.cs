@@ -32,7 +32,8 @@ internal static class ClientSamples
         Of("client/session-opened", new SessionOpened { Session = 300, TimeoutMs = 60_000, SequencesMax = 4096 },
             SessionOpened.Parser),
         Of("client/status", StatusOf(), Status.Parser),
-        Of("client/page", new KvEntries { Entries = { EntryOf() } }, KvEntries.Parser),
+        Of("client/entries", new KvEntries { Entries = { EntryOf() } },
+            KvEntries.Parser.WithDiscardUnknownFields(true)),
         Of("join/request", new JoinRequest
         {
             ProtocolVersion = 1,

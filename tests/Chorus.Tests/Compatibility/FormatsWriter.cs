@@ -26,8 +26,6 @@ internal static class FormatsWriter
     public const int SnapshotIndex = 28;
     public const ulong HundredYearsMicros = 3_155_760_000_000_000;
 
-    // The first set ends here, before the first edit.
-    private const int FirstSetRecords = 24;
     private const ulong Incarnation = 0x0123_4567_89AB_CDEF;
     private const long StartMicros = 1_790_000_000_000_000;
     private const string StateBase = "";
@@ -38,10 +36,10 @@ internal static class FormatsWriter
     /// <summary>Where the snapshot of a set stands.</summary>
     public static int SnapshotIndexOf(int set) => set == 1 ? 16 : SnapshotIndex;
 
-    /// <summary>Writes as much of the history as a set has, below a folder.</summary>
-    public static void Write(string folder, int set = StoredFormats.Newest)
+    /// <summary>Writes the newest set below a folder.</summary>
+    public static void Write(string folder)
     {
-        (int snapshot, int count) = (SnapshotIndexOf(set), set == 1 ? FirstSetRecords : History.Count);
+        (int snapshot, int count) = (SnapshotIndex, History.Count);
         RecordHeader last = WriteDirectory(
             History, Path.Combine(folder, "replica"), Founder, isObserver: false, snapshot, from: 1, count);
         WriteDirectory(
@@ -50,40 +48,26 @@ internal static class FormatsWriter
             History, Path.Combine(folder, "backup"), "backup", isObserver: true, snapshot, snapshot + 1, count);
         (ulong slots, ulong slotsSessions) = SlotFormats.Write(Path.Combine(folder, SlotFormats.Directory));
         ReplicatedState state = StateAt(History, count);
-        string groups = set < 3 ? "" : WriteGroup(folder, ShardFormats.Source, ShardFormats.OfSource())
+        string groups = WriteGroup(folder, ShardFormats.Source, ShardFormats.OfSource())
             + WriteGroup(folder, ShardFormats.Target, ShardFormats.OfTarget())
             + WriteGroup(folder, TopicFormats.Directory, TopicFormats.Commands());
-        if (set >= 4)
-        {
-            groups += WriteGroup(
-                folder, TopicFormats.RetentionDirectory, [TopicCommand.NewRules, .. TopicFormats.Commands()]);
-            groups += WriteGroup(folder, KafkaGroupFormats.Directory, KafkaGroupFormats.Commands());
-            groups += WriteGroup(folder, KafkaProducerFormats.Directory, KafkaProducerFormats.Commands());
-        }
-        if (set >= 5)
-            groups += WriteGroup(folder, SettingsFormats.Directory, SettingsFormats.Commands());
-        if (set >= 6)
-        {
-            groups += WriteGroup(folder, JobFormats.Directory, JobFormats.Commands());
-            groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
-        }
-        if (set >= 7)
-        {
-            groups += WriteGroup(folder, PlaceFormats.Directory, PlaceFormats.Commands());
-            groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
-            groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
-            groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
-            groups += WriteGroup(folder, ConsumerProtocolFormats.Directory, ConsumerProtocolFormats.Commands());
-        }
-        if (set >= 8)
-        {
-            groups += WriteGroup(folder, ReopenFormats.Directory, ReopenFormats.Commands());
-            groups += WriteGroup(
-                folder, TransactionFormats.FingerprintDirectory, TransactionFormats.WithFingerprints());
-            SideFileFormats.Write(Path.Combine(folder, SideFileFormats.Directory));
-        }
-        if (set >= 9)
-            groups += WriteGroup(folder, FifoFormats.Directory, FifoFormats.Commands());
+        groups += WriteGroup(
+            folder, TopicFormats.RetentionDirectory, [TopicCommand.NewRules, .. TopicFormats.Commands()]);
+        groups += WriteGroup(folder, KafkaGroupFormats.Directory, KafkaGroupFormats.Commands());
+        groups += WriteGroup(folder, KafkaProducerFormats.Directory, KafkaProducerFormats.Commands());
+        groups += WriteGroup(folder, SettingsFormats.Directory, SettingsFormats.Commands());
+        groups += WriteGroup(folder, JobFormats.Directory, JobFormats.Commands());
+        groups += WriteGroup(folder, CompactionFormats.Directory, CompactionFormats.Commands());
+        groups += WriteGroup(folder, PlaceFormats.Directory, PlaceFormats.Commands());
+        groups += WriteGroup(folder, JobErrorFormats.Directory, JobErrorFormats.Commands());
+        groups += WriteGroup(folder, TransactionFormats.Directory, TransactionFormats.Commands());
+        groups += WriteGroup(folder, TimerFormats.Directory, TimerFormats.Commands());
+        groups += WriteGroup(folder, ConsumerProtocolFormats.Directory, ConsumerProtocolFormats.Commands());
+        groups += WriteGroup(folder, ReopenFormats.Directory, ReopenFormats.Commands());
+        groups += WriteGroup(
+            folder, TransactionFormats.FingerprintDirectory, TransactionFormats.WithFingerprints());
+        SideFileFormats.Write(Path.Combine(folder, SideFileFormats.Directory));
+        groups += WriteGroup(folder, FifoFormats.Directory, FifoFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"

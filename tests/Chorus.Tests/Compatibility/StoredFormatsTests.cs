@@ -42,31 +42,6 @@ public sealed class StoredFormatsTests : IDisposable
         }
     }
 
-    [Fact]
-    public void A_history_without_edits_is_still_written_as_the_first_release_reads_it()
-    {
-        FormatsWriter.Write(_folder.Path, set: 1);
-        SortedDictionary<string, byte[]> now = StoredFormats.Files(_folder.Path);
-        Assert.All(
-            StoredFormats.Files(StoredFormats.Folder(1)).Where(file => file.Key != StoredFormats.MessagesName),
-            file => Assert.Equal(file.Value, now[file.Key]));
-    }
-
-    [Theory]
-    [InlineData(2)]
-    [InlineData(3)]
-    [InlineData(4)]
-    [InlineData(6)]
-    [InlineData(7)]
-    public void A_history_without_newer_features_is_still_written_as_its_release_reads_it(int set)
-    {
-        FormatsWriter.Write(_folder.Path, set);
-        SortedDictionary<string, byte[]> now = StoredFormats.Files(_folder.Path);
-        Assert.All(
-            StoredFormats.Files(StoredFormats.Folder(set)).Where(file => file.Key != StoredFormats.MessagesName),
-            file => Assert.Equal(file.Value, now[file.Key]));
-    }
-
     [Theory]
     [InlineData(ShardFormats.Source, "a", (int)SlotUse.Frozen, 3, 1)]
     [InlineData(ShardFormats.Target, "b", (int)SlotUse.Arriving, 2, 0)]

@@ -156,8 +156,12 @@ internal sealed class HealthScene : IDisposable
             View = log,
             Storage = storage,
             Following = following,
-            Examine = description => description.Following.Findings =
-                LoggerFindings.Encode(description, report, LoggerProcess, LoggerCall, HasLoggerDeleted),
+            Examine = description =>
+            {
+                description.Following.Version = "0.7.0";
+                description.Following.Findings =
+                    LoggerFindings.Encode(description, report, LoggerProcess, LoggerCall, HasLoggerDeleted);
+            },
         };
         _logger.Add(new RecordedLog("log", ".", storage, log) { Source = source });
         _cluster.Descriptions[LoggerAddress] = _logger.Records[0].Describe()!;

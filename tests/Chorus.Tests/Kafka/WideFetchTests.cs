@@ -12,11 +12,12 @@ using Microsoft.Extensions.Logging.Abstractions;
 
 namespace Chorus.Tests.Kafka;
 
-/// <summary>Fetches of many partitions from an archive, which takes one at a time, and whose topics keep changing.</summary>
+/// <summary>Fetches of many partitions from an archive, which takes one at a time.</summary>
 public sealed class WideFetchTests : IDisposable
 {
     private const int Partitions = 256;
     private const int LongWaitMs = 30_000;
+    private const int ChangeMs = 50;
 
     private static readonly string[] Topics = ["a", "b"];
 
@@ -26,12 +27,16 @@ public sealed class WideFetchTests : IDisposable
     private readonly KafkaPort _port;
     private readonly KafkaWire _wire;
 
+    // The archive keeps changing, mostly without news for these readers.
+    private readonly Timer _changes;
+
     public WideFetchTests()
     {
         _port = new KafkaPort(_store, null, NullLoggerFactory.Instance);
         KafkaReads.AddTo(_port, new KafkaTopics(_store));
         _port.Listen(_endpoint, null);
         _wire = new KafkaWire($"{_endpoint}");
+        _changes = new Timer(_ => _store.Changes.NoteChange(), null, ChangeMs, ChangeMs);
     }
 
     [Fact]
@@ -195,6 +200,7 @@ public sealed class WideFetchTests : IDisposable
 
     public void Dispose()
     {
+        _changes.Dispose();
         _wire.Dispose();
         _port.Dispose();
     }
@@ -271,7 +277,7 @@ public sealed class WideFetchTests : IDisposable
     {
         public const int FilledPartition = 77;
 
-        private const int ChangeMs = 50;
+        public ArchiveSignal Changes { get; } = new();
 
         public bool MayLag => false;
 
@@ -321,7 +327,7 @@ public sealed class WideFetchTests : IDisposable
 
         public TieredPartition Open(string topic) => new(new SplitSource(
             (fetch, _) => ReadAsync(topic, fetch), () => FindAsync(topic, default),
-            () => Task.Delay(ChangeMs), TimeProvider.System));
+            () => Changes.NextChange(topic), TimeProvider.System));
 
         private ValueTask<ReadResult> ReadAsync(string topic, TopicFetch fetch)
         {

@@ -59,19 +59,6 @@ public sealed class PictureTests
         Assert.Equal(isSaid, picture.Findings.Any(finding => finding.Message == "b does not hear from a"));
     }
 
-    [Theory]
-    [InlineData("a", "warn")]
-    [InlineData("b", "warn")]
-    [InlineData("c", "good")]
-    public void A_follower_of_the_first_release_need_not_speak_to_other_followers(string leader, string kind)
-    {
-        ClusterStatus status = Status(leader, "abc");
-        status.Nodes[0].Status!.Version = "0.1.0";
-        status.Nodes[1].Status!.Members[0].SilentMs = 3_000;
-
-        Assert.Equal(kind, ClusterPicture.Of(status, null, Start).Summary.Kind);
-    }
-
     [Fact]
     public void What_differs_between_two_pictures_is_told_as_events()
     {

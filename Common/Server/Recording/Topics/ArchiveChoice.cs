@@ -7,9 +7,9 @@ namespace Chorus.Common.Hosting;
 /// <summary>Chooses the source of an archive's messages, and opens the stream there. Used by one thread.</summary>
 /// <remarks>
 /// A <em>search</em> asks one source after the other until one is of use, beginning with the member that the log comes
-/// from. Without a stream it asks for the catalog, which is also how a source is polled after an error. With a stream it
-/// asks only for the status, and only sources that would be better than the present one. See "Choosing a source" in
-/// docs/design/copying.md.
+/// from. Without a stream it asks for the catalog, which is also how a source is polled after an error. With a
+/// stream it asks only for the status, and only sources that would be better than the present one. See "Choosing a
+/// source" in docs/design/copying.md.
 /// </remarks>
 internal sealed class ArchiveChoice(
     ArchiveParts parts, ArchiveCatalogs catalogs, ArchiveStream stream, ArchiveMirror mirror, SourceFitness fitness)
