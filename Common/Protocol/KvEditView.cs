@@ -50,6 +50,9 @@ internal ref struct KvEditView
     /// <summary>What is added or subtracted.</summary>
     public ulong Delta { get; private set; }
 
+    /// <summary>Whether it takes effect only if its key is in a certain state.</summary>
+    public readonly bool HasCondition => Presence != default || Version is not null || ExpectsValue;
+
     private long LifetimeMs { get; set; }
 
     private ulong ExpiresMs { get; set; }

@@ -5,6 +5,7 @@ using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
+using Google.Protobuf;
 using static Chorus.Common.Protocol.KvCommand.Types;
 
 namespace Chorus.Tests.Transfer;
@@ -55,6 +56,68 @@ public sealed class CompactTests : TransferFixture
         Assert.Equal((whole.Count, whole.Digest), (compacted.Count, compacted.Digest));
         // Of 3,000 some have gone: those before a set or a delete.
         Assert.InRange(_applied, 3_200, 5_000);
+    }
+
+    [Fact]
+    public void Switches_publishes_and_edits_do_not_end_the_compaction_of_keys()
+    {
+        _source.Command(CommandVersions.Enable(CommandVersions.FifoQueues));
+        for (int i = 0; i < 100; i++)
+        {
+            if (i == 20)
+                _source.Command(CommandVersions.Enable(CommandVersions.Newest));
+            if (i % 25 == 0)
+                _source.Command(TopicCommand.Write(Publish()));
+            _source.Command(Operation.Set, "set", $"{i}");
+            _source.Command(Edit("put", KvEdit.Put, $"{i}").ToByteArray());
+        }
+
+        // Two switches, four publishes, the first edit, and the last write of each key.
+        Assert.Equal(9, CountCompactedCommands());
+    }
+
+    [Fact]
+    public void A_transaction_finds_the_value_that_it_checked_although_that_is_replaced_later()
+    {
+        KvCommand transaction = Edit("stock", KvEdit.Check);
+        transaction.Expected = ByteString.CopyFromUtf8("checked");
+        transaction.Also.Add(Edit("sold", KvEdit.Put).ToByteString());
+        _source.Command(Operation.Set, "stock", "needless");
+        _source.Command(Operation.Set, "stock", "checked");
+        _source.Command(TopicCommand.Write(transaction, [Publish()]));
+        _source.Command(Operation.Set, "stock", "needless too");
+        _source.Command(Operation.Set, "stock", "last");
+
+        Assert.Equal(3, CountCompactedCommands());
+    }
+
+    [Fact]
+    public void Nothing_is_left_out_after_a_command_of_a_sharded_store()
+    {
+        _source.Command(ShardCommand.Encode(new ShardStep { Kind = ShardStep.Types.Kind.Index }));
+        _source.Command(Operation.Set, "key", "old");
+        _source.Command(Operation.Set, "key", "new");
+
+        Assert.Equal(3, CountCompactedCommands());
+    }
+
+    // Short histories, because later writes would hide a wrong choice.
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void Any_mix_of_writes_leads_to_the_same_state_also_if_a_second_source_goes_on(bool changesSource)
+    {
+        const int Commands = 40;
+        for (int seed = 0; seed < 500; seed++)
+        {
+            var random = new Random(seed);
+            byte[][] log = [.. Enumerable.Range(0, Commands).Select(_ => RandomWrite(random))];
+            int resumeAt = changesSource ? random.Next(Commands) : Commands;
+            IEnumerable<int> received =
+                [.. Deciding(log, from: 0).Where(at => at < resumeAt), .. Deciding(log, from: resumeAt)];
+
+            Assert.True(DigestOf(log, Enumerable.Range(0, Commands)) == DigestOf(log, received), $"seed {seed}");
+        }
     }
 
     [Fact]
@@ -159,6 +222,104 @@ public sealed class CompactTests : TransferFixture
         Assert.Contains(reason, _compact.Reason);
     }
 
+    private static TopicStep Publish() => new()
+    {
+        Kind = TopicStep.Types.Kind.Publish,
+        Topic = "orders",
+        Messages = new TopicMessages { Messages = { new TopicMessage() } }.ToByteString(),
+    };
+
+    private static KvCommand Edit(string key, KvEdit edit, string value = "") => new()
+    {
+        Operation = Operation.Edit,
+        Edit = edit,
+        Key = ByteString.CopyFromUtf8(key),
+        Value = ByteString.CopyFromUtf8(value),
+    };
+
+    private static KvCommand RandomStep(Random random, params KvEdit[] edits)
+    {
+        KvCommand step = Edit($"key {random.Next(6)}", edits[random.Next(edits.Length)], $"{random.Next(3)}");
+        step.Delta = 1;
+        step.LifetimeMs = random.Next(3) == 0 ? random.Next(-1, 6) : 0;
+        switch (random.Next(8))
+        {
+            case 0:
+                step.Presence = random.Next(2) == 0 ? KvPresence.Present : KvPresence.Absent;
+                break;
+            case 1:
+                step.Expected = ByteString.CopyFromUtf8($"{random.Next(3)}");
+                break;
+            case 2:
+                step.Version = (ulong)random.Next(1, 10);
+                break;
+        }
+        return step;
+    }
+
+    private static byte[] RandomWrite(Random random)
+    {
+        KvEdit[] combinable = [KvEdit.Put, KvEdit.Delete, KvEdit.Check];
+        switch (random.Next(10))
+        {
+            case < 4:
+                KvCommand plain = RandomStep(random, KvEdit.Put);
+                Operation[] operations =
+                    [Operation.Set, Operation.Set, Operation.Delete, Operation.Increment, Operation.CompareAndSet];
+                plain.Operation = operations[random.Next(operations.Length)];
+                return plain.ToByteArray();
+            case < 6:
+                return RandomStep(random, KvEdit.Put).ToByteArray();
+            case < 8:
+                return RandomStep(random, Enum.GetValues<KvEdit>()).ToByteArray();
+            case 8:
+                KvEdit[] edits = random.Next(3) == 0 ? [KvEdit.Expire] : combinable;
+                KvCommand several = RandomStep(random, edits);
+                several.Also.Add(RandomStep(random, edits).ToByteString());
+                return several.ToByteArray();
+            default:
+                // Fails unless the topic happens to end at this offset.
+                var publish = new TopicStep(Publish()) { Offset = (ulong)random.Next(2) };
+                return TopicCommand.Write(RandomStep(random, combinable), [publish]);
+        }
+    }
+
+    private static LogIndex IndexOf(int position) => new((ulong)position + 1);
+
+    // The positions that a source chooses if it is asked for the log from a position on.
+    private static IEnumerable<int> Deciding(byte[][] log, int from)
+    {
+        var indexes = new IndexSet(IndexOf(0), log.Length);
+        var search = new DecidingCommands(indexes);
+        for (int at = from; at < log.Length; at++)
+            search.Add(new RecordHeader { Index = IndexOf(at) }, log[at]);
+        return Enumerable.Range(0, log.Length).Where(at => indexes.Contains(IndexOf(at)));
+    }
+
+    // The commands are a millisecond apart.
+    private static ulong DigestOf(byte[][] log, IEnumerable<int> positions)
+    {
+        var store = new KvStateMachine();
+        foreach (int at in positions)
+            store.Apply(IndexOf(at), 1_000_000 + (at * 1_000L), log[at], new ArrayBufferWriter<byte>());
+        return store.Digest;
+    }
+
+    // Also checks that they lead to the state of the whole log.
+    private int CountCompactedCommands()
+    {
+        var whole = new KvStateMachine();
+        var compacted = new KvStateMachine();
+        _source.Show();
+        ApplyAll(whole, _source.Range(1, _source.Last.Value + 1));
+        _applied = 0;
+        _compact.Open(Here, Guid.Empty, new LogIndex(1), _source.Last.Next, Now);
+        PumpCompact(take: records => ApplyAll(compacted, records));
+        Assert.Equal(TransferStreamState.Complete, _compact.State);
+        Assert.Equal(whole.Digest, compacted.Digest);
+        return _applied;
+    }
+
     private void Fill(Random random, int count)
     {
         for (ulong index = 1; index <= (ulong)count; index++)
@@ -190,7 +351,7 @@ public sealed class CompactTests : TransferFixture
             RecordHeader header = RecordCodec.Header(rest);
             Assert.True(CommandPayload.TryRead(
                 header.Kind, rest.Slice(RecordHeader.SizeBytes, header.PayloadLength), out ReadOnlySpan<byte> command));
-            machine.Apply(header.Index, 0, command, new ArrayBufferWriter<byte>());
+            machine.Apply(header.Index, header.TimeMicros, command, new ArrayBufferWriter<byte>());
             _applied++;
         }
     }

@@ -65,6 +65,10 @@ internal sealed class TestSource : IClock, IDisposable
         _driver.Log.Append(new Term(1), RecordKind.Command, 1000, output.WrittenSpan);
     }
 
+    /// <summary>Appends any command of a store, with its version as a leader would.</summary>
+    public void Command(byte[] command, long timeMicros = 1000) =>
+        _driver.Log.Append(new Term(1), RecordKind.Command, new StoreCommand(command).Version, timeMicros, command);
+
     /// <summary>Appends an increment, in a session or not.</summary>
     public void Increment(string key, long delta, bool inSession)
     {

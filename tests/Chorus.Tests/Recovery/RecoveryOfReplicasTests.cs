@@ -74,6 +74,21 @@ public sealed class RecoveryOfReplicasTests : IDisposable
     }
 
     [Fact]
+    public async Task The_log_of_a_new_cluster_with_publishes_is_compacted()
+    {
+        using var only = new RunningReplica("a", Folder("a"));
+        var store = new KeyValueStore(only.Caller);
+        await store.Topic("orders").PublishAsync("tea");
+        for (int i = 0; i < 50; i++)
+            await store.SetAsync($"key{i % 2}", $"{i}");
+
+        JsonObject answer = Recover(only, options => options with { Compact = true });
+
+        Assert.True((bool)answer["equal"]!);
+        Assert.InRange((int)answer["commands"]!, 3, 9);
+    }
+
+    [Fact]
     public async Task A_file_of_slots_is_recovered_from_the_log_and_from_its_image_while_it_is_written_to()
     {
         using var only = new RunningReplica("a", Folder("a"), slots: new SlotGeometry(4096, 512));

@@ -1,23 +1,14 @@
 using Chorus.Common.Log;
-using Chorus.Common.Protocol;
 using Chorus.Raft;
 
 namespace Chorus.Common.Transfer;
 
 /// <summary>
-/// Of a range of commands those that decide what stands under each key: the last that says so by itself, and whatever
-/// relative ones stand behind it (compare-and-set, increment), for their effect is not in the log. The first pass finds
-/// them, the second sends them; both go through the log in pieces, so that other streams go on meanwhile.
+/// Sends the <see cref="DecidingCommands"/> of a range. The first pass finds them, the second sends them; both go
+/// through the log in pieces, so that other streams go on meanwhile.
 /// </summary>
-/// <remarks>
-/// From the first command of a newer version on, all are sent: one edit may depend on several keys, and on the time,
-/// and the steps of sharding have no key.
-/// </remarks>
 internal sealed class CompactServing : Serving
 {
-    // What an entry of a dictionary of two numbers takes, twice: when it grows, the old one is still there.
-    private const int LinkBytes = 2 * 32;
-
     private readonly string _id;
     private readonly LogReader _reader;
     private readonly LogIndex _first;
@@ -25,15 +16,12 @@ internal sealed class CompactServing : Serving
     private readonly int _chunkBytes;
     private readonly long _setBytes;
     private IndexSet? _winners;
-    private KeyTable? _keys = new();
-    // From a relative command to the one before it on the same key.
-    private Dictionary<ulong, ulong>? _before = [];
+    private DecidingCommands? _search;
     private byte[] _chunk;
     private int _used;
     private uint _count;
     private LogIndex _next;
     private LogIndex _sentUntil;
-    private bool _keepsAll;
 
     /// <param name="id">Name of the source.</param>
     /// <param name="reader">Reads its log.</param>
@@ -57,10 +45,9 @@ internal sealed class CompactServing : Serving
 
     public override LogIndex Pinned => IsFirstPass ? _first : _next;
 
-    public override long HeldBytes =>
-        _setBytes + _chunk.Length + (_keys?.HeldBytes ?? 0) + (_before?.Capacity ?? 0) * (long)LinkBytes;
+    public override long HeldBytes => _setBytes + _chunk.Length + (_search?.HeldBytes ?? 0);
 
-    private bool IsFirstPass => _keys is not null;
+    private bool IsFirstPass => _winners is null || _search is not null;
 
     public override ServingStep Step(
         LogExtent extent, long heldBytesMax, scoped ref TransferHeader header, out ReadOnlySpan<byte> body)
@@ -75,7 +62,11 @@ internal sealed class CompactServing : Serving
                 "Ask for the whole log instead, or for a shorter range");
             return ServingStep.Refused;
         }
-        _winners ??= new IndexSet(_first, (int)(_until - _first));
+        if (_winners is null)
+        {
+            _winners = new IndexSet(_first, (int)(_until - _first));
+            _search = new DecidingCommands(_winners);
+        }
         ServingStep step = IsFirstPass ? Find(extent) : Collect(extent);
         if (step == ServingStep.End)
             header = header with { First = _until, Until = _until };
@@ -95,7 +86,7 @@ internal sealed class CompactServing : Serving
             return ServingStep.Refused;
         if (_next == _until)
         {
-            (_keys, _before) = (null, null);
+            _search = null;
             _next = _first;
         }
         return ServingStep.Working;
@@ -107,37 +98,10 @@ internal sealed class CompactServing : Serving
             return false;
         while (records.Read())
         {
-            if (!CommandPayload.TryRead(records.Header.Kind, records.Payload, out ReadOnlySpan<byte> payload))
-                continue;
-            _keepsAll |= records.Header.CommandVersion > 0;
-            if (_keepsAll)
-            {
-                _winners!.Add(records.Header.Index);
-                continue;
-            }
-            // Other commands change nothing.
-            if (!KvCommandView.TryRead(payload, out KvCommandView command) || !command.IsWrite)
-                continue;
-            ulong previous = _keys!.Set(command.Key, records.Header.Index.Value);
-            if (previous != 0 && command.IsRelative)
-                _before!.Add(records.Header.Index.Value, previous);
-            else if (previous != 0)
-                DropAll(previous);
-            _winners!.Add(records.Header.Index);
+            if (CommandPayload.TryRead(records.Header.Kind, records.Payload, out ReadOnlySpan<byte> command))
+                _search!.Add(records.Header, command);
         }
         return true;
-    }
-
-    // A command that needs none before it: what stood there goes, with all that it was built on.
-    private void DropAll(ulong index)
-    {
-        while (true)
-        {
-            _winners!.Remove(new LogIndex(index));
-            if (!_before!.Remove(index, out ulong previous))
-                return;
-            index = previous;
-        }
     }
 
     private ServingStep Collect(LogExtent extent)
