@@ -76,9 +76,6 @@ internal readonly struct ReplayRules(byte version)
     /// <summary><c>Apply</c> limits the batches of a Kafka transaction, and leaves its bytes to the leader.</summary>
     public bool LimitsTransactionsByBatches { get; init; } = version >= CommandVersions.LargeTransactions;
 
-    /// <summary>The verdict on a transaction at that limit is "too many batches" instead of "too large".</summary>
-    public bool ReportsTooManyBatches { get; init; } = version >= CommandVersions.LargeTransactions;
-
     /// <summary>A staged batch keeps its fingerprint, so that a repeat with other messages is refused.</summary>
     public bool KeepsFingerprints { get; init; } = version >= CommandVersions.LargeTransactions;
 

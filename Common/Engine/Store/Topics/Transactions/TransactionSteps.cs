@@ -17,8 +17,6 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
 
     private TransactionTable Table => state.Transactions;
 
-    private Verdict LimitVerdict => state.Rules.ReportsTooManyBatches ? Verdict.TooManyBatches : Verdict.TooLarge;
-
     /// <summary>Applies the step of a KAFKA_TRANSACTION.</summary>
     public TransactionReply Apply(string name, KafkaTransactionStep step)
     {
@@ -94,8 +92,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
             return staged.DiffersFrom(step.Stage.Fingerprint) ? Verdict.RepeatDiffers : Verdict.Ok;
         if (!IsNext(id, key, step))
             return Verdict.OutOfOrder;
-        if (!Fits(id, bytes))
-            return LimitVerdict;
+        if (CheckRoom(id, bytes) is { } limit)
+            return limit;
         if (id.Open.WouldOutgrow(partition, messages.Length))
         {
             Table.Activity.NoteRefusal(id.Info.Name, $"it exceeds the size of topic {step.Topic}", timeMicros);
@@ -125,14 +123,20 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
         return Verdict.Ok;
     }
 
-    private bool Fits(TransactionalId id, long bytes)
+    // Null if the transaction has room for one more entry.
+    private Verdict? CheckRoom(TransactionalId id, long bytes)
     {
-        (bool fits, string limit) = state.Rules.LimitsTransactionsByBatches
-            ? (id.Open!.Entries.Count < TransactionRules.EntriesMax, TransactionRules.TooManyBatchesText)
-            : (id.Open!.Bytes + bytes <= TransactionRules.Version7BytesMax, TransactionRules.TooLargeText);
-        if (!fits)
-            Table.Activity.NoteRefusal(id.Info.Name, limit, timeMicros);
-        return fits;
+        if (state.Rules.LimitsTransactionsByBatches)
+        {
+            if (id.Open!.Entries.Count < TransactionRules.EntriesMax)
+                return null;
+            Table.Activity.NoteRefusal(id.Info.Name, TransactionRules.TooManyBatchesText, timeMicros);
+            return Verdict.TooManyBatches;
+        }
+        if (id.Open!.Bytes + bytes <= TransactionRules.Version7BytesMax)
+            return null;
+        Table.Activity.NoteRefusal(id.Info.Name, TransactionRules.TooLargeText, timeMicros);
+        return Verdict.TooLarge;
     }
 
     private TransactionReply Init(string name, TransactionalId? id, KafkaTransactionStep step)
@@ -188,8 +192,8 @@ internal readonly struct TransactionSteps(TopicState state, LogIndex index, long
             return new TransactionReply { Verdict = Verdict.Stale, Index = id.Info.OffsetsIndex };
         if (HeldOffsets.Check(state, step.Offsets) is { } refusal)
             return refusal;
-        if (!Fits(id, TransactionRules.BytesOf(step.Offsets)))
-            return Refuse(LimitVerdict);
+        if (CheckRoom(id, TransactionRules.BytesOf(step.Offsets)) is { } limit)
+            return Refuse(limit);
         HeldOffsets.CreateConsumers(state, step.Offsets, timeMicros);
         var info = new StagedInfo { TransactionalId = id.Info.Name, Index = index.Value, Offsets = step.Offsets };
         Table.Stage(id, new StagedEntry(info));
