@@ -59,7 +59,7 @@ def compare(options: Options) -> None:
     versions = runner.versions(options.old)
     with Replicas("node", voters=1) as cluster, harness.Cluster("redis") as peer, ExitStack() as stack:
         ports = {CHORUS: cluster.door("-http"), BULLMQ: cluster.door("-http", 1), PIPELINED: cluster.door("-http", 1)}
-        cluster.start("-init-newest", doors=["-http"]).wait_until_ready()
+        cluster.start(doors=["-http"]).wait_until_ready()
         peer.sp(redis, "--bind", "127.0.0.1", "--port", ports[BULLMQ], "--appendonly", "yes", "--appendfsync", "always",
                 "--save", "", "--auto-aof-rewrite-percentage", 0)
         wait(lambda: listens(ports[BULLMQ]), "Redis does not start")
@@ -68,7 +68,7 @@ def compare(options: Options) -> None:
         if options.old:
             old = stack.enter_context(Replicas("node", voters=1, number=1, programs=versions["old version"]))
             ports[OLD] = old.door("-http")
-            old.start("-init-newest", doors=["-http"]).wait_until_ready()
+            old.start(doors=["-http"]).wait_until_ready()
             measure(OLD)
         found = runner.repeat(options, ports, measure)
     runner.print_versions({name: results.renamed(TITLES) for name, results in found.items()})

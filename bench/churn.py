@@ -102,7 +102,7 @@ def start(cluster: Replicas) -> Visitors:
                            check=True, capture_output=True, text=True).stdout.strip()
     certificate = peers.make_certificate(cluster.dir)
     secure = ["-tls-cert", f"{certificate}.crt", "-tls-key", f"{certificate}.key", "-auth"]
-    cluster.start(*secure, "-init-newest", "-kafka-group-delay", "0", doors=["-http", "-memcached", "-kafka"])
+    cluster.start(*secure, "-kafka-group-delay", "0", doors=["-http", "-memcached", "-kafka"])
     cluster.observe(1, *secure, "-http", f":{LOGGER_HTTP_PORT}")
     return Visitors(cluster, certificate, token)
 

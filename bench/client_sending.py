@@ -92,7 +92,7 @@ def start(cluster: Replicas) -> Replicas:
         folder.mkdir()
         shutil.copy(f"{cluster.dir}/ca.crt", folder)
         (folder / "addresses.json").write_text(json.dumps({"http": [f"https://127.0.0.1:{port}"]}))
-    cluster.start("-init-newest", "-tls-cert", "ca.crt", "-tls-key", "tls.key", doors=["-http"])
+    cluster.start("-tls-cert", "ca.crt", "-tls-key", "tls.key", doors=["-http"])
     return cluster
 
 

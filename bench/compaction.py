@@ -29,7 +29,7 @@ IDLE_SECONDS, FORCED_SECONDS, FORCED_KEYS = 10, 20, 80
 @contextmanager
 def running() -> Iterator[Replicas]:
     with Replicas("compaction") as cluster:
-        yield cluster.start("-init-newest", doors=["-kafka", "-http"])
+        yield cluster.start(doors=["-kafka", "-http"])
 
 
 def producer(cluster: Replicas, topic: str, messages: int, keys: int, message_bytes: int = MESSAGE_BYTES) -> list[str]:

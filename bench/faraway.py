@@ -94,7 +94,7 @@ class Regions(harness.Cluster):
     def start_voter(self, *flags: str) -> None:
         for key in "server", "client -role client", "voter,replica,logger -role member":
             self.run("Client", "access", "new", *key.split())
-        self.start(self.home, "Kvstore", "-id", "voter", "-init-newest", "-port", f"{self.home.back}:11000",
+        self.start(self.home, "Kvstore", "-id", "voter", "-port", f"{self.home.back}:11000",
                    "-hjoin", f"{self.home.back}:13000", "-kafka", f"{self.home.front}:{KAFKA_PORT}", *flags)
 
     def start_observer(self, place: str) -> None:

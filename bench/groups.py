@@ -25,7 +25,7 @@ JOIN_GROUP, HEARTBEAT, SYNC_GROUP, CONSUMER_GROUP_HEARTBEAT = 11, 12, 14, 68
 
 def start(cluster: Replicas, partitions: int) -> int:
     """Returns the Kafka port of the leader."""
-    cluster.start("-init-newest", doors=["-kafka"])
+    cluster.start(doors=["-kafka"])
     cluster.run("topic", "create", TOPIC, "-partitions", partitions)
     return int(cluster.door("-kafka", cluster.leading()))
 

@@ -172,7 +172,7 @@ def running(options: Options, variant: str, partitions: int) -> Iterator[ChorusT
         return
     with Replicas("keys", programs=runner.versions(options.old).get(variant, replicas.BIN)) as cluster:
         try:
-            cluster.start("-init-newest", doors=["-http"])
+            cluster.start(doors=["-http"])
             cluster.run("topic", "create", "bench", "-size", "1000G", "-partitions", partitions, "-timeout", 60)
             with connect(cluster, (cluster.leading() + 1) % cluster.voters) as link:
                 yield ChorusTopic(cluster, link, options.batch)

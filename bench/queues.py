@@ -84,7 +84,7 @@ def measure_chorus(command: list[str], programs: str, jobs: Jobs, options: Optio
     with Replicas("topics", programs=programs) as cluster:
         if jobs.are_encrypted:
             cluster.use_keys()
-        chorus(command, cluster.start("-init-newest"), options).fill(SMALL_MIB)
+        chorus(command, cluster.start(), options).fill(SMALL_MIB)
         result = chorus(command, cluster, options, "keys" if jobs.write_keys else "chorus").measure(jobs)
         return result | {"leader's memory": harness.rss_mb(cluster.leader)}
 
@@ -130,7 +130,7 @@ def compare_kitchens(options: Options, command: list[str]) -> None:
     def measure(programs: str) -> Result:
         generator = command if programs == BIN else old_generator(programs)
         with Replicas("topics", programs=programs) as cluster:
-            cluster.start("-init-newest", doors=["-http"])
+            cluster.start(doors=["-http"])
             rates = json.loads(subprocess.check_output([*generator, "kitchen", ",".join(cluster.addresses), f"{options.dur}"], timeout=1800))
             script = ["node", f"{ROOT}/bench/kitchen.mjs", checkout_of(programs), str(cluster.door("-http", cluster.settle()))]
 

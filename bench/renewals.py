@@ -27,7 +27,7 @@ def measure(options: Options, place: str, variant: str) -> Result:
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key",
             "-out", "ca.crt", "-subj", "/CN=bench", "-addext", "subjectAltName=IP:127.0.0.1")
         flags = "-auth", "-tls-cert", "ca.crt", "-tls-key", "tls.key"
-        cluster.start("-init-newest", *flags, doors=["-http"])
+        cluster.start(*flags, doors=["-http"])
         cluster.run("topic", "create", "bench")
         port = cluster.door("-http", 1 if place == "Logger" else 0)
         if place == "Logger":

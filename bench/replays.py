@@ -52,7 +52,7 @@ def with_history(programs: str, count: int, wrapper: tuple[str, ...] = ()) -> It
     """One replica, and a Logger that alone has the messages of the topic old."""
     with Replicas("replays", voters=1, programs=programs) as cluster:
         try:
-            cluster.start("-init-newest", doors=["-http"])
+            cluster.start(doors=["-http"])
             cluster.observe(1, "-http", f":{cluster.door('-http', LOGGER)}", wrapper=wrapper)
             batch = json.dumps([{"value": "x" * MESSAGE_BYTES}] * BATCH)
             with connect(cluster, REPLICA) as link:

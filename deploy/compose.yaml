@@ -29,7 +29,6 @@ x-environment: &environment
   CHORUS_PORT: 0.0.0.0:11000
   CHORUS_RAFT: 0.0.0.0:12000
   CHORUS_HJOIN: 0.0.0.0:13000
-  CHORUS_INIT_NEWEST: "true"
   CHORUS_HTTP: 0.0.0.0:18000
   CHORUS_KAFKA: 0.0.0.0:9092
   # With true, Kafka's clients and HTTP readers get trimmed messages from the Logger.

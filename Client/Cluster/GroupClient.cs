@@ -30,6 +30,15 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
         return new GroupStatus(Parse(result.Output), result.IsOk ? null : FailureOf(result));
     }
 
+    /// <summary>Whether the leader supports a command version that is not switched on. False if it does not say.
+    /// </summary>
+    public async Task<bool> CanSwitchToAsync(byte version)
+    {
+        ProgramResult result = await TryAsync(["command-version"], StatusSeconds).ConfigureAwait(false);
+        JsonObject? versions = result.IsOk ? Parse(result.Output) : null;
+        return (int?)versions?["enabled"] < version && (int?)versions?["supported"] >= version;
+    }
+
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>
     /// <param name="isMeant">The condition.</param>
     /// <param name="warn">Gets the warnings of the removals.</param>

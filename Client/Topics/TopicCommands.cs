@@ -35,7 +35,7 @@ internal sealed class TopicCommands(CommandContext context)
         text => TopicWords.Compression(text), null, null).WithoutVariable();
 
     private readonly FlagOption<bool> _compact = Flag.Switch(
-        "compact", "keep the newest message of each key; lifts the default -age and -size. Needs command version 6")
+        "compact", "keep the newest message of each key; lifts the default -age and -size")
         .WithoutVariable();
 
     private readonly FlagOption<TimeSpan?> _compactWithin = Flag.Value<TimeSpan?>(

@@ -83,7 +83,7 @@ test_move() {
   step "a cluster of two teams"
   echo host3 >hosts.txt
   printf 'host%s\n' 0 1 2 >shop-hosts.txt
-  { Client cluster boot 1 -on systemd:hosts.txt -dir prod -loggers 1 -kafka 9092 -- -init-newest -history &&
+  { Client cluster boot 1 -on systemd:hosts.txt -dir prod -loggers 1 -kafka 9092 -- -history &&
     Client cluster admit shop -dir prod -role writer -prefix shop. -out shop-keys && fill_old_cluster; } ||
     fail "cannot set up the old cluster"
   serve shop-keys 5

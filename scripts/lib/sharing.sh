@@ -142,7 +142,7 @@ test_guest_from_bucket() {
   echo root@host3 >owner.txt
   echo root@host4 >guest.txt
   { Client cluster boot 1 -on systemd:owner.txt -dir owner -loggers 1 -logger-env bucket.env -- -bucket $bucket -bucket-every 200ms &&
-    "${boot[@]}" -- -init-newest && "${attach[@]}"; } || fail "no shared Logger"
+    "${boot[@]}" && "${attach[@]}"; } || fail "no shared Logger"
   local -x CHORUS_KEYRING=guest/keys CHORUS_SERVERS=host4:11000
   { Client set greeting hello && seq 100 | Client publish orders && wait_for 60 is_uploaded host4:11000 &&
     Client topic trim orders -before end && wait_for 60 is_uploaded host4:11000; } || fail "the guest has no backup"

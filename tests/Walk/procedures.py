@@ -10,7 +10,7 @@ from machines import Violation, wait_until
 from world import PROGRAMS, Cluster, Recording
 
 # All machines share this one's processors.
-FLAGS = ["-init-newest", "-history", "-election", "2000", "-heartbeat", "200"]
+FLAGS = ["-history", "-election", "2000", "-heartbeat", "200"]
 BUCKET = "s3://chorus/shop"
 CLUSTERS_MAX = 3
 STEPS = []

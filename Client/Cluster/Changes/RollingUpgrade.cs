@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
 
@@ -102,7 +103,10 @@ internal sealed class RollingUpgrade(Launcher launcher)
         foreach (ServerProcess process in done)
             await RestartAsync(process, ", which does not run").ConfigureAwait(false);
         Dictionary<int, GroupStatus> last = [];
-        foreach (int group in Plan.Nodes.Select(node => node.Group).Distinct())
+        int[] groups = [.. Plan.Nodes.Select(node => node.Group).Distinct()];
+        foreach (int group in groups)
+            await SwitchVersionAsync(group).ConfigureAwait(false);
+        foreach (int group in groups)
         {
             while (true)
             {
@@ -126,6 +130,24 @@ internal sealed class RollingUpgrade(Launcher launcher)
         }
         return [.. done.Select(
             one => new RestartedProcess(Target.NameOf(one), last[one.Group].VersionOf(Target.NameOf(one))))];
+    }
+
+    // The ports of upgraded nodes need this version, and a leader of the previous release does not switch by itself.
+    private async Task SwitchVersionAsync(int group)
+    {
+        GroupClient client = launcher.ClientOf(group);
+        if (!await client.CanSwitchToAsync(CommandVersions.Automatic).ConfigureAwait(false))
+            return;
+        Context.Report($"switching command version {CommandVersions.Automatic} on");
+        try
+        {
+            await client.RunAsync("command-version", $"{CommandVersions.Automatic}", "-yes").ConfigureAwait(false);
+        }
+        catch (ChorusException refusal)
+        {
+            // No error, because the upgrade may be the cure, and an upgraded leader makes the switch.
+            Context.Warn($"Kafka's clients at upgraded nodes may wait until the leader is upgraded: {refusal.Message}");
+        }
     }
 
     private Task RestartAsync(ServerProcess process, string remark)

@@ -74,7 +74,7 @@ internal sealed record BootRequest(int Count)
     {
         var plan = new ClusterPlan { On = On ?? ClusterPlan.Local, IsUnattended = true };
         bool isSystemd = plan.Target == TargetKind.Systemd;
-        string[] upFlags = ["-history", "-init-newest", .. Origins.Select(origin => $"-http-origin={origin}")];
+        string[] upFlags = ["-history", .. Origins.Select(origin => $"-http-origin={origin}")];
         plan = plan with
         {
             IsSecure = IsSecure || isSystemd,

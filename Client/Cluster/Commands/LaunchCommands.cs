@@ -46,7 +46,7 @@ internal sealed class LaunchCommands(CommandContext commands)
         return _verbs.Define(
             new Command(
                 "up", "Starts a cluster to try things out on this machine: three nodes and a Logger, with the Kafka "
-                    + "port, -history and the newest command version. If the folder holds a cluster, starts those of "
+                    + "port and -history. If the folder holds a cluster, starts those of "
                     + "its servers that do not run, and changes nothing else."),
             async (parsed, context, answer) =>
             {

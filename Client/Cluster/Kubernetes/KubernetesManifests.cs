@@ -26,8 +26,6 @@ internal sealed partial class KubernetesManifests
     {
         _plan = plan;
         _files = plan.Manifests.Length == 0 ? BuiltIn() : Read(plan.Manifests);
-        // As on other platforms, only '-- -init-newest' founds a cluster that earlier releases cannot read.
-        _files = _files.ToDictionary(file => file.Key, file => InitNewestLine().Replace(file.Value, ""));
     }
 
     /// <summary>The namespace that the manifests name; empty if they name none.</summary>
@@ -193,7 +191,4 @@ internal sealed partial class KubernetesManifests
 
     [GeneratedRegex("""^namespace:[ \t]*["']?([a-z0-9-]+)""", RegexOptions.Multiline)]
     private static partial Regex NamespaceLine();
-
-    [GeneratedRegex(@"^ *- \{name: CHORUS_INIT_NEWEST,.*\n", RegexOptions.Multiline)]
-    private static partial Regex InitNewestLine();
 }

@@ -46,8 +46,9 @@ internal sealed class BackwardPaging(TopicClient client, ReadOptions options)
     {
         bool isBelowHorizon = cursor.Offsets
             .Where((offset, i) => offset > 0 && offset < topic.Partitions[cursor.PartitionAt(i)].Horizon).Any();
-        bool isUnderstood = topic.CommandVersion > CommandVersions.Compaction;
-        cursor.Origin = isBelowHorizon && isUnderstood ? CursorOrigin.Replica : CursorOrigin.Any;
+        // A Logger reports no command version.
+        bool isReplica = topic.CommandVersion > 0;
+        cursor.Origin = isBelowHorizon && isReplica ? CursorOrigin.Replica : CursorOrigin.Any;
         return cursor.ToString();
     }
 

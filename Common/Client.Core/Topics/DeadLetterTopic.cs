@@ -73,9 +73,7 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
     public async ValueTask<TopicStep[]> PrepareAsync(
         StoredMessage stored, string cause, long? attempts, CancellationToken cancellation)
     {
-        // Programs that were written for 0.5.0 may count on its five headers.
-        if (await CreateAsync(cancellation).ConfigureAwait(false) is not { CommandVersion: >= CommandVersions.Jobs })
-            attempts = null;
+        await CreateAsync(cancellation).ConfigureAwait(false);
         return [.. DeadLetters.LettersOf(topic, consumer, stored, cause, attempts).Select(PublishOf)];
     }
 

@@ -4,7 +4,7 @@ using Google.Protobuf;
 
 namespace Chorus.Common.Client;
 
-/// <summary>Where and why a dead letter has failed. It tells its attempts from command version 6 on.</summary>
+/// <summary>Where and why a dead letter has failed.</summary>
 internal sealed record LetterOrigin(
     string Topic, string Consumer, uint Partition, ulong Offset, string Cause, long? Attempts);
 

@@ -78,7 +78,7 @@ public sealed class TopicClient
     /// <param name="cancellation">Ends the wait; the timer may still be set.</param>
     /// <returns>Its name and due time, once a majority has flushed it.</returns>
     /// <remarks>
-    /// Needs command version 7. Calls of this and of <see cref="CancelTimerAsync"/> for one name keep their order, and
+    /// Calls of this and of <see cref="CancelTimerAsync"/> for one name keep their order, and
     /// <see cref="ITopics.FlushAsync"/> covers them, so there is no need to await one before the next.
     /// </remarks>
     public Task<ScheduleResult> ScheduleAsync<T>(

@@ -34,14 +34,13 @@ public sealed record TopicOptions
     public bool? UntilConsumed { get; init; }
 
     /// <summary>
-    /// How new messages are stored. Setting it needs command version 5, with which the default is
-    /// <see cref="TopicCompression.Producer"/>.
+    /// How new messages are stored. The default is <see cref="TopicCompression.Producer"/>.
     /// </summary>
     public TopicCompression? Compression { get; init; }
 
     /// <summary>
     /// Whether the topic keeps only the newest message of each key; every message then needs a key. It lifts the
-    /// default limits of age and size, and needs command version 6. Default false.
+    /// default limits of age and size. Default false.
     /// </summary>
     public bool? Compact { get; init; }
 

@@ -38,10 +38,6 @@ internal static class TopicResponses
         _ => error is not null && IsOutage(error.InnerException),
     };
 
-    /// <summary>Whether the cluster has refused a command because its version is not switched on.</summary>
-    public static bool NeedsCommandVersion(Exception? error) => error is ClientException { Result: var result }
-        && result.Code == Code.Refused && result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion);
-
     /// <summary>Whether the caller's role or prefixes do not allow a request.</summary>
     public static bool IsDenial(Exception error) =>
         error is ClientException { Result: { IsDenied: true, IsKeyFault: false } }

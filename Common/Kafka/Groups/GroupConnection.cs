@@ -52,11 +52,7 @@ internal sealed class GroupConnection(
         if (error != Error.None)
             return new KafkaGroupReply { Error = error };
         _sessions.Remove(group);
-        KafkaGroupStep sent = store.StoresSubscriptions ? step : ProtocolNote.Convert(step);
-        KafkaGroupReply reply = await _membership.JoinAsync(group, sent, closed).ConfigureAwait(false);
-        step.Replaces = sent.Replaces;
-        if (reply.Error == Error.UnsupportedVersion)
-            reply = await _membership.JoinAsync(group, step, closed).ConfigureAwait(false);
+        KafkaGroupReply reply = await _membership.JoinAsync(group, step, closed).ConfigureAwait(false);
         if (reply.Error is Error.None or Error.MemberIdRequired)
         {
             var caller = new KafkaCaller

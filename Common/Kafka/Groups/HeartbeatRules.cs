@@ -1,6 +1,4 @@
-using Chorus.Common.Client;
 using Chorus.Common.Protocol;
-using Chorus.Kafka.Topics;
 using Chorus.Kafka.Wire;
 using Error = Chorus.Common.Protocol.KafkaGroupError;
 
@@ -11,8 +9,6 @@ internal static class HeartbeatRules
 {
     /// <summary>Most topics that a member may name.</summary>
     public const int NamesMax = 16_384;
-
-    private const string OldLeader = "its leader runs an older release. Upgrade all servers";
 
     /// <summary>Checks what does not depend on the group.</summary>
     public static KafkaOutcome Check(ConsumerGroupHeartbeatRequest request) => request switch
@@ -80,19 +76,9 @@ internal static class HeartbeatRules
         return group.CalculateSize() > KafkaGroupRules.GroupBytesMax / 2 ? Error.GroupMaxSizeReached : Error.None;
     }
 
-    /// <summary>The outcome of a BEAT.</summary>
-    public static KafkaOutcome OutcomeOf(in ClientResult result)
-    {
-        if (!TransactionOutcomes.LacksVersion(result))
-            return OutcomeOf(KafkaGroupRequests.ReplyOf(result).Error);
-        return Unsupported(result.Code == Code.BadRequest ? OldLeader : $"{result.Message}. {result.Cure}");
-    }
-
     /// <summary>The group's answer. Only the errors that a person must mend have a message.</summary>
     public static KafkaOutcome OutcomeOf(Error error) => error switch
     {
-        // A leader of 0.6.0 takes the query for a classic heartbeat.
-        Error.UnknownMemberId => Unsupported(OldLeader),
         Error.GroupIdNotFound => new(
             KafkaError.GroupIdNotFound,
             "its members use Kafka Connect, Kafka Streams or an assignor with data of its own; stop them first, or "
@@ -108,7 +94,4 @@ internal static class HeartbeatRules
             "the group, or all groups together, have no room; use fewer members or subscriptions"),
         _ => new((KafkaError)error),
     };
-
-    private static KafkaOutcome Unsupported(string cause) => new(
-        KafkaError.UnsupportedVersion, $"this cluster has only group.protocol=classic so far: {cause}");
 }

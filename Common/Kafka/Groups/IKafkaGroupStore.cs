@@ -9,9 +9,6 @@ internal interface IKafkaGroupStore
     /// <summary>The wall clock, in microseconds since 1970.</summary>
     long NowMicros { get; }
 
-    /// <summary>Whether command version 7 is known to be on for every group.</summary>
-    bool StoresSubscriptions => false;
-
     /// <summary>Sends a command to the cluster that serves its key. Failures are results.</summary>
     ValueTask<ClientResult> WriteAsync(byte[] command, CancellationToken cancellation);
 

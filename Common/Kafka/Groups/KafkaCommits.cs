@@ -187,23 +187,8 @@ internal sealed class KafkaCommits(IKafkaGroupStore store)
             await _idleGroups.WriteAsync(topic.Name, commit, consumer is null, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.InconsistentGroupProtocol)
             store.WarnOfOwnMembers(commit.Group, topic.Name);
-        error = reply.Error;
-        if (error == Error.None && session is { IsMember: true })
-            error = await CheckStoredAsync(commit, topic, session, cancellation).ConfigureAwait(false);
-        Fail(partitions, error);
-        return reply.Checked || error != Error.None;
-    }
-
-    // Without command version 6, a commit may have reached a new topic of the same name.
-    private async Task<Error> CheckStoredAsync(
-        KafkaCommit commit, TopicInfo meant, KafkaSession session, CancellationToken cancellation)
-    {
-        (TopicInfo? topic, Error error) = await FindAsync(meant.Name, commit.Group, cancellation).ConfigureAwait(false);
-        if (topic is null || topic.Files == meant.Files)
-            return error;
-        if (!await _subscribed.TryUndoAsync(commit, topic, cancellation).ConfigureAwait(false))
-            return Error.CoordinatorNotAvailable;
-        return await _subscribed.RestartAsync(session, cancellation).ConfigureAwait(false);
+        Fail(partitions, reply.Error);
+        return reply.Checked || reply.Error != Error.None;
     }
 
     private ValueTask<(TopicInfo?, Error)> FindAsync(string topic, string group, CancellationToken cancellation) =>

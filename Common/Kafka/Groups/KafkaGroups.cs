@@ -14,24 +14,18 @@ internal sealed class KafkaGroups : IKafkaGroupStore
     private readonly KafkaPort _port;
     private readonly RoutedClient _client;
     private readonly ShardLookups _lookups;
-    private readonly Func<Status?> _ownStatus;
 
-    private KafkaGroups(KafkaPort port, RoutedClient client, ShardLookups lookups, Func<Status?> ownStatus) =>
-        (_port, _client, _lookups, _ownStatus) = (port, client, lookups, ownStatus);
-
-    /// <summary>Each shard has its own version, so in a sharded store a group has to ask for subscriptions.</summary>
-    public bool StoresSubscriptions =>
-        _ownStatus() is { IsSharded: false, EnabledCommandVersion: >= CommandVersions.ConsumerProtocol };
+    private KafkaGroups(KafkaPort port, RoutedClient client, ShardLookups lookups) =>
+        (_port, _client, _lookups) = (port, client, lookups);
 
     /// <inheritdoc/>
     public long NowMicros => DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() * 1_000;
 
     /// <summary>Adds the requests to a port, and removes dead groups until it is closed.</summary>
     public static KafkaGroups AddTo(
-        KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs, int sessionMs,
-        Func<Status?> ownStatus)
+        KafkaPort port, RoutedClient client, ShardLookups lookups, int firstDelayMs, int sessionMs)
     {
-        var store = new KafkaGroups(port, client, lookups, ownStatus);
+        var store = new KafkaGroups(port, client, lookups);
         var directory = new TopicDirectory(store);
         var topics = new TopicRequests(client);
         GroupConnection ConnectionOf(KafkaCall call) => call.Connection.State(() =>

@@ -47,7 +47,6 @@ internal sealed class MemberHeartbeats(
     private KafkaAssignment? _sent;
     private Watch? _watch;
     private int _unwatchedBeats;
-    private bool _hasRun;
     private KafkaOutcome _lastRefusal;
     private long? _askForListMicros;
 
@@ -69,7 +68,6 @@ internal sealed class MemberHeartbeats(
             return new(outcome.Error, outcome.Message);
         if (request.MemberEpoch < 0)
             return await LeaveAsync(request.MemberEpoch).ConfigureAwait(false);
-        _hasRun |= request.MemberEpoch > 0;
         long startMicros = store.NowMicros;
         for (int attempt = 0; attempt < AttemptsMax; attempt++)
         {
@@ -157,9 +155,6 @@ internal sealed class MemberHeartbeats(
             question.Revision = _member!.Revision;
         (KafkaGroupReply reply, ulong version) =
             await store.AskAsync(KafkaGroupCommand.Heartbeat(group, question), stop).ConfigureAwait(false);
-        // The group has moved to a shard whose leader runs 0.6.0, and the member must give up its partitions.
-        if (!joins && reply is { Error: Error.None or Error.UnknownMemberId, MemberAssignment: null })
-            return new(KafkaError.FencedMemberEpoch);
         Error error = reply.Groups is [var classic] ? HeartbeatRules.CheckMigration(classic) : reply.Error;
         if (error != Error.None)
             return HeartbeatRules.OutcomeOf(error);
@@ -182,10 +177,11 @@ internal sealed class MemberHeartbeats(
         if (hasClientClosed())
             return Unavailable;
         ClientResult result = await store.WriteAsync(KafkaGroupCommand.Write(group, step), stop).ConfigureAwait(false);
-        KafkaOutcome outcome = HeartbeatRules.OutcomeOf(result);
+        KafkaGroupReply reply = KafkaGroupRequests.ReplyOf(result);
+        KafkaOutcome outcome = HeartbeatRules.OutcomeOf(reply.Error);
         if (outcome.Error != KafkaError.None)
             return outcome;
-        int epoch = KafkaGroupRequests.ReplyOf(result).Generation;
+        int epoch = reply.Generation;
         KafkaAssignment revoked = _assignment?.Revoked ?? new KafkaAssignment();
         outcome = await AskAsync(new KafkaCaller(step.Caller) { Generation = epoch }).ConfigureAwait(false);
         if (outcome.Error != KafkaError.None)
@@ -241,8 +237,6 @@ internal sealed class MemberHeartbeats(
         {
             // Only a full request shows whether the member's next join would take an instance from its successor.
             KafkaError.FencedMemberEpoch when mayHideInstance && !isRepeat => Unavailable.Error,
-            // The group has moved to a shard without version 7, and its members wait for the operator.
-            KafkaError.UnsupportedVersion when _hasRun => Unavailable.Error,
             // librdkafka 2.14 would retry these for ever, and tell its application nothing.
             KafkaError.InvalidRegularExpression or KafkaError.GroupIdNotFound when isRepeat =>
                 KafkaError.InvalidRequest,

@@ -105,12 +105,6 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             session.MustJoinAgain = true;
     }
 
-    /// <summary>Rewinds the partitions of a new topic in which a commit for its predecessor has been stored.</summary>
-    /// <returns>False if the store fails.</returns>
-    public Task<bool> TryUndoAsync(KafkaCommit commit, TopicInfo topic, CancellationToken cancellation) =>
-        TryRewindAsync(
-            commit.Group, topic, commit.Fence, position => position?.Kafka?.Fence == commit.Fence, cancellation);
-
     /// <summary>Rewinds the group in the topics that were replaced under a member, and removes the member.</summary>
     /// <returns>The error for the member's request.</returns>
     public async Task<Error> RestartAsync(KafkaSession session, CancellationToken cancellation)
@@ -155,7 +149,8 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         return topics.Count > 0;
     }
 
-    private Task<bool> TryRewindAsync(
+    // Without offsets, most clients would begin at the end. FORGET stores them without a check of the caller.
+    private async Task<bool> TryRewindAsync(
         KafkaGroupInfo group, TopicInfo topic, ulong fence, CancellationToken cancellation)
     {
         // A static member may come so late that others have read the new topic, and their offsets must stay.
@@ -164,26 +159,18 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
             || group.Table?.Rows.Any(row => row.Topic == topic.Name && row.Files == topic.Files) == true;
         bool IsToRewind(ConsumerPosition? position) =>
             !isRead || position is null || KafkaCommits.OffsetOf(position).Offset < 0;
-        return TryRewindAsync(group.Name, topic, fence, IsToRewind, cancellation);
-    }
-
-    // Without offsets, most clients would begin at the end. FORGET stores them without a check of the caller.
-    private async Task<bool> TryRewindAsync(
-        string group, TopicInfo topic, ulong fence, Func<ConsumerPosition?, bool> isToRewind,
-        CancellationToken cancellation)
-    {
-        ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group);
+        ConsumerInfo? consumer = KafkaCommits.ConsumerOf(topic, group.Name);
         var commit = new KafkaCommit
         {
             Kind = KafkaCommit.Types.Kind.Forget,
-            Group = group,
+            Group = group.Name,
             Fence = fence,
             Files = topic.Files,
         };
         for (int partition = 0; partition < topic.Partitions.Count; partition++)
         {
             ConsumerPosition? position = consumer?.Positions[partition];
-            if (position is { Held: true } || !isToRewind(position))
+            if (position is { Held: true } || !IsToRewind(position))
                 continue;
             if (await store.FindFirstAsync(topic, partition, cancellation).ConfigureAwait(false) is not { } first)
                 return false;
@@ -194,7 +181,7 @@ internal sealed class SubscribedTopics(IKafkaGroupStore store)
         KafkaGroupReply reply = await new IdleGroups(store)
             .WriteAsync(topic.Name, commit, isNew: consumer is null, cancellation).ConfigureAwait(false);
         if (reply.Error == Error.None)
-            store.Warn($"topic {topic.Name} was created again, so group {group} reads it from its beginning");
+            store.Warn($"topic {topic.Name} was created again, so group {group.Name} reads it from its beginning");
         // The topic may have been replaced once more.
         return reply.Error is not (Error.CoordinatorNotAvailable or Error.UnknownTopicOrPartition);
     }

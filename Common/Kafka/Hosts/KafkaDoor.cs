@@ -48,9 +48,7 @@ internal static class KafkaDoor
         port.Add(KafkaApi.DescribeConfigs, DescribeConfigsRequest.Read, configs.DescribeAsync);
         port.Add(KafkaApi.AlterConfigs, AlterConfigsRequest.Read, configs.ReplaceAsync);
         port.Add(KafkaApi.IncrementalAlterConfigs, IncrementalAlterConfigsRequest.Read, configs.AlterAsync);
-        var groups = KafkaGroups.AddTo(
-            port, store.Routed, lookups, options.GroupDelayMs, options.GroupSessionMs,
-            () => replica.View.Newest?.Status);
+        var groups = KafkaGroups.AddTo(port, store.Routed, lookups, options.GroupDelayMs, options.GroupSessionMs);
         var transactions = new KafkaTransactions(requests.Client, groups, produce, () => replica.View.Newest?.Status);
         transactions.AddTo(port);
         port.Add(KafkaApi.InitProducerId, InitProducerIdRequest.Read, (request, call) =>

@@ -173,7 +173,6 @@ internal sealed class AppendLanes
         if (isLost && !_order.IsRetry(lane, batch.Header))
             return Unconfirmed;
         Appended[] results = await store.AppendAsync(Kind.Append, lane, [batch], isLost).ConfigureAwait(false);
-        // Tried second, because it needs command version 5.
         if (isLost && IsOutOfOrder(results[0]))
             results = await store.AppendAsync(Kind.Resume, lane, [batch], keepsMessages: false).ConfigureAwait(false);
         if (!IsOutOfOrder(results[0]))

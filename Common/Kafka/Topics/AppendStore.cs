@@ -129,7 +129,7 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
         ClientResult result = await client.WriteAsync(command.Written, abandoned).ConfigureAwait(false);
         if (!result.IsOk)
         {
-            var failure = new Appended(FailureOf(kind, batches[0].Excess, result));
+            var failure = new Appended(FailureOf(result));
             return Array.ConvertAll(batches, _ => failure);
         }
         TopicResult applied = TopicReply.Parser.ParseFrom(result.Payload.Span).Results[0];
@@ -158,29 +158,19 @@ internal sealed class AppendStore(ICommandClient client, MemoryBudget budget, Ti
     private static Appended CrowdedOut(KafkaError error, string message) =>
         new(new(error, message)) { IsCrowdedOut = true };
 
-    /// <summary>Only error 7 leaves open whether the batch is stored. Clients retry after all but error 47.</summary>
-    public static KafkaOutcome FailureOf(Kind kind, BatchExcess excess, in ClientResult result) => result.Code switch
+    /// <summary>Only error 7 leaves open whether the batch is stored. Clients retry after each error.</summary>
+    public static KafkaOutcome FailureOf(in ClientResult result) => result.Code switch
     {
         // An APPEND has no other condition.
         Code.ConditionFailed =>
             new(KafkaError.UnknownTopicOrPartition, TopicReply.Parser.ParseFrom(result.Payload.Span).Message),
         Code.NotLeader => new(KafkaError.NotLeaderOrFollower, result.Message),
         Code.DiskFull => new(KafkaError.KafkaStorageError, result.Message),
-        Code.Refused or Code.BadRequest when kind == Kind.Resume =>
-            new(CannotGoOn, $"the producer cannot go on where it was: {result.Message}. {result.Cure}"),
-        Code.Refused or Code.BadRequest when excess != BatchExcess.None && LacksVersion(result) => new(
-            KafkaError.MessageTooLarge,
-            $"the batch has a message of more than {TopicLimits.BatchBytesMax} bytes, or expands to more than "
-                + $"{TopicLimits.AppendBytesMax}: {result.Message}. {result.Cure}"),
-        // The batch is valid, so the last two come from a leader that is not upgraded yet.
+        // The batch is valid, so these refusals pass, like that of a restored group before its rebind.
         Code.Overloaded or Code.Refused or Code.BadRequest or Code.TooLarge =>
             new(KafkaError.NotEnoughReplicas, result.Message),
         _ => new(KafkaError.RequestTimedOut, result.Message),
     };
-
-    // Other refusals pass, like that of a restored group before its rebind.
-    private static bool LacksVersion(in ClientResult result) =>
-        result.Code == Code.BadRequest || result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion);
 
     private bool MayBeLateRetry(ProducedBatch batch)
     {

@@ -54,7 +54,7 @@ internal sealed class StageStore(ICommandClient client, AppendStore appends, Mem
             KafkaOutcome refusal = TransactionOutcomes.RefusalOf(id, result);
             return await RefuseAsync(target, lane, batch, refusal).ConfigureAwait(false);
         }
-        return new(new Appended(AppendStore.FailureOf(Kind.Stage, BatchExcess.None, result)));
+        return new(new Appended(AppendStore.FailureOf(result)));
     }
 
     /// <summary>Refuses a batch for good, unless an earlier attempt has staged it.</summary>
@@ -74,7 +74,7 @@ internal sealed class StageStore(ICommandClient client, AppendStore appends, Mem
             },
         };
         ClientResult result = await client.ReadAsync(TransactionRules.Query(id, query)).ConfigureAwait(false);
-        if (TransactionOutcomes.LacksVersion(result))
+        if (result.Code == Code.BadRequest)
             return new(new Appended(refusal), IsFinal: true);
         if (!result.IsOk)
             return new(new Appended(new(KafkaError.NotLeaderOrFollower, result.Message)));

@@ -53,13 +53,8 @@ internal static class TransactionOutcomes
     };
 
     /// <summary>Whether the leader has refused a command for a reason that no retry ends.</summary>
-    public static bool IsLasting(in ClientResult result) => LacksVersion(result) || result.Code == Code.TooLarge
+    public static bool IsLasting(in ClientResult result) => result.Code is Code.BadRequest or Code.TooLarge
         || RefusalReason.IsMemoryFull(result.Code, result.Payload.Span);
-
-    /// <summary>Whether the cluster cannot use transactions yet. A leader of 0.6.0 calls their steps malformed.
-    /// </summary>
-    public static bool LacksVersion(in ClientResult result) => result.Code == Code.BadRequest
-        || (result.Code == Code.Refused && result.Payload.Span.SequenceEqual(RefusalReason.CommandVersion));
 
     /// <summary>The leader's refusal, as an error at which clients abort.</summary>
     public static KafkaOutcome RefusalOf(string id, in ClientResult result) =>

@@ -34,14 +34,12 @@ internal sealed class KafkaTransactions(
     public async Task<FindCoordinatorResponse> FindCoordinatorAsync(FindCoordinatorRequest request, KafkaCall call)
     {
         KafkaCluster cluster = await call.Connection.Port.Store.DescribeAsync(call.Closed).ConfigureAwait(false);
-        string? allowed = Array.Find(
+        bool isAnyAllowed = Array.Exists(
             request.CoordinatorKeys,
             id => TransactionRules.IsId(id) && call.Has(Rights.Write, id, AclResource.TransactionalId));
-        KafkaOutcome support = allowed is null ? default : await CheckSupportAsync(allowed).ConfigureAwait(false);
-        if (support.Error == KafkaError.CoordinatorNotAvailable)
-            call.Unreachable();
-        else if (support.Error != KafkaError.None)
-            support = KafkaCoordinators.RefuseTransactions(request, call, support.Message!);
+        KafkaOutcome support = default;
+        if (isAnyAllowed && ownStatus() is { IsSharded: true })
+            support = KafkaCoordinators.RefuseTransactions(request, call, TransactionOutcomes.Sharded.Message!);
         return KafkaCoordinators.Answer(request, cluster.Leader, id =>
         {
             if (MayOnlyDescribe(call, id))
@@ -72,8 +70,7 @@ internal sealed class KafkaTransactions(
         };
     }
 
-    // Java's admin client asks for the coordinator before it describes an id. Such a caller does not probe for support,
-    // because the probe is a write, and may switch the command version.
+    // Java's admin client asks for the coordinator before it describes an id.
     private static bool MayOnlyDescribe(KafkaCall call, string id) =>
         call.Has(Rights.Read, id, AclResource.TransactionalId)
         && !call.Has(Rights.Write, id, AclResource.TransactionalId);
@@ -116,25 +113,6 @@ internal sealed class KafkaTransactions(
         topic.Partitions.Select(one => new KafkaPartition(topic.Name, KafkaOffsetRequests.OffsetOf(new(
             one.PartitionIndex, one.CommittedOffset, one.CommittedLeaderEpoch, CommitTimestamp: -1,
             one.CommittedMetadata))));
-
-    private async Task<KafkaOutcome> CheckSupportAsync(string id)
-    {
-        Status? status = ownStatus();
-        if (status is { IsSharded: true })
-            return TransactionOutcomes.Sharded;
-        if (status?.EnabledCommandVersion >= CommandVersions.Transactions)
-            return default;
-        var probe = new KafkaTransactionStep { Kind = KafkaTransactionStep.Types.Kind.Probe };
-        ClientResult result = await client.WriteAsync(TransactionRules.Write(id, probe)).ConfigureAwait(false);
-        if (result.IsAnswer)
-            return TransactionOutcomes.Of(id, TransactionReply.Parser.ParseFrom(result.Payload.Span));
-        if (!TransactionOutcomes.LacksVersion(result))
-            return new(KafkaError.CoordinatorNotAvailable, result.Message);
-        string cause = result.Code == Code.BadRequest
-            ? "its leader runs an older release. Upgrade all servers"
-            : $"{result.Message}. {result.Cure}";
-        return new(KafkaError.PolicyViolation, $"this cluster has no Kafka transactions yet: {cause}");
-    }
 
     // The state keeps no list of a transaction's partitions, since it learns them from the batches.
     private async Task<AddPartitionsToTxnResponse> AddPartitionsAsync(AddPartitionsToTxnRequest request, KafkaCall call)

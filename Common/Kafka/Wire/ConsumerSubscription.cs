@@ -9,10 +9,6 @@ internal static class ConsumerSubscription
     /// <summary>The protocol type of their groups.</summary>
     public const string ProtocolType = KafkaGroupRules.ConsumerType;
 
-    /// <summary>Encodes a subscription of version 0 as far as its topics. Readers ignore what is added to it.</summary>
-    public static byte[] Encode(IReadOnlyList<string> topics) =>
-        EncodeVersion0(writer => writer.Array(topics, topic => writer.String(topic)));
-
     /// <summary>Encodes a whole subscription, with empty user data.</summary>
     public static byte[] EncodeWhole(IReadOnlyList<string> topics) =>
         EncodeVersion0(writer => writer.Array(topics, topic => writer.String(topic)).Bytes([]));

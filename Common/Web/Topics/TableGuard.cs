@@ -40,12 +40,10 @@ internal sealed class TableGuard(TopicInfo topic, bool isArchive)
     /// <summary>Sets the origin of a cursor that has advanced.</summary>
     public void Mark(TopicCursor cursor)
     {
-        // With an earlier command version, the next replica may be one that cannot parse the origin.
-        bool isUnderstood = topic.CommandVersion > CommandVersions.Compaction;
         if (isArchive)
             cursor.Origin = IsCompacted ? CursorOrigin.Logger : CursorOrigin.Any;
         else
-            cursor.Origin = isUnderstood && IsCompacted && IsBelowHorizon(cursor) ? CursorOrigin.Replica : default;
+            cursor.Origin = IsCompacted && IsBelowHorizon(cursor) ? CursorOrigin.Replica : default;
     }
 
     private bool IsBelowHorizon(TopicCursor cursor)

@@ -74,7 +74,6 @@ spec:
             - {name: CHORUS_PORT, value: "0.0.0.0:11000"}
             - {name: CHORUS_RAFT, value: "0.0.0.0:12000"}
             - {name: CHORUS_HJOIN, value: "0.0.0.0:13000"}
-            - {name: CHORUS_INIT_NEWEST, value: "true"}
             - {name: CHORUS_HTTP, value: "0.0.0.0:18000"}
           ports:
             - {name: clients, containerPort: 11000}

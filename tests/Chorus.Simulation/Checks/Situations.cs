@@ -191,7 +191,6 @@ internal enum Situation : byte
     // In runs with both of Kafka's group protocols.
     ClassicGroupMigrated,
     ClaimKept,
-    SubscriptionDemanded,
     TableDropped,
     InstanceTakenOver,
     PlanOvertaken,

@@ -134,7 +134,6 @@ internal sealed class OwnershipLedger
         _world.Trace.Add(Group, $"applies {step.Kind}", detail: $"{named}: {error}; {TableChecks.Describe(State)}");
         _world.Seen.NoteIf(
             step.Kind == Kind.Beat && error == Error.CoordinatorLoadInProgress, Situation.LateBeatRefused);
-        _world.Seen.NoteIf(error == Error.UnsupportedVersion, Situation.SubscriptionDemanded);
         if (error != Error.None)
             return;
         _world.Seen.NoteIf(State.Table is { AwaitsClaims: true }, Situation.ClassicGroupMigrated);

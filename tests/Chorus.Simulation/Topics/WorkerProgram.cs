@@ -58,7 +58,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     }
 
     private static bool MeansNoOrder(ChorusClientException failure) =>
-        failure is TopicException { Error: TopicError.WrongKind } || TopicResponses.NeedsCommandVersion(failure);
+        failure is TopicException { Error: TopicError.WrongKind };
 
     private void Restart()
     {

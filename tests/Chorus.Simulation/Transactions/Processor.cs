@@ -75,7 +75,7 @@ internal sealed class Processor(KafkaWorld world, TransactionLedger ledger, stri
         member.Protocols.Add(new KafkaProtocol
         {
             Name = "range",
-            Metadata = ByteString.CopyFrom([.. ConsumerSubscription.Encode([TransactionOperator.Input])]),
+            Metadata = ByteString.CopyFrom(ConsumerSubscription.EncodeWhole([TransactionOperator.Input])),
         });
         members.Add(member.Id);
         KafkaCaller? caller = null;

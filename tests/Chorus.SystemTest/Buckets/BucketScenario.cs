@@ -45,7 +45,6 @@ internal sealed class BucketScenario(Run run, World world)
         int[] ports = [.. Enumerable.Range(0, 8).Select(_ => int.Parse(world.Programs.NewAddress().Split(':')[1]))];
         using SeaweedServer bucket = _bucket = new SeaweedServer(run.Root, Path.Combine(run.Folder, "bucket"), ports);
         await run.AllAsync(StartBucketAsync(), Kv.StartAsync());
-        await Kv.ClientAsync("command-version", "6", "-yes");
         StartLogger();
         await _table.CreateAsync();
         TableFiles tableFiles = await TableFiles.FindAsync(run, Kv);

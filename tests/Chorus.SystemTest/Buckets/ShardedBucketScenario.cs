@@ -19,7 +19,6 @@ internal sealed class ShardedBucketScenario(Run run, Programs programs, BucketPr
     {
         run.Say("a sharded store uploads its groups");
         await run.AllAsync(_home.StartAsync(), _other.StartAsync());
-        await run.AllAsync(((Cluster[])[_home, _other]).Select(one => one.ClientAsync("command-version", "6", "-yes")));
         await _home.ClientAsync("shards", "init", _home.Name);
         await _home.ClientAsync("shards", "join", _other.Name, _other.Servers);
         await _home.ClientAsync("shards", "wait", "-timeout", "50");

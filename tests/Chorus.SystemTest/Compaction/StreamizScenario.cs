@@ -32,7 +32,6 @@ internal sealed class StreamizScenario(Run run, World world)
     public async Task PlayAsync()
     {
         await _cluster.StartAsync();
-        await _cluster.ClientAsync("command-version", run.HasTransactions ? "8" : "6", "-yes");
         await _cluster.ClientAsync("topic", "create", Lines, "-partitions", "2");
         await using var store = new KeyValueStore(_cluster.Options with { Timeout = Run.Deadline });
         await StartCounterAsync();

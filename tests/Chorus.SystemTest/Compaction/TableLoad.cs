@@ -26,7 +26,7 @@ internal sealed class TableLoad(Run run, Cluster cluster, string topic = "prices
     /// <summary>The number of acknowledged messages.</summary>
     public int Count => _acknowledged;
 
-    /// <summary>Creates the topic, and waits for its first pass. The cluster needs command version 6.</summary>
+    /// <summary>Creates the topic, and waits for its first pass.</summary>
     public async Task CreateAsync()
     {
         await cluster.ClientAsync(

@@ -32,8 +32,9 @@ internal sealed class KafkaScenario(Run run, World world)
         // In a sharded store, some clients reach the home and the others do not.
         string[] ports = [.. _clusters.Select(cluster => cluster.KafkaPorts)];
         await _load.CreateTopicsAsync(world.Kv, KafkaLoad.PartitionsEach, KafkaLoad.Topics);
-        // The other topics are from before command version 5, and so store the same batches uncompressed.
-        await world.Kv.ClientAsync("topic", "set", KafkaLoad.Topics[0], "-compression", "producer");
+        // Only the first topic keeps the producers' compression. The others store the same batches uncompressed.
+        foreach (string topic in KafkaLoad.Topics.Skip(1))
+            await world.Kv.ClientAsync("topic", "set", topic, "-compression", "none");
         Task[] producers =
         [
             run.Spawn("a producer", () => _load.ProduceAsync(_clusters[0], "plain", CompressionType.None)),

@@ -30,7 +30,6 @@ internal sealed class LargeBatchScenario(
         if (cluster.Nodes[0].HasSmallDisk)
             await LinkedSpace.SetFreeSpaceAsync(programs, cluster.Nodes[0], bytes: 4L << 30);
         await cluster.StartAsync();
-        await cluster.ClientAsync("command-version", "8", "-yes");
         await using var store = new KeyValueStore(cluster.Options with { Timeout = Run.Deadline });
         using var streams = new MixedStreams(run, cluster, store);
         await new LargeBatchScenario(run, programs, cluster, store, streams).PlayAsync();

@@ -73,7 +73,6 @@ internal sealed class SoakScenario(Run run, Programs programs, Soak soak)
 
     private async Task<NumberedStream> CreateStreamAsync(KeyValueStore store)
     {
-        await First.ClientAsync("command-version", "8", "-yes");
         var stream = new NumberedStream(run, store, "stream");
         await stream.CreateAsync();
         return stream;

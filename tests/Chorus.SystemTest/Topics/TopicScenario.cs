@@ -26,7 +26,6 @@ internal sealed class TopicScenario(Run run, World world)
         var logger = new LateLogger(run, world.Programs, [_cluster]);
         var pipeline = new Pipeline(run, world.Programs, _cluster);
         await _cluster.StartAsync();
-        await _cluster.ClientAsync("command-version", "6", "-yes");
         logger.Start();
         await _table.CreateAsync();
         var tableFaults = new TableFaults(run, _cluster, _table, await TableFiles.FindAsync(run, _cluster));

@@ -109,7 +109,7 @@ public sealed class AdmittedServiceTests : IDisposable
         Array.ForEach(ids, id => _keys.Make(id, KeyRole.Member));
         foreach ((string id, string kafka) in ids.Zip(_kafka))
         {
-            string[] role = _replicas.Count == 0 ? ["-init-newest"] : ["-join", _replicas[0].Join];
+            string[] role = _replicas.Count == 0 ? [] : ["-join", _replicas[0].Join];
             _replicas.Add(new ReplicaProcess(id, Path.Combine(_folder.Path, id)));
             _replicas[^1].Start(["-keyring", _keys.Path, "-auth", "-kafka", kafka, .. role]);
         }

@@ -15,7 +15,7 @@ public sealed class ClusterUpTests
         ClusterPlan booted = new BootRequest(3).NewPlan();
 
         Assert.Equal((3, 1, 9092), (plan.Nodes.Count(), plan.Loggers.Count(), plan.Kafka));
-        Assert.Equal(["-history", "-init-newest"], plan.Flags);
+        Assert.Equal(["-history"], plan.Flags);
         Assert.Null(UpCommand.NoteOn(plan, Up));
         Assert.Equal((0, 0, 0), (booted.Loggers.Count(), booted.Kafka, booted.Flags.Count));
     }

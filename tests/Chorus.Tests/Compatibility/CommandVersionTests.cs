@@ -74,6 +74,17 @@ public sealed class CommandVersionTests : IDisposable
         Assert.Equal(CommandVersions.Newest, (await replica.StatusAsync())!.EnabledCommandVersion);
     }
 
+    [Fact]
+    public async Task The_flag_that_stored_plans_and_units_have_is_accepted()
+    {
+        using var server = new RunningServer("-init-newest");
+        await server.AwaitAsync("readyz");
+
+        Assert.Equal(0, _program.Run("command-version", "-servers", server.ClientAddress, "-timeout", "30"));
+
+        Assert.Equal($"command version {CommandVersions.Newest}\n", _program.Out);
+    }
+
     [Theory]
     [InlineData(4, KafkaProducerFormats.Directory)]
     [InlineData(6, JobFormats.Directory)]

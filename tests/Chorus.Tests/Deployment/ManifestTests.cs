@@ -60,18 +60,6 @@ public sealed partial class ManifestTests
             replica.Command.Where(word => word.StartsWith("-peer=")));
     }
 
-    [Fact]
-    public void The_launcher_does_not_choose_the_newest_command_version_by_itself()
-    {
-        string folder = Directory.CreateTempSubdirectory().FullName;
-        new KubernetesManifests(new ClusterPlan().WithNewGroup(3, [])).Write(folder, group: 0);
-        string written = File.ReadAllText(Path.Combine(folder, "manifests/base/statefulset.yaml"));
-        Directory.Delete(folder, recursive: true);
-
-        string removed = Assert.Single(Read("base/statefulset.yaml").Split('\n').Except(written.Split('\n')));
-        Assert.Contains("CHORUS_INIT_NEWEST", removed);
-    }
-
     [LinuxFact]
     public void A_server_in_a_pod_gets_no_secret_key_but_the_clusters_and_its_own()
     {

@@ -25,7 +25,6 @@ public sealed class ConsumerProtocolTests
     {
         _a = new BeatingMember(_world, "a", "t");
         _b = new BeatingMember(_world, "b", "t");
-        _world.Write(CommandVersions.Enable(CommandVersions.ConsumerProtocol));
         Change(Kind.Create, "t");
     }
 
@@ -273,29 +272,6 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
-    public void Without_version_7_a_new_member_fails_and_one_whose_group_has_moved_waits()
-    {
-        Settle(_a);
-        _world.Store.BeginNewCluster(new(_world.Index), _world.NowMicros);
-        _world.EnabledVersion = 6;
-        _a.Connection = new(_world, 0, default, default);
-
-        Assert.Equal(KafkaError.UnsupportedVersion, _b.Beat());
-        Assert.EndsWith("Switch it on", _b.Send(_b.Next).ErrorMessage, StringComparison.Ordinal);
-        Assert.Equal([KafkaError.FencedMemberEpoch, KafkaError.CoordinatorNotAvailable], [_a.Beat(), _a.Beat()]);
-    }
-
-    [Fact]
-    public void A_member_gives_up_its_partitions_if_an_older_leader_does_not_know_it()
-    {
-        Settle(_a);
-
-        _world.NextReply = new KafkaGroupReply { Error = Error.UnknownMemberId };
-
-        Assert.Equal(KafkaError.FencedMemberEpoch, _a.Beat());
-    }
-
-    [Fact]
     public void A_group_whose_assignor_sends_data_of_its_own_does_not_migrate()
     {
         Done(_world.Join(Step(StepKind.Add, "c", metadata: ClassicSubscription)));
@@ -475,10 +451,10 @@ public sealed class ConsumerProtocolTests
     }
 
     [Fact]
-    public void A_classic_member_from_before_the_switch_joins_again_before_anything_is_granted()
+    public void A_classic_member_without_a_stored_subscription_joins_again_before_anything_is_granted()
     {
         var classic = new GroupConnection(_world, 0, default, default);
-        Done(classic.JoinAsync("g", Step(StepKind.Add, "c", metadata: ClassicSubscription)));
+        Done(_world.Join(Step(StepKind.Add, "c", metadata: ClassicSubscription)));
         Done(classic.SyncAsync("g", _world.Caller("c"), []));
         Assert.Empty(_world.Group!.Subscriptions);
         Settle(_a);

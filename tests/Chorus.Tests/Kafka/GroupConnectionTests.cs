@@ -1,3 +1,4 @@
+using System.Buffers.Binary;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Groups;
 using Google.Protobuf;
@@ -254,10 +255,8 @@ public sealed class GroupConnectionTests : IDisposable
         Assert.Equal((Error.UnknownMemberId, 0), (Join(Connect(), JoinKind.Join), OffsetOf("g")));
     }
 
-    [Theory]
-    [InlineData(false)]
-    [InlineData(true)]
-    public async Task A_commit_that_reaches_the_successor_of_its_topic_is_undone(bool isRemovedMeanwhile)
+    [Fact]
+    public async Task A_commit_that_reaches_the_successor_of_its_topic_is_refused()
     {
         Form();
         var gate = new TaskCompletionSource<bool>();
@@ -266,14 +265,35 @@ public sealed class GroupConnectionTests : IDisposable
         Task pending = _connection.CommitAsync("g", _world.Caller("a"), [partition]);
         Native(new() { Kind = Kind.Delete, Topic = "t" });
         Create("t");
-        var leave = new KafkaGroupStep { Kind = JoinKind.Leave, Members = { new KafkaMember { Id = "a" } } };
-        if (isRemovedMeanwhile)
-            _world.AfterNextWrite = () => _world.Write(KafkaGroupCommand.Write("g", leave));
 
         gate.SetResult(true);
         await pending;
 
-        Assert.Equal((Error.UnknownMemberId, 0), (partition.Error, OffsetOf("g")));
+        Assert.Equal((Error.UnknownTopicOrPartition, -1), (partition.Error, OffsetOf("g")));
+        Assert.Equal((Error.UnknownMemberId, 0), (Commit(_connection, 7), OffsetOf("g")));
+    }
+
+    // In a sharded store, the ports of 0.11.0 have stored a member's topics as a protocol.
+    [Theory]
+    [InlineData(false, 7)]
+    [InlineData(true, 0)]
+    public void A_member_with_a_note_instead_of_a_subscription_is_checked_too(bool isCreatedAgain, long offset)
+    {
+        KafkaGroupStep join = Step(JoinKind.Add, "a", metadata: "\0\0\0\0\0\u0001\0\u0001t");
+        byte[] note = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+        BinaryPrimitives.WriteUInt32BigEndian(note.AsSpan(^4), (uint)_world.Store.Topics.Find("t")!.Files);
+        join.Member.Protocols.Add(new KafkaProtocol { Name = "chorus.topics:a", Metadata = ByteString.CopyFrom(note) });
+        Done(_world.Join(join));
+        Done(_world.Sync("a"));
+        if (isCreatedAgain)
+        {
+            Native(new() { Kind = Kind.Delete, Topic = "t" });
+            Create("t");
+        }
+
+        Error error = Commit(_connection, 7);
+
+        Assert.Equal((isCreatedAgain ? Error.UnknownMemberId : Error.None, offset), (error, OffsetOf("g")));
     }
 
     [Fact]

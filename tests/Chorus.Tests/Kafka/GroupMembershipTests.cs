@@ -145,6 +145,7 @@ public sealed class GroupMembershipTests
     [Fact]
     public void A_group_is_bounded_and_leaves_no_trace_a_day_after_its_last_member()
     {
+        ulong emptyDigest = _world.Store.Digest;
         string large = new('x', KafkaGroupRules.GroupBytesMax / 3);
         _ = _world.Join(Step(Kind.Add, "a", metadata: large));
         _ = _world.Join(Step(Kind.Add, "b", metadata: large));
@@ -157,7 +158,7 @@ public sealed class GroupMembershipTests
         Assert.True(_world.Group is { Phase: KafkaPhase.Empty, Members.Count: 0, Invited.Count: 0 });
         _world.NowMicros += KafkaGroupRules.DayMicros;
         _world.Pass(100);
-        Assert.Equal(0ul, _world.Store.Digest);
+        Assert.Equal(emptyDigest, _world.Store.Digest);
     }
 
     [Fact]

@@ -70,13 +70,9 @@ public sealed class GroupOffsetTests
         Assert.Equal(2, Fetch(0).Offset);
     }
 
-    [Theory]
-    [InlineData(5, Error.None, 4)]
-    [InlineData(6, Error.UnknownTopicOrPartition, -1)]
-    public void A_late_commit_for_a_deleted_topic_reaches_its_successor_only_before_version_6(
-        byte version, object error, long offset)
+    [Fact]
+    public void A_late_commit_for_a_deleted_topic_does_not_reach_its_successor()
     {
-        _world.Write(CommandVersions.Enable(version));
         var delayed = new KafkaCommit
         {
             Kind = KafkaCommit.Types.Kind.Store,
@@ -88,8 +84,10 @@ public sealed class GroupOffsetTests
         Native(new() { Kind = Kind.Delete });
         Native(new() { Kind = Kind.Create });
 
-        Assert.Equal(error, KafkaGroupRequests.ReplyOf(_world.Write(KafkaGroupCommand.Commit("t", delayed))).Error);
-        Assert.Equal(offset, Fetch(0).Offset);
+        Assert.Equal(
+            Error.UnknownTopicOrPartition,
+            KafkaGroupRequests.ReplyOf(_world.Write(KafkaGroupCommand.Commit("t", delayed))).Error);
+        Assert.Equal(-1, Fetch(0).Offset);
         Assert.Equal((Error.None, 2), (Commit("", 2), Fetch(0).Offset));
     }
 

@@ -21,7 +21,11 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     private readonly List<TaskCompletionSource> _sleepers = [];
 
-    public GroupWorld(uint firstDelayMs = 0) => (Membership, Commits) = (new(this, firstDelayMs), new(this));
+    public GroupWorld(uint firstDelayMs = 0)
+    {
+        (Membership, Commits) = (new(this, firstDelayMs), new(this));
+        Write(CommandVersions.Enable(CommandVersions.Newest));
+    }
 
     public KvStateMachine Store { get; private set; } = new();
 
@@ -46,12 +50,6 @@ internal sealed class GroupWorld : IKafkaGroupStore
 
     /// <summary>The last write that did not succeed.</summary>
     public byte[] LostWrite { get; private set; } = [];
-
-    /// <summary>The door's writes of a higher command version are refused.</summary>
-    public byte EnabledVersion { get; set; } = CommandVersions.Newest;
-
-    /// <summary>Takes the place of the response to the next query.</summary>
-    public KafkaGroupReply? NextReply { get; set; }
 
     /// <summary>Whether each query of the door takes 100 ms.</summary>
     public bool HasSlowReads { get; set; }
@@ -158,11 +156,6 @@ internal sealed class GroupWorld : IKafkaGroupStore
     public ClientResult Read(byte[] query)
     {
         Reads++;
-        if (NextReply is { } reply)
-        {
-            NextReply = null;
-            return new ClientResult(Code.Ok, reply.ToByteArray(), Index, "", "");
-        }
         if (KvCommandView.OperationOf(query) == KvCommand.Types.Operation.KafkaHeartbeat)
             Store.Find<KafkaGroupMachine>()!.Hear(new StoreCommand(query));
         var response = new ArrayBufferWriter<byte>();
@@ -179,8 +172,6 @@ internal sealed class GroupWorld : IKafkaGroupStore
             LostWrite = command;
             return new ClientResult(Code.OutcomeUnknown, default, 0, "no answer", "");
         }
-        if (Store.VersionOf(command) > EnabledVersion)
-            return new ClientResult(Code.Refused, RefusalReason.CommandVersion.ToArray(), 0, "off", "Switch it on");
         ClientResult result = Write(command);
         (Action? after, AfterNextWrite) = (AfterNextWrite, null);
         after?.Invoke();

@@ -206,24 +206,6 @@ public sealed class KafkaCodecTests
         Assert.Equal((KafkaError.RequestTimedOut, 0), ((await append).Outcome.Error, _budget.UsedBytes));
     }
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false)]
-    public async Task A_refused_large_message_fails_for_good_only_if_the_cluster_lacks_its_version(bool lacks)
-    {
-        var store = new HeldStore();
-        var messages = new PooledBuffer(_budget);
-        new TopicMessages { Messages = { new TopicMessage() } }.WriteTo(messages);
-        var batch = new ProducedBatch(new() { Count = 1 }, messages, 0) { Excess = BatchExcess.LargeMessage };
-        byte[] reason = lacks ? RefusalReason.CommandVersion.ToArray() : [];
-        store.Outcome.SetResult(new ClientResult(Code.Refused, reason, 0, "", ""));
-
-        Appended result = await new AppendLanes()
-            .AppendAsync(new AppendStore(store, _budget, TimeProvider.System), new Lane("t", 0), batch);
-
-        Assert.Equal(lacks ? KafkaError.MessageTooLarge : KafkaError.NotEnoughReplicas, result.Outcome.Error);
-    }
-
     private static TopicMessage MessageOf(
         ByteString? key, ByteString? value, (ByteString? Name, ByteString? Value)[] headers, long timeMs)
     {

@@ -137,7 +137,8 @@ public sealed class KafkaTransactionTests(KafkaServer server)
         int port = FreePorts.Take(1)[0];
         using var small = new RunningServer("-kafka", $":{port}", "-kafka-transaction-memory", "1M");
         await small.AwaitAsync("readyz");
-        (await small.Http.PostAsync($"topic/{_name}/messages", new StringContent("x"))).EnsureSuccessStatusCode();
+        using var settings = new StringContent("""{"compression": "none"}""");
+        (await small.Http.PutAsync($"topic/{_name}", settings)).EnsureSuccessStatusCode();
         using var wire = new KafkaWire($"127.0.0.1:{port}");
 
         Waiting.Poll(

@@ -27,7 +27,6 @@ public sealed class ProducerHistoryTests : ICommandClient
     private uint _epoch;
     private int _writesToLose;
     private Action? _beforeNextWrite;
-    private bool _refusesVersion5;
 
     public ProducerHistoryTests()
     {
@@ -68,21 +67,17 @@ public sealed class ProducerHistoryTests : ICommandClient
         Assert.Equal(3ul, End);
     }
 
-    [Theory]
-    [InlineData(false, Ok)]
-    [InlineData(true, KafkaError.InvalidProducerEpoch)]
-    internal async Task After_an_empty_restart_the_producer_goes_on_with_version_5(bool isRefused, KafkaError error)
+    [Fact]
+    public async Task After_an_empty_restart_the_producer_goes_on()
     {
         _store = new KvStateMachine();
-        _refusesVersion5 = isRefused;
         Write(new TopicStep { Kind = Kind.Create, Topic = "t" });
-        Assert.Equal([Retriable, error], await SendAsync(7, 7));
+        Assert.Equal([Retriable, Ok], await SendAsync(7, 7));
     }
 
     [Fact]
-    public async Task In_a_topic_that_was_created_again_the_producer_goes_on_without_version_5()
+    public async Task In_a_topic_that_was_created_again_the_producer_goes_on()
     {
-        _refusesVersion5 = true;
         Assert.Equal([Ok], await SendAsync(0));
         CreateAgain();
         _connection = new AppendLanes();
@@ -226,9 +221,7 @@ public sealed class ProducerHistoryTests : ICommandClient
         _beforeNextWrite = null;
         var response = new ArrayBufferWriter<byte>();
         Code code = Code.OutcomeUnknown;
-        if (_refusesVersion5 && _store.VersionOf(command.Span) > 4)
-            code = Code.Refused;
-        else if (_writesToLose-- <= 0)
+        if (_writesToLose-- <= 0)
             code = _store.Apply(new LogIndex(++_index), ++_timeMicros, command.Span, response);
         return new(new ClientResult(code, response.WrittenMemory, 0, "", ""));
     }

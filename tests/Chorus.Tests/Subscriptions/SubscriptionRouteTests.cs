@@ -305,7 +305,7 @@ public sealed class SubscriptionRouteTests(SubscriptionRouteTests.Server server)
         public Server() => Running.AwaitAsync("readyz").Wait();
 
         internal RunningServer Running { get; } =
-            new("-init-newest", "-http-origin", "capacitor://localhost", "-http-origin", Shop);
+            new("-http-origin", "capacitor://localhost", "-http-origin", Shop);
 
         public void Dispose() => Running.Dispose();
     }

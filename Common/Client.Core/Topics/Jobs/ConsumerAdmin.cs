@@ -158,7 +158,7 @@ internal sealed class ConsumerAdmin(
 
     private async Task<ListedJob[]> AddErrorsAsync(TopicInfo found, ListedJob[] jobs)
     {
-        if (jobs.Length == 0 || found.CommandVersion < CommandVersions.JobErrors || ConsumerIn(found).Shared is null)
+        if (jobs.Length == 0 || ConsumerIn(found).Shared is null)
             return jobs;
         var query = new TopicQuery
         {

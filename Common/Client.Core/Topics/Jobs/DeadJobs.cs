@@ -170,14 +170,9 @@ internal sealed class DeadJobs(
     private bool HasMessageOf(DeadLetter letter) => !IsOfEarlierTopic(letter)
         && letter.Origin.Offset >= topic.Partitions.ElementAtOrDefault((int)letter.Origin.Partition)?.First;
 
-    private string? ObstacleToReopening()
-    {
-        if (topic.Consumers.FirstOrDefault(one => one.Name == consumer)?.Shared is null)
-            return $"consumer {consumer} is not a work queue, so it cannot go back for one message";
-        return topic.CommandVersion < CommandVersions.ReopenedJobs
-            ? $"a replay for one queue alone needs Client command-version {CommandVersions.ReopenedJobs}"
-            : null;
-    }
+    private string? ObstacleToReopening() => topic.Consumers.FirstOrDefault(one => one.Name == consumer)?.Shared is null
+        ? $"consumer {consumer} is not a work queue, so it cannot go back for one message"
+        : null;
 
     private NotReopenedException Refuse(string cause) =>
         new(OtherConsumers.Length > 0 ? $"{cause}. After a publish, {RepeatWarning}" : cause);

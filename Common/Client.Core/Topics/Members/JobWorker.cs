@@ -279,9 +279,7 @@ internal sealed class JobWorker
 
     private bool Succeeds(ChorusClientException? error)
     {
-        // Only an operator can switch the version on, and a deployment should show that at once.
-        bool lacksFifo = Options.Fifo && TopicResponses.NeedsCommandVersion(error);
-        Outage = TopicResponses.IsOutage(error) && !lacksFifo ? error : null;
+        Outage = TopicResponses.IsOutage(error) ? error : null;
         if (Outage is not null)
             Pause();
         else if (error is not null)

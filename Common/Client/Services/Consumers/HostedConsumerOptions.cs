@@ -11,13 +11,13 @@ public sealed record HostedConsumerOptions
 
     /// <summary>
     /// Whether the consumer is a work queue: any number of processes take single messages, in no order, and one that
-    /// fails or runs long holds up no other. Needs command version 5. Default false: each partition in order.
+    /// fails or runs long holds up no other. Default false: each partition in order.
     /// </summary>
     public bool Shared { get; init; }
 
     /// <summary>
     /// With <see cref="Shared"/>: the work queue runs one job of each partition at a time, the oldest first. It is
-    /// created that way, and the consumer fails if an existing queue does not keep order. Needs command version 9.
+    /// created that way, and the consumer fails if an existing queue does not keep order.
     /// </summary>
     public bool Fifo { get; init; }
 
