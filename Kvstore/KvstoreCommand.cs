@@ -54,7 +54,7 @@ internal sealed class KvstoreCommand
             + "counts (default: half of what is free)",
         text => SizeText.Parse("-kafka-transaction-memory", text, 1 << 20, "1M"), null, null);
     private readonly FlagOption<bool> _history = Flag.Switch(
-        "history", "serve trimmed messages at -kafka and -http from the Loggers, and wait for one that is down");
+        "history", "at -kafka and -http, let the start of a topic, times and tickets reach the Loggers' messages");
     // Stored plans and units have this flag.
     private readonly FlagOption<bool> _initNewest = Flag.Switch("init-newest", "has no effect");
     private readonly FlagOption<HostEndpoint?> _cs733 = Flag.Endpoint(

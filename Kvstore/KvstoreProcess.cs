@@ -53,8 +53,6 @@ internal static class KvstoreProcess
             {
                 HostedState state = Open(options, setting);
                 (state.Machine as KvStateMachine)?.Shards.Permit = permit;
-                (state.Machine as KvStateMachine)?.Topics.KafkaSkipsArchive =
-                    options is { Kafka: not null, ServesHistory: false };
                 present.Target = state.Machine;
                 return state;
             },

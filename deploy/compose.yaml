@@ -31,7 +31,7 @@ x-environment: &environment
   CHORUS_HJOIN: 0.0.0.0:13000
   CHORUS_HTTP: 0.0.0.0:18000
   CHORUS_KAFKA: 0.0.0.0:9092
-  # With true, Kafka's clients and HTTP readers get trimmed messages from the Logger.
+  # With true, Kafka's clients and HTTP readers that begin at the start also get the Logger's trimmed messages.
   CHORUS_HISTORY: ${CHORUS_HISTORY:-false}
   # No keys: only these containers are in the network, and only this machine reaches the ports below.
   CHORUS_INSECURE: "true"

@@ -8,7 +8,7 @@ components:
   # - loggers       # Loggers, which record the log without a vote
   # - diskstorage   # DiskStorage instead of Kvstore
   # - kafka         # Kafka's protocol; with keys it needs tls
-  # - history       # Kafka's clients and HTTP readers get trimmed messages; it needs loggers
+  # - history       # readers that begin at the start also get trimmed messages; it needs loggers
   # - logfolder     # each replica also writes every command to a log of the application, before it answers
   # - one-machine   # all pods may run on one machine: kind, minikube
   # - tls           # HTTPS, which Prometheus and other callers with a token need

@@ -176,19 +176,9 @@ internal static class SetupAdvice
         }
         string lacking = string.Join(
             ", ", from node in nodes where node.KafkaAddress.Length > 0 && !node.ServesHistory select node.Id);
-        if (lacking.Length == 0)
-            yield break;
-        foreach (ConsumerLag group in TopicStatus.Of(status)?.Lags.Where(lag => lag.Trimmed > 0) ?? [])
-        {
-            Finding skips = kind.Of(
-                $"Kafka group {group.Consumer} will skip {Plural.Grouped((long)group.Trimmed, "message")} of topic "
-                    + $"{group.Topic} that the replicas have trimmed, although the cluster has a Logger",
-                $"Before the group reads again, restart {lacking} with -history");
-            yield return skips with { Topic = group.Topic, Consumer = group.Consumer };
-        }
-        if (nodes.Any(node => node.ServesHistory))
+        if (lacking.Length > 0 && nodes.Any(node => node.ServesHistory))
             yield return kind.Of(
-                "only some members run with -history, so Kafka's clients may skip trimmed messages",
+                "only some members run with -history, so the oldest message of a Kafka client depends on its broker",
                 $"Restart {lacking} with -history");
     }
 

@@ -523,8 +523,7 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind HistoryUnavailable = Add(new(
         "history_unavailable", Severity.Notice, FindingSource.Doctor, "Trimmed messages are not served.",
-        "The cluster runs with `-history` but has no Logger, or has a Logger that some Kafka ports do not "
-            + "use."));
+        "The cluster runs with `-history` but has no Logger, or only some of its Kafka ports have that flag."));
 
     public static readonly FindingKind FlushSpikes = Add(new(
         "flush_spikes", Severity.Notice, FindingSource.Doctor, "Some flushes are slow.",

@@ -35,6 +35,8 @@ internal sealed class KafkaClusterStore(
     public ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         pages.FirstOffsetAsync(topic, partition, cancellation);
 
+    public TopicInfo WithTrimmedOffsets(TopicInfo topic) => pages.WithTrimmedOffsets(topic);
+
     public TieredPartition Open(string topic) => pages.Open(topic);
 
     // Some clients begin by asking for all topics, so one group that is down must not fail the listing.

@@ -106,6 +106,13 @@ internal sealed class FetchResponder(
             return;
         }
         ulong first = await _port.Store.FirstOffsetAsync(topic, slot.Partition, call.Closed).ConfigureAwait(false);
+        // A Logger has messages after the gap, so the gap may be a hole within its copy.
+        if (until < first)
+        {
+            ReadResult start = await _port.Store.Open(topic.Name).FindFirstAsync(topic.Id, slot.Partition, call.Closed)
+                .ConfigureAwait(false);
+            first = start.GapEnd ?? throw start.ToException();
+        }
         if (first > (ulong)slot.Offset)
             return;
         slot.Error = KafkaError.CorruptMessage;

@@ -1,3 +1,4 @@
+using Chorus.Common.Protocol;
 using Chorus.Common.Reading;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -18,9 +19,16 @@ internal static class KafkaReads
             port.Add(KafkaApi.OffsetForLeaderEpoch, OffsetForLeaderEpochRequest.Read, offsets.EndEpochsAsync);
         var reads = new SharedReads(port.Store, TimeProvider.System, port.Stop);
         var recent = new RecentTopics();
-        var lookups = new SharedLookups(topic => port.Store.FindAsync(topic, port.Stop));
+        var lookups = new SharedLookups(topic => FindForFetchAsync(port, topic));
         port.AddFetch((request, response, call) =>
             new FetchResponder(request, response, call, topics, recent, lookups, TimeProvider.System)
                 .AnswerAsync(reads));
+    }
+
+    // "Out of range" makes a consumer skip messages, so a fetch must not get it before the Loggers were asked.
+    private static async ValueTask<TopicInfo?> FindForFetchAsync(KafkaPort port, string name)
+    {
+        TopicInfo? topic = await port.Store.FindAsync(name, port.Stop).ConfigureAwait(false);
+        return topic is null ? null : port.Store.WithTrimmedOffsets(topic);
     }
 }

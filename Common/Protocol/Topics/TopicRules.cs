@@ -46,8 +46,8 @@ internal static class TopicRules
 
     /// <summary>The advice when retention has removed messages that a consumer had not read.</summary>
     public static string LossCure(string topic) =>
-        $"Raise the limits with Client topic set {topic} -size SIZE -age DURATION, or run a Logger, with -history for "
-        + "Kafka's groups. Delete the consumer if it is not used";
+        $"Raise the limits with Client topic set {topic} -size SIZE -age DURATION, or run a Logger. Delete the "
+        + "consumer if it is not used";
 
     /// <summary>The refusal of a message without a key by a compacted topic.</summary>
     public static string NoKeyText(string topic) =>

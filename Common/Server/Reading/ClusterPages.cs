@@ -8,8 +8,9 @@ using Microsoft.Extensions.Logging;
 namespace Chorus.Common.Reading;
 
 /// <summary>
-/// The messages of this replica; in a sharded store, also those of the other groups. With <c>-history</c>, also those
-/// of the Loggers. Only a request for trimmed messages waits for a Logger, or fails without one.
+/// The messages of this replica; in a sharded store, also those of the other groups. A reader at a trimmed offset gets
+/// the copy of a Logger, and only such a reader waits for one. With <c>-history</c>, the start of a topic and a search
+/// by time also reach back to the Loggers.
 /// </summary>
 internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITopicPages
 {
@@ -24,19 +25,18 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
 
     public bool ServesHistory { get; set; }
 
+    public ITopicPages ForTickets => ServesHistory ? this : new KeptPages(this);
+
     /// <summary>Gives the replica in this process; null while that starts, when only a client waits for it.</summary>
     public Func<TopicReads?>? OwnReplica { get; set; }
 
     public async ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation)
     {
         TopicInfo? info = await requests.FindAsync(topic, false, cancellation).ConfigureAwait(false);
-        if (info is null || !ServesHistory || info.Compacted)
-            return info;
-        // Only the Loggers know the first offsets, and producers must not wait for them.
-        foreach (PartitionInfo range in info.Partitions)
-            range.First = 0;
-        return info;
+        return info is null || !ServesHistory || info.Compacted ? info : FromOffsetZero(info);
     }
+
+    public TopicInfo WithTrimmedOffsets(TopicInfo topic) => topic.Archived ? FromOffsetZero(topic.Clone()) : topic;
 
     public async ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation)
     {
@@ -52,14 +52,22 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
         IPageSource nearest = OwnReplica?.Invoke() is { } own && tiers.Sources.IsIn(own.ClusterId)
             ? new LocalSource(own, topic, _diskTurn, requests.Time)
             : tiers.Sources;
-        return new TieredPartition(nearest) { Loggers = ServesHistory ? tiers.Loggers : null };
+        return new TieredPartition(nearest) { Loggers = tiers.Loggers };
+    }
+
+    // Only the Loggers know the first offsets, and neither producers nor readers at the end may wait for them.
+    private static TopicInfo FromOffsetZero(TopicInfo topic)
+    {
+        foreach (PartitionInfo range in topic.Partitions)
+            range.First = 0;
+        return topic;
     }
 
     private Tiers Add(string topic)
     {
         if (_topics.Count >= TopicsMax)
             _topics.Clear();
-        var sources = new TopicSources(requests.Client, topic) { AwaitsLogger = true };
+        var sources = new TopicSources(requests.Client, topic) { AwaitsLogger = ServesHistory };
         var loggers = new LoggerTier(sources)
         {
             SilentUntilMs = _silentUntilMs,
@@ -79,4 +87,13 @@ internal sealed class ClusterPages(TopicRequests requests, ILogger logger) : ITo
     }
 
     private sealed record Tiers(TopicSources Sources, LoggerTier Loggers);
+
+    // Only what the replicas keep.
+    private sealed class KeptPages(ClusterPages all) : ITopicPages
+    {
+        public ValueTask<TopicInfo?> FindAsync(string topic, CancellationToken cancellation) =>
+            all.FindAsync(topic, cancellation);
+
+        public TieredPartition Open(string topic) => new(all.Open(topic).Nearest);
+    }
 }

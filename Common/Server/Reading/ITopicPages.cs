@@ -18,8 +18,11 @@ internal interface ITopicPages
     /// <summary>Whether it is a Logger, which has the messages as they were published, and compacts nothing.</summary>
     bool IsArchive => false;
 
-    /// <summary>Whether it is a replica that also serves what only the Loggers have.</summary>
+    /// <summary>Whether it is a replica at which the start of a topic is the oldest message of the Loggers.</summary>
     bool ServesHistory => false;
+
+    /// <summary>The messages that a ticket opens. A trim hides messages from tickets unless history is served.</summary>
+    ITopicPages ForTickets => this;
 
     /// <summary>
     /// The id of a topic, and the first and end offset of each partition; null if there is none. The first may be too
@@ -44,6 +47,12 @@ internal interface ITopicPages
     /// <summary>The exact first offset of a partition of a topic from <see cref="FindAsync"/>.</summary>
     ValueTask<ulong> FirstOffsetAsync(TopicInfo topic, int partition, CancellationToken cancellation) =>
         new(topic.Partitions[partition].First);
+
+    /// <summary>
+    /// A topic from <see cref="FindAsync"/> for a reader that continues at its own offsets. Its partitions begin at 0
+    /// if Loggers may have what the replicas have trimmed.
+    /// </summary>
+    TopicInfo WithTrimmedOffsets(TopicInfo topic) => topic;
 
     /// <summary>A reader for one partition of a topic.</summary>
     TieredPartition Open(string topic);

@@ -367,12 +367,15 @@ internal sealed class MessageResponse(
         if (Last is not null)
         {
             TopicCursor? start = await SearchBackwardsAsync(Last, from, _table).ConfigureAwait(false);
-            return start is null ? null : new CursorReader(dispatchers.Reads, topic, info, start);
+            return start is null ? null : ReaderAt(start, info);
         }
         TopicCursor cursor = await from.FindAsync(pages, topic, info, Partition, stop).ConfigureAwait(false);
         _table.Admit(cursor, From.Cursor?.Origin ?? CursorOrigin.Any);
-        return new CursorReader(dispatchers.Reads, topic, info, cursor);
+        return ReaderAt(cursor, info);
     }
+
+    private CursorReader ReaderAt(TopicCursor cursor, TopicInfo info) =>
+        new(dispatchers.Reads, topic, pages.WithTrimmedOffsets(info), cursor);
 
     private bool IsPlausible(TopicInfo? info) => !Places.Any(place => place.IsAheadOf(info, Partition));
 

@@ -9,7 +9,7 @@ using Microsoft.AspNetCore.Routing;
 namespace Chorus.Web;
 
 /// <summary><c>GET /topic/NAME/messages</c>, at a replica or a Logger: a page of JSON, or server-sent events.</summary>
-internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, CancellationToken stopping)
+internal sealed class TopicReadRoute
 {
     /// <summary>The route.</summary>
     public const string Pattern = "/topic/{topic}/messages";
@@ -23,10 +23,24 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         "history", TicketGate.Parameter, LastEventId.Parameter,
     ];
 
-    private readonly TopicDispatchers _dispatchers =
-        new(new SharedReads(pages, TimeProvider.System, stopping), new DispatchOptions(), stopping);
-
     private readonly SubscriberTable _subscribers = new(TimeProvider.System);
+    private readonly Source _source;
+    private readonly Source _ticketSource;
+    private readonly DataGuard _guard;
+    private readonly CancellationToken _stopping;
+
+    private TopicReadRoute(ITopicPages pages, DataGuard guard, CancellationToken stopping)
+    {
+        var options = new DispatchOptions();
+        Source SourceOf(ITopicPages own) =>
+            new(own, new TopicDispatchers(new SharedReads(own, TimeProvider.System, stopping), options, stopping));
+
+        _source = SourceOf(pages);
+        // Readers share the pages that they fetch, so tickets need their own dispatchers if they see less.
+        _ticketSource = pages.ForTickets == pages ? _source : SourceOf(pages.ForTickets);
+        _guard = guard;
+        _stopping = stopping;
+    }
 
     /// <summary>Adds the route, and the one that lists its subscribers.</summary>
     /// <param name="routes">The server.</param>
@@ -82,8 +96,9 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
             : isStream && last is null ? "end" : "start";
         long? limit = TopicRequest.IntegerOf(context, "limit", 1, LimitMax);
         TimeSpan wait = WaitOf(context);
-        using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, stopping);
-        var response = new MessageResponse(context, pages, _dispatchers, guard.Budget, topic, stop.Token)
+        using var stop = CancellationTokenSource.CreateLinkedTokenSource(context.RequestAborted, _stopping);
+        (ITopicPages pages, TopicDispatchers dispatchers) = ticket is null ? _source : _ticketSource;
+        var response = new MessageResponse(context, pages, dispatchers, _guard.Budget, topic, stop.Token)
         {
             From = TopicPlace.Parse(from),
             Last = last,
@@ -109,13 +124,13 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
                     return;
             }
             if (ticket is not null)
-                await guard.Streams.RunAsync(context, StreamKind.Ticket, RespondListedAsync).ConfigureAwait(false);
+                await _guard.Streams.RunAsync(context, StreamKind.Ticket, RespondListedAsync).ConfigureAwait(false);
             else if (isStream || wait > TimeSpan.Zero)
-                await guard.Streams.RunAsync(context, StreamKind.Reader, RespondAsync).ConfigureAwait(false);
+                await _guard.Streams.RunAsync(context, StreamKind.Reader, RespondAsync).ConfigureAwait(false);
             else
                 await RespondAsync().ConfigureAwait(false);
         }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !response.HasBegun)
+        catch (OperationCanceledException) when (_stopping.IsCancellationRequested && !response.HasBegun)
         {
             // A browser reconnects after an empty stream, but never after another status than 200.
             if (!isStream)
@@ -124,8 +139,10 @@ internal sealed class TopicReadRoute(ITopicPages pages, DataGuard guard, Cancell
         catch (Exception error) when (error is TimeoutException or OperationCanceledException)
         {
             // An orderly end would wait for a client that does not read.
-            if (!isStream || !stopping.IsCancellationRequested)
+            if (!isStream || !_stopping.IsCancellationRequested)
                 context.Abort();
         }
     }
+
+    private sealed record Source(ITopicPages Pages, TopicDispatchers Dispatchers);
 }

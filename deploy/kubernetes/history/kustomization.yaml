@@ -1,4 +1,4 @@
-# The replicas serve trimmed messages from the Loggers to Kafka's clients and HTTP readers. It needs the component loggers.
+# Kafka's clients and HTTP readers that begin at the start also get the Loggers' trimmed messages. It needs the component loggers.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

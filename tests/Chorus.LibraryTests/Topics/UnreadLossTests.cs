@@ -65,9 +65,10 @@ public sealed class UnreadLossTests
     }
 
     [Theory]
-    [InlineData(false, 0)]
-    [InlineData(true, 6)]
-    public void With_a_Logger_only_a_Kafka_group_without_history_loses_them(bool skipsArchive, ulong lost)
+    [InlineData(true, 0, 0)]
+    [InlineData(false, 7, 6)]
+    public void With_a_Logger_neither_a_consumer_nor_a_Kafka_group_loses_them(
+        bool hasLogger, ulong lostByConsumer, ulong lostByGroup)
     {
         var commit = new KafkaCommit
         {
@@ -77,12 +78,11 @@ public sealed class UnreadLossTests
             Offsets = { new KafkaOffset { Offset = 4 } },
         };
         Apply(KafkaGroupCommand.Commit("t", commit));
-        _store.Topics.IsArchived = true;
-        _store.Topics.KafkaSkipsArchive = skipsArchive;
+        _store.Topics.IsArchived = hasLogger;
 
         Expire();
 
-        Assert.Equal((0ul, lost), (LostOf("slow"), LostOf("group")));
+        Assert.Equal((lostByConsumer, lostByGroup), (LostOf("slow"), LostOf("group")));
     }
 
     private ulong LostOf(string consumer) => _monitor.Describe().Single(one => one.Consumer == consumer).Progress.Lost;

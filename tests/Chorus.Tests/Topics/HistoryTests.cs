@@ -54,8 +54,8 @@ public sealed class HistoryTests : IDisposable
     [InlineData(true, "up", "a a a", "a a a", "b")]
     [InlineData(true, "down", "waits waits waits", "waits waits waits", "b")]
     [InlineData(true, "none", "waits waits waits", "waits waits waits", "b")]
-    [InlineData(false, "up", "a a a", "gap b b", "b")]
-    [InlineData(false, "down", "waits waits waits", "gap b b", "b")]
+    [InlineData(false, "up", "a a a", "a b b", "b")]
+    [InlineData(false, "down", "waits waits waits", "waits b b", "b")]
     [InlineData(false, "none", "gap b b", "gap b b", "b")]
     public async Task Each_kind_of_reader_gets_the_first_message_that_this_table_names(
         bool hasHistory, string logger, string library, string ports, string newConsumer)
@@ -69,16 +69,16 @@ public sealed class HistoryTests : IDisposable
             _logger!.Dispose();
         // On a busy machine a running Logger can miss an attempt, so only a reader that is expected to wait gives up.
         TimeSpan libraryPatience = library.Contains("waits") ? TimeSpan.Zero : Waiting.Patience;
-        bool portsWait = ports.Contains("waits");
-        TimeSpan patience = portsWait ? TimeSpan.FromMilliseconds(500) : Waiting.Patience;
+        bool[] waits = [.. ports.Split(' ').Select(outcome => outcome == "waits")];
+        TimeSpan[] patience = [.. waits.Select(one => one ? TimeSpan.FromMilliseconds(500) : Waiting.Patience)];
 
         string[] firsts = await Task.WhenAll(
             FirstAsync(TopicPosition.At(0), libraryPatience), FirstAsync(TopicPosition.Beginning, libraryPatience),
             FirstAsync(TopicPosition.At(AnHourAgo), libraryPatience),
-            FirstOverHttpAsync("0", portsWait), FirstOverHttpAsync("start", portsWait),
-            FirstOverHttpAsync("1h", portsWait),
-            FirstOverKafkaAsync(0, patience), FirstOverKafkaAsync(Offset.Beginning, patience),
-            FirstOverKafkaAsync(null, patience));
+            FirstOverHttpAsync("0", waits[0]), FirstOverHttpAsync("start", waits[1]),
+            FirstOverHttpAsync("1h", waits[2]),
+            FirstOverKafkaAsync(0, patience[0]), FirstOverKafkaAsync(Offset.Beginning, patience[1]),
+            FirstOverKafkaAsync(null, patience[2]));
 
         Assert.Equal($"{library} {ports} {ports}", string.Join(' ', firsts));
         Assert.Equal(newConsumer, (await Topic.ConsumeAsync<string>("new").FirstAsync()).Value);
@@ -426,22 +426,45 @@ public sealed class HistoryTests : IDisposable
     }
 
     [Fact]
-    public async Task Without_the_flag_the_doctor_names_a_group_that_needs_it()
+    public async Task Without_the_flag_stored_offsets_reach_the_logger_and_the_start_does_not()
     {
         await StartAsync();
         StartLogger();
         await PublishAsync(0, "a", "b", "c", "d");
         using (IConsumer<string?, string?> consumer = Clients.Consumer(("group.id", "billing")))
             consumer.Commit([new TopicPartitionOffset(First, 1)]);
+        await Topic.ResetConsumerAsync("web", TopicPosition.At(2));
         await TrimWhenArchivedAsync(3);
 
-        await Waiting.UntilAsync(
-            async () => (await FindingsAsync()).Any(finding => finding.Cure.Contains("restart a with -history")
-                && finding.Message.StartsWith("Kafka group billing will skip 2 messages", StringComparison.Ordinal)),
-            "the doctor names the group");
+        using IConsumer<string?, string?> member = Clients.Consumer(("group.id", "billing"));
+        member.Subscribe(Name);
+        JsonNode web = await _server.JsonAsync($"topic/{Name}/consumer/web");
+
+        Assert.Equal("bcd", ValuesOf(member, 3));
+        Assert.Equal("cd", await ReadAsync($"from={web["cursor"]}"));
         Assert.Equal("d", await ReadAsync("from=start"));
         await Topic.ResetConsumerAsync("library", TopicPosition.Beginning);
         Assert.Equal("d", (await Topic.ConsumeAsync<string>("library").FirstAsync()).Value);
+    }
+
+    [Theory]
+    [InlineData(false, nameof(ReadOutcome.Gap))]
+    [InlineData(true, nameof(ReadOutcome.Messages))]
+    public async Task Tickets_reach_the_logger_only_with_the_flag(bool hasHistory, string outcome)
+    {
+        await StartAsync();
+        StartLogger();
+        await PublishAsync(0, "a", "b");
+        await TrimWhenArchivedAsync(1);
+        ITopicPages pages = new ClusterPages(Topic.Requests, NullLogger.Instance) { ServesHistory = hasHistory };
+        ReadResult? read = null;
+
+        await Waiting.UntilAsync(
+            async () => (read = await pages.ForTickets.Open(Name).ReadAsync(new TopicFetch(), default)).Outcome
+                != ReadOutcome.Wait,
+            "the read is served");
+
+        Assert.Equal(outcome, $"{read!.Outcome}");
     }
 
     [Fact]

@@ -19,7 +19,7 @@ internal sealed class TieredPartition(IPageSource nearest)
     /// <summary>It alone serves a fetch of several partitions.</summary>
     public IPageSource Nearest => nearest;
 
-    /// <summary>Null: what the nearest source has trimmed is a gap, as at a port without <c>-history</c>.</summary>
+    /// <summary>Null: what the nearest source has trimmed is a gap.</summary>
     public LoggerTier? Loggers { get; init; }
 
     /// <summary>

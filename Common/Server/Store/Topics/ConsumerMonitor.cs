@@ -64,7 +64,6 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             Topic = consumer.Topic.Name,
             Consumer = consumer.Info.Name,
             Lag = consumer.LagOf(state.IsArchived && !JobRules.IsReplayer(consumer.Info.Name)),
-            Trimmed = consumer.Info.Kafka is null ? 0 : consumer.LagOf(true) - consumer.LagOf(false),
             Members = (uint)(consumer.Info.Members.Count + KafkaOffsets.MembersOf(state, consumer.Info)),
             Jobs = CountsOf(consumer.Queue),
             Progress = JobRules.IsReplayer(consumer.Info.Name)

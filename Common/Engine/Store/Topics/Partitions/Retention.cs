@@ -14,12 +14,10 @@ internal static class Retention
     {
         ulong from = partition.First;
         state.Trim(partition, offset, index);
+        if (state.IsArchived && !partition.Topic.IsCompacted)
+            return;
         foreach (Consumer consumer in partition.Topic.Consumers.Values)
-        {
-            if (!state.IsArchived || partition.Topic.IsCompacted
-                || (consumer.Info.Kafka is not null && state.KafkaSkipsArchive))
-                consumer.NoteRemoval(partition, from, timeMicros);
-        }
+            consumer.NoteRemoval(partition, from, timeMicros);
     }
 
     /// <summary>Removes what is too old, or consumed.</summary>

@@ -63,9 +63,6 @@ internal sealed class TopicState
     /// <summary>Whether the cluster has a Logger, which serves trimmed messages. Unknown to <c>Apply</c>.</summary>
     public bool IsArchived { get; set; }
 
-    /// <summary>Whether this node has a Kafka port that asks no Logger. Unknown to <c>Apply</c>.</summary>
-    public bool KafkaSkipsArchive { get; set; }
-
     /// <summary>Held by the thread that applies, and by those that read messages.</summary>
     public Lock Lock { get; } = new();
 
