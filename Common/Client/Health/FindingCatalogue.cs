@@ -389,10 +389,20 @@ internal static class FindingCatalogue
         "streams_near_limit", Severity.Notice, FindingSource.Server, "A server is near its limit of streams.",
         "A replica or Logger has 80 % of the HTTP streams that it can hold, or of those that may have tickets."));
 
+    public static readonly FindingKind TopicFillingDisk = Add(new(
+        "topic_filling_disk", Severity.Notice, FindingSource.Server, "Topics are filling a disk.",
+        "The topics without a size limit have used half of the room that they have on the disk of a replica. The "
+            + "largest are named."));
+
+    public static readonly FindingKind TopicNearLimit = Add(new(
+        "topic_near_limit", Severity.Notice, FindingSource.Server, "A limit is about to remove unread messages.",
+        "A consumer is behind by three quarters of its topic's age or size, and the cluster has no Logger. A topic "
+            + "without consumers counts if it has seven days and 1 GiB, the defaults before command version 10."));
+
     public static readonly FindingKind DeduplicationShortened = Add(new(
         "deduplication_shortened", Severity.Notice, FindingSource.Server, "Repeated publishes may be stored twice.",
-        "The cluster has seen 32,768 idempotency keys of publishes within ten minutes, or as many named producers "
-            + "within seven days. It forgets the oldest early."));
+        "A cluster before command version 10 has seen 32,768 idempotency keys of publishes within ten minutes, or as "
+            + "many named producers within seven days. It forgets the oldest early."));
 
     public static readonly FindingKind HardLinksRefused = Add(new(
         "hard_links_refused", Severity.Notice, FindingSource.Server, "A replica writes large batches twice.",

@@ -20,6 +20,8 @@ internal static class ReplicaFindings
         "If this node has started without its volume, stop it and start it with its data; what clients have written to "
         + "it meanwhile is not in that data. Otherwise stop the callers, or correct their -join and -peer";
 
+    private const string DeduplicationCure = "Finish the upgrade with Client command-version 10 -yes";
+
     private const double QuotaReachedShare = 0.95;
     private const long UnheardMicrosMax = 2_500_000;
     private const long MemberStallMicrosMax = 10_000_000;
@@ -161,7 +163,8 @@ internal static class ReplicaFindings
             yield return FindingCatalogue.MemoryQuotaReached.Of(
                 $"the state takes {FindingText.Size(status.StateBytes)} of the memory quota of "
                     + $"{FindingText.Size(status.ClusterQuotaBytes)}, and writes that would exceed it are refused",
-                "Delete keys or timers, or restart the replicas one by one with more memory or a higher -maxmemory");
+                "Delete keys or timers, or restart the replicas one by one with more memory or a higher -maxmemory"
+                    + ProducerAdvice(status));
             yield break;
         }
         double share = ShareOf(status.StateBytes, status.MemoryQuotaBytes);
@@ -172,8 +175,14 @@ internal static class ReplicaFindings
             FindingText.Invariant($"{status.Id}: its state takes {share * 100:0} % of its memory quota of ")
                 + FindingText.Invariant($"{status.MemoryQuotaBytes / 1048576.0:0.#} MiB, beyond which ")
                 + (isLearner ? "it does not become a voter" : "writes are refused"),
-            "Delete keys or timers, or restart it with more memory or a higher -maxmemory");
+            "Delete keys or timers, or restart it with more memory or a higher -maxmemory" + ProducerAdvice(status));
     }
+
+    private static string ProducerAdvice(Status status) =>
+        TopicSummary.Parser.ParseOrNull(status.Topics.Span) is { ProducerBytes: > 0 } topics
+            ? $". {FindingText.Size(topics.ProducerBytes)} are the idempotency keys and producer names of publishes, "
+                + "which expire after ten minutes and seven days; use fewer of them"
+            : "";
 
     private static IEnumerable<Finding> OfMessages(Status status, bool leads)
     {
@@ -191,7 +200,7 @@ internal static class ReplicaFindings
                 "so many publishes have an idempotency key that the cluster remembers only those of the last "
                     + $"{FindingText.Duration(topics.IdempotencyWindowMicros)}, instead of ten minutes; a later "
                     + "repeat is stored twice",
-                "Publish in transactions (POST /txn), whose keys have no such limit, or in larger batches");
+                DeduplicationCure);
         }
         if (leads && topics.HasProducerWindowMicros)
         {
@@ -199,7 +208,7 @@ internal static class ReplicaFindings
                 "there are so many named producers that the cluster remembers only those of the last "
                     + $"{FindingText.Duration(topics.ProducerWindowMicros)}, instead of seven days; a later repeat "
                     + "is stored twice",
-                "Give each producer one lasting name, instead of a new one for each run");
+                DeduplicationCure);
         }
         if (topics.MissingBytes > 0)
         {

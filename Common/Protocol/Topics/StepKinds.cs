@@ -65,6 +65,8 @@ internal static class StepKinds
         new(Kind.ShareFifo, Version: 9),
         new(Kind.TakeFifo, Version: 9, Company: StepCompany.Last),
         new(Kind.EndFifo, Version: 9, StepFamily.Control),
+
+        new(Kind.ExpireProducers, Version: 10, Sender: Leader),
     }.ToFrozenDictionary(row => row.Kind);
 
     /// <summary>The row of a kind; null if this program does not know it. Allocates nothing.</summary>

@@ -160,7 +160,7 @@ internal static class TopicRules
             "a compacted topic cannot keep messages until they are consumed; choose one of the two",
         Kind.Configure or Kind.CreateConfigured or Kind.ConfigureCompaction or Kind.CreateCompacted =>
             CheckSettings(step) ?? CheckConfiguration(step.Settings),
-        Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer => null,
+        Kind.Delete or Kind.Trim or Kind.Expire or Kind.NewProducer or Kind.ExpireProducers => null,
         Kind.Commit when !step.HasOffset || step.Offset < step.From => "a commit must not lower the offset; use reset",
         Kind.Commit or Kind.Reset or Kind.DeleteConsumer => CheckName("consumer", step.Consumer),
         Kind.Share or Kind.ShareFifo or Kind.Take or Kind.TakeFifo or Kind.Settle or Kind.Wake => JobRules.Check(step),

@@ -133,7 +133,7 @@ public sealed class TopicStateTests
     [InlineData(true, 7 * 24 * 60, "60 s, instead of seven days")]
     public void Producers_that_are_forgotten_early_are_reported(bool isLasting, int minutes, string text)
     {
-        for (int i = 1; i < Producers.CountMax; i++)
+        for (int i = 1; i < Producers.FreeCount; i++)
             Write(new TopicStep(Publish($"p{i}", 1)) { Lasting = isLasting });
         Assert.Empty(FindingsAfter(1));
 
@@ -156,7 +156,7 @@ public sealed class TopicStateTests
     {
         using var world = new MessageWorld(voters: 1);
 
-        for (int i = 0; i < Producers.CountMax; i++)
+        for (int i = 0; i < Producers.FreeCount; i++)
             world.Do(Publish($"p{i}", 1));
 
         world.RunUntil(() => ReplicaFindings.Of(world.Cluster.Leader.Status())

@@ -168,7 +168,7 @@ internal sealed class TopicLedger
         Files.EndCommand(index);
         _versions.Apply(index, applied);
         if (new StoreCommand(applied.Command).ReadTopicSteps()
-            is not { Steps.Count: > 0 } steps)
+            is not { Steps: [{ Kind: not Kind.ExpireProducers }, ..] } steps)
             return;
         TopicReply reply = TopicReply.Parser.ParseFrom(applied.Answer);
         _seen.NoteIf(reply.Failure == Failure.NoKey, Situation.KeylessMessageRefused);

@@ -87,4 +87,10 @@ internal readonly struct ReplayRules(byte version)
 
     /// <summary>A full table of transactional ids first evicts those of an application that has many.</summary>
     public bool EvictsLongSeriesFirst { get; init; } = version >= CommandVersions.LargeTransactions;
+
+    /// <summary>No number of newer producers displaces one. The leader limits them by the memory quota.</summary>
+    public bool KeepsAllProducers { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>A publish with an idempotency key is recognized also after its topic has got more partitions.</summary>
+    public bool SinglePublishesOutliveGrowth { get; init; } = version >= CommandVersions.SafeDefaults;
 }

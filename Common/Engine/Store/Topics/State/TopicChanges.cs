@@ -17,6 +17,11 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     {
         if (step.Kind == Kind.NewProducer)
             return new TopicResult { Producer = state.KafkaProducers.NewId(index, timeMicros) };
+        if (step.Kind == Kind.ExpireProducers)
+        {
+            state.Producers.Expire(timeMicros);
+            return new TopicResult();
+        }
         if (step.Kind == Kind.Cancel && state.Find(step.Topic) is null)
             return new TopicResult();
         Topic topic = state.Find(step.Topic) ?? state.Create(
@@ -27,7 +32,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         switch (step.Kind)
         {
             case var kind when kind.IsPublish():
-                result.Partition = TopicConditions.PartitionOf(step, topic, index);
+                result.Partition = TopicConditions.PartitionOf(state, step, topic, index);
                 Publish(topic.Partitions[result.Partition], step, messages, result);
                 break;
             case var kind when kind.IsStage():

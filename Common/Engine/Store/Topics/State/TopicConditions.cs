@@ -20,7 +20,7 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         {
             TopicStep step = steps.Steps[i];
             TopicReply? failure;
-            if (step.Kind == Kind.NewProducer)
+            if (step.Kind is Kind.NewProducer or Kind.ExpireProducers)
                 continue;
             if (state.Find(step.Topic) is { } topic)
                 failure = Check(topic, step, index);
@@ -41,10 +41,11 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
     }
 
     /// <summary>The partition of a publish; it may not exist.</summary>
-    public static uint PartitionOf(TopicStep step, Topic topic, LogIndex index) =>
+    public static uint PartitionOf(TopicState state, TopicStep step, Topic topic, LogIndex index) =>
         step.HasPartition ? step.Partition
         : topic.Partitions.Length == 1 ? 0
-        : (uint?)PartitionChoice.Of(
+        : state.Producers.PartitionBeforeGrowth(topic, step)
+            ?? (uint?)PartitionChoice.Of(
                 topic.Partitions.Length, TryGetFirstKey(step, out var key), key, step.Producer,
                 partitioner: topic.Settings.Partitioner)
             ?? AnyPartition(topic, index.Value);
@@ -209,8 +210,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
             return NoPartition(step, topic.Partitions.Length);
         return step.Kind switch
         {
-            _ when step.Kind.IsPublish() =>
-                CheckPartitioner(topic, step) ?? CheckPublish(topic.Partitions[PartitionOf(step, topic, index)], step),
+            _ when step.Kind.IsPublish() => CheckPartitioner(topic, step)
+                ?? CheckPublish(topic.Partitions[PartitionOf(state, step, topic, index)], step),
             _ when step.Kind.IsSetting() => CheckSettings(topic, step),
             Kind.Keep when !KeepSteps.Fits(topic.Partitions[step.Partition], step.Keep) =>
                 Fail(Failure.Outdated, "the step does not continue the compaction of its partition"),

@@ -22,6 +22,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     private const int DueCommandsMax = 64;
 
+    // Enough for a name in nearly every slot.
+    private const int RoutingNamesMax = 16 * ShardSlots.Count;
+
     private readonly TopicState _state = new(options);
 
     // Two, because another thread may apply while the loop validates.
@@ -49,9 +52,9 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
         }
     }
 
-    /// <summary>Timers, Kafka's open transactions and the errors of jobs. All else has fixed limits.</summary>
-    public long UsedBytes =>
-        _state.Timers.UsedBytes + _state.Transactions.StagedBytes + ((long)ErrorCopies * _state.JobErrorBytes);
+    /// <summary>Timers, producers, Kafka's open transactions and errors of jobs. All else has fixed limits.</summary>
+    public long UsedBytes => _state.Timers.UsedBytes + _state.Producers.UsedBytes + _state.Transactions.StagedBytes
+        + ((long)ErrorCopies * _state.JobErrorBytes);
 
     /// <inheritdoc/>
     public IEnumerable<SlotPin> Pins
@@ -75,7 +78,8 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
 
     /// <inheritdoc/>
     public long GrowthBytes(in StoreCommand command, bool looksUp) =>
-        TransactionRules.GrowthOf(command) + TimerGrowth.Of(_state, command, looksUp);
+        TransactionRules.GrowthOf(command) + TimerGrowth.Of(_state, command, looksUp)
+        + ProducerGrowth.Of(_state, command, looksUp);
 
     /// <summary>Checks a TOPIC_WRITE, or the topic steps of an EDIT.</summary>
     public Code Validate(in StoreCommand command, out string message)
@@ -191,6 +195,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                     commands.Add(slots.RouteOf(topic.Slot).AddTo(TopicCommand.Write(step)));
             }
             AddWakes(timeMicros, commands);
+            AddProducerExpiry(timeMicros, commands);
         }
     }
 
@@ -249,6 +254,23 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
                 commands.Add(slots.RouteOf(letters.Slot).AddTo(TopicCommand.Write(create)));
             if (commands.Count >= DueCommandsMax)
                 return;
+        }
+    }
+
+    // Publishes drop old producers too, but at the memory quota none may come.
+    private void AddProducerExpiry(long timeMicros, List<byte[]> commands)
+    {
+        if (!_state.Producers.NeedsExpiry(timeMicros))
+            return;
+        // The name only routes the step, and the producers' topics may all have been deleted.
+        foreach (string name in Enumerable.Range(0, RoutingNamesMax).Select(number => $"producers-{number}"))
+        {
+            int slot = ShardSlots.Of(Encoding.ASCII.GetBytes(name));
+            if (!slots.Serves(slot))
+                continue;
+            var expiry = new TopicStep { Kind = TopicStep.Types.Kind.ExpireProducers, Topic = name };
+            commands.Add(slots.RouteOf(slot).AddTo(TopicCommand.Write(expiry)));
+            return;
         }
     }
 

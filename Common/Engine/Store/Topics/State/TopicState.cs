@@ -18,7 +18,7 @@ internal sealed class TopicState
     /// <summary>Starts without topics.</summary>
     public TopicState(KvStateMachineOptions? options = null)
     {
-        Producers = new Producers(Digest);
+        Producers = new Producers(this, Digest);
         KafkaProducers = new KafkaProducers(Digest);
         Timers = new TimerTable(this, options ?? new KvStateMachineOptions());
         Transactions = new TransactionTable(this);
