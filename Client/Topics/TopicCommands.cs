@@ -17,11 +17,12 @@ internal sealed class TopicCommands(CommandContext context)
         text => Flag.ParseNumber("-partitions", text, 1, TopicLimits.PartitionsMax), null, null).WithoutVariable();
 
     private readonly FlagOption<TimeSpan?> _age = Flag.Value<TimeSpan?>(
-        "age", "DURATION", "remove older messages, such as 12h; or none (a new topic: 7d)",
+        "age", "DURATION", "remove older messages, such as 12h; or none (a new topic: none)",
         text => TopicWords.Age(text), null, null).WithoutVariable();
 
     private readonly FlagOption<long?> _size = Flag.Value<long?>(
-        "size", "SIZE", "remove the oldest messages above this size, such as 500M; or none (a new topic: 1G)",
+        "size", "SIZE",
+        "remove the oldest messages above this size, such as 500M; or none (a new topic: none; -until-consumed: 1G)",
         text => TopicWords.Size(text), null, null).WithoutVariable();
 
     private readonly FlagOption<bool> _untilConsumed = Flag.Switch(
@@ -35,7 +36,7 @@ internal sealed class TopicCommands(CommandContext context)
         text => TopicWords.Compression(text), null, null).WithoutVariable();
 
     private readonly FlagOption<bool> _compact = Flag.Switch(
-        "compact", "keep the newest message of each key; lifts the default -age and -size")
+        "compact", "keep the newest message of each key; lifts -age 7d and -size 1G")
         .WithoutVariable();
 
     private readonly FlagOption<TimeSpan?> _compactWithin = Flag.Value<TimeSpan?>(

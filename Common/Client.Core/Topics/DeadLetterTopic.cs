@@ -127,6 +127,11 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
             yield return last;
     }
 
+    // A topic has this age unasked if a Kafka client has created it, or any client before command version 10.
+    private static bool HasDefaultAge(TopicSettings settings) =>
+        settings is { UntilConsumed: false, AgeMs: TopicLimits.DefaultAgeMs, Bytes: 0 or TopicLimits.DefaultBytes }
+        && settings.Declared.All(declared => declared.Name != "retention.ms");
+
     private TopicStep PublishOf(TopicMessage letter) => new()
     {
         Kind = Kind.Publish,
@@ -195,8 +200,7 @@ internal sealed class DeadLetterTopic(TopicRequests requests, string name, strin
     {
         if (ReplayerIn(found) is not null)
             return;
-        if (found?.Settings
-            is { UntilConsumed: false, AgeMs: TopicLimits.DefaultAgeMs, Bytes: TopicLimits.DefaultBytes })
+        if (found is not null && HasDefaultAge(found.Settings))
             await ReplaceDefaultsAsync(cancellation).ConfigureAwait(false);
         // Unlike a RESET, a JOIN that comes late cannot undo a replay.
         var join = new TopicStep

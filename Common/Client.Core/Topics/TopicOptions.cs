@@ -21,10 +21,13 @@ public sealed record TopicOptions
     /// <summary>The number of partitions, 1 to 256; it can be raised later. Default 1.</summary>
     public int? Partitions { get; init; }
 
-    /// <summary>How long messages are kept; <see cref="TimeSpan.Zero"/> for no limit. Default seven days.</summary>
+    /// <summary>How long messages are kept; <see cref="TimeSpan.Zero"/>, the default, for no limit.</summary>
     public TimeSpan? Age { get; init; }
 
-    /// <summary>How many bytes are kept, at least 1 MiB; 0 for no limit. Default 1 GiB.</summary>
+    /// <summary>
+    /// How many bytes are kept, at least 1 MiB; 0 for no limit. Default 0, and 1 GiB for a topic that is created with
+    /// <see cref="UntilConsumed"/>.
+    /// </summary>
     public long? Bytes { get; init; }
 
     /// <summary>
@@ -39,8 +42,8 @@ public sealed record TopicOptions
     public TopicCompression? Compression { get; init; }
 
     /// <summary>
-    /// Whether the topic keeps only the newest message of each key; every message then needs a key. It lifts the
-    /// default limits of age and size. Default false.
+    /// Whether the topic keeps only the newest message of each key; every message then needs a key. It lifts an
+    /// age of seven days and a size of 1 GiB. Default false.
     /// </summary>
     public bool? Compact { get; init; }
 

@@ -116,6 +116,14 @@ internal static class FindingCatalogue
         HoldsWait = false,
     });
 
+    public static readonly FindingKind TopicRefused = Add(new(
+        "topic_refused", Severity.Critical, FindingSource.Server, "Publishes to a topic are refused.",
+        "A large topic has no size limit, and only a tenth of the leader's disk is left. Small topics and those with "
+            + "a size go on.")
+    {
+        HoldsWait = false,
+    });
+
     public static readonly FindingKind ConsumerLosingMessages = Add(new(
         "consumer_losing_messages", Severity.Critical, FindingSource.Server, "A consumer is losing messages.",
         "Within the last 30 seconds, retention has removed messages that a consumer had not read and cannot "

@@ -37,6 +37,7 @@ internal static class ClusterFindings
         findings.AddRange(BrokenLinks(status));
         findings.AddRange(Divergence(status));
         findings.AddRange(OfConsumers(status, now));
+        findings.AddRange(OfTopics(status));
         return Finding.Sorted(findings);
     }
 
@@ -235,8 +236,16 @@ internal static class ClusterFindings
         return findings;
 
         static (FindingKind, string, string) KeyOf(Finding finding) => (finding.Kind, finding.Topic, finding.Consumer);
-        static bool IsReady(Status replica) => ReplicaFindings.Of(replica).All(one => one.Kind.ReadyCheck is null);
     }
+
+    // Each replica judges its own disk. Of those that say the same of a topic, the leader speaks for all.
+    private static IEnumerable<Finding> OfTopics(ClusterStatus status) => status.Answered
+        .Where(node => node == status.Leader || IsReady(node.Status!))
+        .OrderByDescending(node => node == status.Leader)
+        .SelectMany(node => TopicFindings.Of(node.Status!))
+        .DistinctBy(finding => (finding.Topic, finding.Kind == FindingCatalogue.TopicNearLimit));
+
+    private static bool IsReady(Status replica) => ReplicaFindings.Of(replica).All(one => one.Kind.ReadyCheck is null);
 
     private static bool Answers(ClusterStatus status, string id) => status.Answered.Any(node => node.Status!.Id == id);
 

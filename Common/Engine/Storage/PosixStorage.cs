@@ -56,7 +56,7 @@ internal sealed class PosixStorage : IStorage
             using DiskMonitor.Call call = DiskMonitor.Begin(FileCallKind.Access, Location);
             try
             {
-                return OperatingSystem.IsWindows() ? WindowsFiles.FreeBytes(Location) : _drive!.AvailableFreeSpace;
+                return OperatingSystem.IsWindows() ? WindowsFiles.SpaceOf(Location).Free : _drive!.AvailableFreeSpace;
             }
             catch (IOException) when (!Directory.Exists(Location))
             {
@@ -65,6 +65,10 @@ internal sealed class PosixStorage : IStorage
             }
         }
     }
+
+    /// <summary>The size of the disk that holds a directory.</summary>
+    internal static long CapacityOf(string path) =>
+        OperatingSystem.IsWindows() ? WindowsFiles.SpaceOf(path).Total : new DriveInfo(path).TotalSize;
 
     /// <inheritdoc/>
     public IReadOnlyList<string> List()

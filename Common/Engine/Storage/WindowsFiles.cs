@@ -119,12 +119,13 @@ internal static partial class WindowsFiles
         return true;
     }
 
-    /// <summary>Bytes that the user can still write in a directory, also on a share or a mounted volume.</summary>
+    /// <summary>The user's free and total bytes in a directory, also on a share or a mounted volume.</summary>
     [SupportedOSPlatform("windows")]
-    public static long FreeBytes(string path)
+    public static (long Free, long Total) SpaceOf(string path)
     {
-        if (GetFreeSpace(Path.EndsInDirectorySeparator(path) ? path : path + '\\', out long free, out _, out _) != 0)
-            return free;
+        string folder = Path.EndsInDirectorySeparator(path) ? path : path + '\\';
+        if (GetFreeSpace(folder, out long free, out long total, out _) != 0)
+            return (free, total);
         int code = Marshal.GetLastPInvokeError();
         throw new IOException($"the free space of {path} cannot be read: {LibC.Describe(code)}", Win32 | code);
     }

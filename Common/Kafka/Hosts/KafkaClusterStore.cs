@@ -61,7 +61,7 @@ internal sealed class KafkaClusterStore(
     {
         if (partitions == 0)
             return false;
-        TopicStep step = KafkaTopicAdmin.Creation(topic, new TopicSettings { Partitions = (uint)partitions });
+        TopicStep step = KafkaTopicAdmin.Creation(topic, partitions);
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
         return reply.Failure is Failure.None or Failure.Exists ? true : throw TopicException.Of(reply);
     }

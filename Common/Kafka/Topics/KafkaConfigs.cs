@@ -52,6 +52,9 @@ internal static class KafkaConfigs
         "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
     ];
 
+    /// <summary>Those of a topic that a Kafka client creates: as in Kafka, seven days and no size.</summary>
+    public static TopicSettings Defaults => new(TopicState.Defaults) { AgeMs = TopicLimits.DefaultAgeMs };
+
     /// <summary>The settings of a topic, by name. Kafka's size limit is that of one partition.</summary>
     /// <param name="settings">All settings of the topic.</param>
     /// <param name="replicas">The number of replicas that clients are told of.</param>
@@ -73,10 +76,9 @@ internal static class KafkaConfigs
         Put(MinInSync, MajorityOf(replicas));
         ulong ageMs = policy.Deletes ? settings.AgeMs : TopicLimits.DefaultAgeMs;
         Put(Age, TextOf(ageMs), isDefault: ageMs == TopicLimits.DefaultAgeMs);
-        bool isLifted = settings.Bytes == 0
-            && (policy != CleanupPolicy.Default || ProduceRules.ValueOf(settings, Age) is not null);
-        bool hasDefaultSize = settings is { Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false };
-        Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize || isLifted);
+        // 1 GiB was the default before command version 10, so it too gives way to a stated age.
+        bool hasDefaultSize = settings is { Bytes: 0 or TopicLimits.DefaultBytes, HasPartitionBytes: false };
+        Put(Size, TextOf(settings.Bytes / settings.Partitions), isDefault: hasDefaultSize);
         foreach (DeclaredSetting declared in settings.Declared.Where(one => IsInForce(one, settings)))
             Put(declared.Name, declared.Value, isDefault: false);
         return [.. configs.Values];
@@ -149,7 +151,7 @@ internal static class KafkaConfigs
             [.. Of(TopicState.MergeAll(present, full), 1).Except(Of(TopicState.Merge(present, plain), 1))];
         bool isNew = TimeLimits.Any(name => IsTimeLimit(name, values.GetValueOrDefault(name)))
             || values.GetValueOrDefault(ProduceRules.TimeType) == ProduceRules.LogAppendTime;
-        change = new SettingsChange(mayBePlain && lost is [] ? null : full, isNew ? null : plain)
+        change = new SettingsChange(full, isNew ? null : plain)
         {
             // The plain form cannot say that the size limit was lifted with the age, and not by itself.
             IsFullOptional = mayBePlain && lost is [{ Name: Size, IsDefault: true }] && plain.AgeMs > 0,
@@ -254,15 +256,10 @@ internal static class KafkaConfigs
         var plain = new TopicSettings();
         if (values.TryGetValue(Age, out string? age))
             plain.AgeMs = AgeOf(age);
-        // Kafka has no default size limit, so a client that states an age means to keep everything until then.
-        bool keepsAll = plain.HasAgeMs
-            ? age is not null
-            : present.AgeMs != TopicLimits.DefaultAgeMs || ProduceRules.ValueOf(present, Age) is not null;
-        if (values.TryGetValue(Size, out string? size) && size is not null)
+        if (values.TryGetValue(Size, out string? size))
             plain.Bytes = PartitionBytesOf(size) is { } bytes ? Math.Max(bytes * present.Partitions, BytesMin) : 0;
-        else if (values.ContainsKey(Size))
-            plain.Bytes = keepsAll ? 0 : TopicLimits.DefaultBytes;
-        else if (plain.HasAgeMs && keepsAll && Of(present, 1).Any(one => one is { Name: Size, IsDefault: true }))
+        // Kafka has no default size limit, so a client that states an age means to keep everything until then.
+        else if (age is not null && Of(present, 1).Any(one => one is { Name: Size, IsDefault: true }))
             plain.Bytes = 0;
         return plain;
     }

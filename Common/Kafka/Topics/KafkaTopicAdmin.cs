@@ -16,12 +16,12 @@ internal sealed class KafkaTopicAdmin(TopicRequests requests, KafkaTopics topics
     public static readonly KafkaOutcome WrongCount =
         new(KafkaError.InvalidPartitions, $"a topic must have 1 to {TopicLimits.PartitionsMax} partitions");
 
-    /// <summary>The step that creates a topic whose keys go where Java's producer puts them.</summary>
-    public static TopicStep Creation(string topic, TopicSettings settings) => new()
+    /// <summary>The step that creates a topic with Kafka's retention, and Java's partitions for keys.</summary>
+    public static TopicStep Creation(string topic, int partitions) => new()
     {
         Kind = Kind.CreateWithPartitioner,
         Topic = topic,
-        Settings = new TopicSettings(settings) { Partitioner = Partitioner.Murmur2 },
+        Settings = new(KafkaConfigs.Defaults) { Partitions = (uint)partitions, Partitioner = Partitioner.Murmur2 },
     };
 
     /// <summary>What a client is told of a step that has failed.</summary>

@@ -1,4 +1,3 @@
-using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -52,13 +51,13 @@ internal sealed class KafkaTopicCreation(SettingsWriter writer, KafkaTopics topi
         KafkaOutcome outcome = Check(call, asked, partitions);
         if (outcome.Error != KafkaError.None)
             return Refusal(asked.Name, outcome);
-        var defaults = new TopicSettings(TopicState.Defaults) { Partitions = (uint)partitions };
+        var defaults = new TopicSettings(KafkaConfigs.Defaults) { Partitions = (uint)partitions };
         outcome = KafkaConfigs.Read(
             asked.Configs.Select(config => (config.Name, config.Value)), defaults, out SettingsChange change);
         if (outcome.Error != KafkaError.None)
             return Refusal(asked.Name, outcome);
 
-        TopicStep step = KafkaTopicAdmin.Creation(asked.Name, new TopicSettings { Partitions = (uint)partitions });
+        TopicStep step = KafkaTopicAdmin.Creation(asked.Name, partitions);
         WrittenSettings written = onlyChecks
             ? new(await CheckAbsentAsync(call, asked.Name).ConfigureAwait(false), IsFull: change.Full is not null)
             : await writer.WriteAsync(call, step, change).ConfigureAwait(false);

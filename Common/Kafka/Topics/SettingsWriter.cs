@@ -73,6 +73,9 @@ internal sealed class SettingsWriter(ICommandClient client, AppendStore producer
     private async Task<ClientResult> SendAsync(TopicStep step, Kind kind, TopicSettings settings)
     {
         var whole = new TopicStep(step) { Kind = kind };
+        // A step may name only one of the two sizes.
+        if (settings.HasPartitionBytes)
+            whole.Settings.ClearBytes();
         whole.Settings.MergeFrom(settings);
         ClientResult result = await client.WriteAsync(TopicCommand.Write(whole)).ConfigureAwait(false);
         producers.ForgetRules(step.Topic);

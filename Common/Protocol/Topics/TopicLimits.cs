@@ -60,10 +60,10 @@ internal static class TopicLimits
     /// <summary>The same for a limit of each partition.</summary>
     public const ulong PartitionBytesMax = BytesMax / PartitionsMax;
 
-    /// <summary>How long a topic keeps messages by default.</summary>
+    /// <summary>The default age of Kafka's topics, and of all topics before command version 10.</summary>
     public const ulong DefaultAgeMs = 7 * 86_400_000ul;
 
-    /// <summary>How much a topic keeps by default.</summary>
+    /// <summary>The default size of a topic that keeps messages until consumed; of all before version 10.</summary>
     public const ulong DefaultBytes = 1 << 30;
 
     /// <summary>Size of a page if the fetch names none.</summary>

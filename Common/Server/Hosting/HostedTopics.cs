@@ -38,6 +38,7 @@ internal sealed class HostedTopics : IDisposable
             Fetch = fetch,
             MakeState = makeState,
             SharesDisk = directory is not null,
+            HeadroomBytes = (directory is null ? memory.CapacityBytes : new TopicFolder(directory).CapacityBytes) / 10,
         };
         Port = directory is null ? port with { ReserveBytes = port.CacheBytes } : port;
     }

@@ -62,7 +62,7 @@ internal static class ReplicaMetrics
             set,
             [
                 .. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow),
-                .. TimerFindings.Of(status),
+                .. TimerFindings.Of(status), .. TopicFindings.Of(status),
             ]);
         AddCounters(set, status);
         foreach ((string name, Durations durations) in status.Durations)

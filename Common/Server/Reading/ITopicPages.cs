@@ -21,7 +21,7 @@ internal interface ITopicPages
     /// <summary>Whether it is a replica at which the start of a topic is the oldest message of the Loggers.</summary>
     bool ServesHistory => false;
 
-    /// <summary>The messages that a ticket opens. A trim hides messages from tickets unless history is served.</summary>
+    /// <summary>The messages that a ticket opens. They get no trimmed ones unless history is served.</summary>
     ITopicPages ForTickets => this;
 
     /// <summary>

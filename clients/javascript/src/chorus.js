@@ -44,8 +44,9 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 /**
  * @typedef {object} TopicOptions
  * @property {number} [partitions] The default is 1.
- * @property {string} [age] Older messages are removed. The default is "7d", and "none" means no limit.
- * @property {number} [limitBytes] Beyond this, the oldest are removed. The default is 1 GiB, and 0 means no limit.
+ * @property {string} [age] Older messages are removed. The default is "none", which means no limit.
+ * @property {number} [limitBytes] Beyond this, the oldest are removed. The default is 0, which means no limit;
+ * with `untilConsumed` it is 1 GiB.
  * @property {boolean} [untilConsumed] Keeps what a consumer has not finished. A full topic then refuses messages.
  * @property {boolean} [compact] Keeps the newest message of each key.
  * @property {AbortSignal} [signal]

@@ -115,8 +115,9 @@ class Chorus:
         """Creates a topic. If it exists, this changes the settings that are given.
 
         Args:
-            age: Older messages are removed. The default is "7d", and "none" means no limit.
-            limit_bytes: Beyond this, the oldest are removed. The default is 1 GiB, and 0 means no limit.
+            age: Older messages are removed. The default is "none", which means no limit.
+            limit_bytes: Beyond this, the oldest are removed. The default is 0, which means no limit; with
+                until_consumed it is 1 GiB.
             until_consumed: Keeps what a consumer has not finished. A full topic then refuses messages.
             compact: Keeps the newest message of each key.
         """

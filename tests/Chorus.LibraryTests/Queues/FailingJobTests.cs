@@ -117,7 +117,7 @@ public sealed class FailingJobTests : ConsumerTestBase
             await new DeadLetterTopic(Jobs.Requests, Dead, "jobs", consumer).CreateAsync(default);
             return (await Jobs.Requests.FindAsync(Dead, false, default))!.Settings.UntilConsumed;
         }
-        await Store.Topic(Dead).CreateAsync(new TopicOptions());
+        await Store.Topic(Dead).CreateAsync(new TopicOptions { Age = TimeSpan.FromDays(7), Bytes = 0 });
         Assert.True(await KeepsAfterLetterOfAsync("c"));
 
         await Store.Topic(Dead).ConfigureAsync(new TopicOptions { Age = TimeSpan.FromDays(7), UntilConsumed = false });
@@ -191,6 +191,7 @@ public sealed class FailingJobTests : ConsumerTestBase
     [Fact]
     public async Task A_dead_letter_topic_with_other_messages_keeps_its_retention()
     {
+        await Store.Topic("errors").CreateAsync(new TopicOptions { Age = TimeSpan.FromDays(7) });
         await Store.Topic("errors").PublishAsync("an event of the application");
         var letters = new DeadLetterTopic(Jobs.Requests, "errors", "jobs", "c");
 

@@ -44,6 +44,7 @@ internal sealed class MessageWorld : IDisposable
                     GraceMicros = GraceMicros,
                     SharesDisk = true,
                     ReserveBytes = ReserveBytes,
+                    HeadroomBytes = HeadroomBytes,
                     CacheBytes = 64 << 10,
                     ScrubStepMicros = 100_000,
                     ScrubPauseMicros = scrubsOften ? 1_000_000 : 3_600_000_000,
@@ -66,6 +67,9 @@ internal sealed class MessageWorld : IDisposable
 
     /// <inheritdoc cref="Compaction"/>
     public long LinkedMicrosMax { get; set; } = TimeSpan.MicrosecondsPerDay;
+
+    /// <inheritdoc cref="Compaction"/>
+    public long HeadroomBytes { get; set; }
 
     /// <inheritdoc cref="Compaction"/>
     public long GraceMicros { get; set; } = 30_000_000;

@@ -41,6 +41,7 @@ internal sealed class TableWriter(TopicCaller caller, string name, int writer)
             Topic = name,
             TopicId = topic.Id,
             Partition = (uint)caller.Random.Next(topic.Partitions.Length),
+            KnowsPartitioner = true,
             Messages = messages.ToByteString(),
         };
         caller.Write(TopicCommand.Write(step), _ => caller.After(_thinkMicros, Think));

@@ -145,6 +145,7 @@ internal sealed class SiteLoad
             Topic = name,
             TopicId = topic.Id,
             Partition = (uint)_caller.Random.Next(topic.Partitions.Length),
+            KnowsPartitioner = true,
             Messages = messages.ToByteString(),
         };
     }

@@ -219,7 +219,10 @@ internal sealed class TimerLedger : IMessageSink
                 && HeaderOf(message, TimerRules.DueHeader) == TimerRules.TextOf(timer.ShownMicros),
             "a timer publishes its message", timer);
         Topic topic = State.Find(timer.Step.Topic)!;
-        int partition = message.HasKey ? ShardSlots.Of(message.Key.Span) % topic.Partitions.Length : key.Partition;
+        int hash = topic.Settings.Partitioner == Partitioner.Murmur2
+            ? Murmur2.Of(message.Key.Span)
+            : ShardSlots.Of(message.Key.Span);
+        int partition = message.HasKey ? hash % topic.Partitions.Length : key.Partition;
         Require(key.Files == topic.Files && key.Partition == partition, "a key chooses the partition", timer);
     }
 

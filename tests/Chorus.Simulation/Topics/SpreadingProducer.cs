@@ -45,6 +45,7 @@ internal sealed class SpreadingProducer(TopicCaller caller, string topicName)
             Topic = topic.Name,
             TopicId = topic.Id,
             Partition = (uint)PartitionChoice.Of(topic.Partitions.Length, false, default, caller.Name, sequence)!,
+            KnowsPartitioner = true,
             Producer = caller.Name,
             Lasting = true,
             Sequences = { (ulong)sequence },

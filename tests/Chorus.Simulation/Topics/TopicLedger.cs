@@ -202,7 +202,7 @@ internal sealed class TopicLedger
             _kafka.Begin(result.Producer, timeMicros);
             return;
         }
-        ModelTopic topic = Find(step.Topic) ?? Create(step, result.TopicId);
+        ModelTopic topic = Find(step.Topic) ?? Create(step, result);
         if ((step.Kind == Kind.Grow ? !_byId.TryAdd(result.TopicId, topic) : result.TopicId != topic.Id)
             || (step.TopicId != 0 && step.TopicId != topic.Id))
             throw new Violation("an id names one topic", $"{step.Kind} for {step.TopicId} changes {topic.Id}");
@@ -267,12 +267,19 @@ internal sealed class TopicLedger
         return settings;
     }
 
-    private ModelTopic Create(TopicStep step, ulong id)
+    private ModelTopic Create(TopicStep step, TopicResult result)
     {
+        ulong id = result.TopicId;
         _seen.NoteIf(_byId.Values.Any(former => former.Name == step.Topic), Situation.TopicCreatedAgain);
-        TopicSettings settings = step.Settings is not null
-            ? SettingsOf(step)
-            : new() { Partitions = 1, AgeMs = TopicLimits.DefaultAgeMs, Bytes = TopicLimits.DefaultBytes };
+        bool hasSafeDefaults = _log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults;
+        if (hasSafeDefaults && result.Partitioner != Partitioner.Murmur2)
+            throw new Violation("a new topic hashes keys as Kafka does", $"{step.Topic} gets {result.Partitioner}");
+        TopicSettings settings = step.Settings is not null ? SettingsOf(step) : new() { Partitions = 1 };
+        if (step.Settings is null && !hasSafeDefaults)
+            (settings.AgeMs, settings.Bytes) = (TopicLimits.DefaultAgeMs, TopicLimits.DefaultBytes);
+        TopicSettings actual = _log.Store.Topics.Find(step.Topic)!.Settings;
+        if (step.Settings is null && (actual.AgeMs, actual.Bytes) != (settings.AgeMs, settings.Bytes))
+            throw new Violation("a new topic has the default limits", $"{step.Topic} gets {actual}");
         ModelTopic topic = _byName[step.Topic] = new ModelTopic(step.Topic, id, settings);
         return _byId.TryAdd(id, topic) ? topic : throw new Violation("an id names one topic", $"{id} is used again");
     }

@@ -73,6 +73,7 @@ internal sealed class TopicProducer
         var step = new TopicStep
         {
             Kind = TopicStep.Types.Kind.Publish,
+            KnowsPartitioner = true,
             Topic = _topic,
             TopicId = topic.Id,
             Producer = $"{_caller.Name}.{++_streams}",

@@ -85,6 +85,11 @@ internal static class FindingConditions
         ["bucket_damaged"] = scene => scene.Count(LoggerStatus.DamagedObjects),
         ["topic_losing_keys"] = scene => scene.Leader.Topics =
             new TopicSummary { Largest = { new TopicUsage { Name = "t", LiveExceedsLimit = true } } }.ToByteString(),
+        ["topic_refused"] = scene =>
+            scene.Leader.Topics = SummaryOf(new() { Growth = TopicUsage.Types.Growth.Refused }),
+        ["topic_filling_disk"] = scene =>
+            scene.Follower.Topics = SummaryOf(new() { Growth = TopicUsage.Types.Growth.Refused }),
+        ["topic_near_limit"] = scene => scene.Leader.Topics = SummaryOf(new() { NearLimit = new() { Consumer = "c" } }),
         ["timer_overdue"] = scene => scene.Leader.Topics = new TopicSummary
         {
             TimerTopics = { new TimerUsage { Topic = "t", OverdueMs = 60_000, Cause = "full", Cure = "Trim it" } },
@@ -192,6 +197,9 @@ internal static class FindingConditions
         durations.Add(200_000, 1_000);
         return durations.Describe();
     }
+
+    private static ByteString SummaryOf(TopicUsage topic) =>
+        new TopicSummary { Largest = { new TopicUsage(topic) { Name = "t" } } }.ToByteString();
 
     private static long Ago(int seconds) => (DateTimeOffset.UtcNow.ToUnixTimeSeconds() - seconds) * Second;
 }

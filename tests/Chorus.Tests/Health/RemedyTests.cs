@@ -100,6 +100,7 @@ public sealed class RemedyTests : IDisposable
         using var server = new Fixtures.ReplicaProcess("a", _shell.In("a"));
         server.Start(("DOTNET_GCHeapHardLimit", "10000000"), "-inmem");
         _shell.Use(server.Client);
+        _shell.Run("topic create t -size 1G");
         Waiting.Poll(() => _shell.Program.RunWithInput(Lines(100), "publish", "t") != 0, "a refused publish");
         // The log is being cut too, which makes no room for messages in memory.
         Assert.Contains("Trim or delete a topic", _shell.Program.Error);
@@ -160,6 +161,34 @@ public sealed class RemedyTests : IDisposable
         _shell.Follow(_shell.Await("messages_lost"), "topic accept-loss TOPIC", "t");
 
         _shell.AwaitGone("messages_lost");
+    }
+
+    [Fact]
+    public void A_topic_that_fills_the_memory_for_messages_gets_a_size()
+    {
+        using var server = new Fixtures.ReplicaProcess("a", _shell.In("a"));
+        server.Start(("DOTNET_GCHeapHardLimit", "10000000"), "-inmem");
+        _shell.Use(server.Client);
+        Waiting.Poll(() => _shell.Program.RunWithInput(Lines(10), "publish", "t") != 0, "a refused publish");
+        _shell.Run("publish other message");
+
+        _shell.Follow(_shell.Await("topic_refused"), "topic set t -size SIZE", "10M");
+
+        _shell.AwaitGone("topic_refused");
+        Waiting.Poll(() => _shell.Program.Run("publish", "t", "message") == 0, "a publish");
+    }
+
+    [Fact]
+    public void A_limit_is_lifted_before_it_removes_unread_messages()
+    {
+        Start("a");
+        _shell.Run("topic create t -size 4M");
+        _shell.Run("consumer reset t c -to start");
+        _shell.Run("publish t", Lines(40));
+
+        _shell.Follow(_shell.Await("topic_near_limit"), "topic set t -size none");
+
+        _shell.AwaitGone("topic_near_limit");
     }
 
     [Fact]

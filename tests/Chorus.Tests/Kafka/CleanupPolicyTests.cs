@@ -28,7 +28,7 @@ public sealed class CleanupPolicyTests
     [InlineData("cleanup.policy=", false, 0, 0)]
     public void Limits_apply_only_with_delete(string requests, bool compacts, ulong ageMs, ulong bytes)
     {
-        TopicSettings settings = TopicState.Defaults;
+        TopicSettings settings = KafkaConfigs.Defaults;
         Dictionary<string, string?> stated = [];
 
         foreach (string request in requests.Split("; "))
@@ -50,7 +50,7 @@ public sealed class CleanupPolicyTests
     [Fact]
     public void A_cluster_without_version_6_does_not_get_delete_instead()
     {
-        KafkaConfigs.Read([("cleanup.policy", "compact")], TopicState.Defaults, out SettingsChange change);
+        KafkaConfigs.Read([("cleanup.policy", "compact")], KafkaConfigs.Defaults, out SettingsChange change);
 
         Assert.Null(change.Plain);
     }
@@ -58,7 +58,7 @@ public sealed class CleanupPolicyTests
     [Fact]
     public void A_size_for_all_partitions_stays_one_when_compaction_is_added()
     {
-        var settings = new TopicSettings(TopicState.Defaults) { Partitions = 10, Bytes = 100 << 20 };
+        var settings = new TopicSettings(KafkaConfigs.Defaults) { Partitions = 10, Bytes = 100 << 20 };
 
         KafkaConfigs.Read([("cleanup.policy", "compact,delete")], settings, out SettingsChange change);
 
@@ -72,9 +72,9 @@ public sealed class CleanupPolicyTests
     public void AlterConfigs_resets_only_the_policy_that_is_the_default(string policy, bool isReset)
     {
         (string, string?)[] configs = [("cleanup.policy", policy), ("segment.ms", "1")];
-        KafkaConfigs.Read(configs, TopicState.Defaults, out SettingsChange change);
+        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out SettingsChange change);
 
-        TopicSettings settings = TopicState.MergeWithCompaction(TopicState.Defaults, change.Full!);
+        TopicSettings settings = TopicState.MergeWithCompaction(KafkaConfigs.Defaults, change.Full!);
 
         Assert.Equal(isReset, KafkaConfigs.Resettable(settings).Contains("cleanup.policy"));
     }
@@ -87,7 +87,7 @@ public sealed class CleanupPolicyTests
             ("cleanup.policy", "compact"), ("delete.retention.ms", "-1"), ("max.compaction.lag.ms", $"{long.MaxValue}"),
         ];
 
-        KafkaConfigs.Read(configs, TopicState.Defaults, out SettingsChange change);
+        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out SettingsChange change);
 
         Assert.Equal(new(0, null, (long)TopicLimits.AgeMsMax), CompactionSettings.Of(change.Full!));
     }
@@ -97,7 +97,7 @@ public sealed class CleanupPolicyTests
     [InlineData(5, "compact,delete")]
     public void A_topic_of_the_own_tools_shows_what_applies(ulong ageMs, string policy)
     {
-        var settings = new TopicSettings(TopicState.Defaults) { Compact = true, AgeMs = ageMs, Bytes = 0 };
+        var settings = new TopicSettings(KafkaConfigs.Defaults) { Compact = true, AgeMs = ageMs, Bytes = 0 };
 
         Assert.Equal(policy, KafkaConfigs.Of(settings, 1).Single(one => one.Name == "cleanup.policy").Value);
     }

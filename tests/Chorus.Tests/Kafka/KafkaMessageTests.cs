@@ -131,11 +131,15 @@ public sealed class KafkaMessageTests(KafkaServer server)
             Enumerable.Range(0, 500).Select(i => $"{i}"), _clients.Read(_topic, 500).Select(one => one.Message.Value));
     }
 
-    [Fact]
-    public async Task A_key_has_the_same_partition_for_Kafka_HTTP_and_the_client_library()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_key_has_the_same_partition_for_Kafka_HTTP_and_the_client_library(bool isCreatedByKafka)
     {
         using var producer = _clients.Producer(("partitioner", "murmur2_random"), ("linger.ms", "0"));
         await using var store = new KeyValueStore(Waiting.PatientOptions(server.ClientAddress));
+        if (!isCreatedByKafka)
+            await store.Topic(_topic).CreateAsync(new TopicOptions { Partitions = 5 });
         foreach (string key in (string[])["a", "bc", "def", "ghij", "order-17", "a longer key than the others"])
         {
             int partition = (await producer.ProduceAsync(_topic, new Message { Key = key })).Partition;

@@ -1,5 +1,3 @@
-using Chorus.Common.KeyValue;
-using Chorus.Kafka.Topics;
 using Confluent.Kafka;
 using Confluent.Kafka.Admin;
 using Message = Confluent.Kafka.Message<string?, string?>;
@@ -49,12 +47,19 @@ public sealed class KafkaSettingsTests(KafkaServer server) : IDisposable
         Assert.Equal("-1", (await DescribeAsync())["retention.bytes"].Value);
     }
 
-    [Fact]
-    public void A_stated_age_alone_does_not_need_command_version_5()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_new_topic_has_seven_days_and_no_size(bool isCreatedByFirstUse)
     {
-        KafkaConfigs.Read([("retention.ms", "2592000000")], TopicState.Defaults, out SettingsChange change);
+        if (isCreatedByFirstUse)
+            await _producer.ProduceAsync(_topic, new Message { Value = "first" });
+        else
+            await CreateAsync("segment.ms", "1");
 
-        Assert.Equal((true, true, 0ul), (change.IsFullOptional, change.Plain!.HasBytes, change.Plain.Bytes));
+        var configs = await DescribeAsync();
+
+        Assert.Equal(("604800000", "-1"), (configs["retention.ms"].Value, configs["retention.bytes"].Value));
     }
 
     [Fact]

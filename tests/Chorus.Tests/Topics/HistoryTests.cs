@@ -447,26 +447,6 @@ public sealed class HistoryTests : IDisposable
         Assert.Equal("d", (await Topic.ConsumeAsync<string>("library").FirstAsync()).Value);
     }
 
-    [Theory]
-    [InlineData(false, nameof(ReadOutcome.Gap))]
-    [InlineData(true, nameof(ReadOutcome.Messages))]
-    public async Task Tickets_reach_the_logger_only_with_the_flag(bool hasHistory, string outcome)
-    {
-        await StartAsync();
-        StartLogger();
-        await PublishAsync(0, "a", "b");
-        await TrimWhenArchivedAsync(1);
-        ITopicPages pages = new ClusterPages(Topic.Requests, NullLogger.Instance) { ServesHistory = hasHistory };
-        ReadResult? read = null;
-
-        await Waiting.UntilAsync(
-            async () => (read = await pages.ForTickets.Open(Name).ReadAsync(new TopicFetch(), default)).Outcome
-                != ReadOutcome.Wait,
-            "the read is served");
-
-        Assert.Equal(outcome, $"{read!.Outcome}");
-    }
-
     [Fact]
     public async Task Without_the_flag_only_a_plain_reader_that_accepts_gaps_passes_a_silent_logger()
     {

@@ -36,7 +36,7 @@ internal sealed class LogClock
 
     /// <summary>
     /// The longest pause that is believed of running machines, or at a start without a majority of two or more clocks.
-    /// It covers a weekend, and is less than half of the default retention of topics.
+    /// It covers a weekend, and is less than half of the default retention of Kafka's topics.
     /// </summary>
     public const long PauseMicrosMax = 3 * DayMicros;
 

@@ -22,6 +22,7 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
     private readonly ReplicaOptions _options;
     private readonly TopicPort _port;
     private readonly TopicState _state;
+    private readonly RecordLog _log;
     private readonly TopicDisk _disk;
     private readonly MessageFlush _flush;
     private readonly MessageWriteBack _writeBack;
@@ -54,6 +55,7 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
         (_trimmed, _reader) = (trimmed, replica.Ports.Reader ?? replica.Log.Reader);
         (_freeSpace, _freeBytes) = (new FreeSpaceProbe(port.Storage), port.Storage.FreeBytes);
         (_options, _port, _state, _disk, _clock, _logger) = (options, port, state, disk, clock, logger);
+        _log = replica.Log;
         Cache = new BatchCache(port.BlockBytes, port.CacheBytes);
         Limits = new BacklogLimits(port.CacheBytes);
         Writer = port.Files.Add(new ExtentWriter(port.Storage, port.OpenFilesMax, options.Incarnation));
@@ -141,6 +143,18 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
     /// <summary>Whether publishes would take space that the log needs.</summary>
     public bool IsShortOfSpace => !HasFree(_port.ReserveBytes);
 
+    /// <summary>The room for messages. What the replica gives up when the disk fills counts as free.</summary>
+    public Headroom Headroom
+    {
+        get
+        {
+            long freeBytes = Math.Min(FreeBytes, long.MaxValue / 2) - Cache.UnwrittenBytes
+                - _state.Transactions.StagedBytes;
+            long yieldingBytes = _trimmed.Bytes + IndexBytes + YieldingLogBytes;
+            return new Headroom(_port.HeadroomBytes, freeBytes + yieldingBytes - _port.ReserveBytes);
+        }
+    }
+
     /// <summary>Whether large batches are written twice because the file system refuses hard links.</summary>
     public bool IsLinkRefused => Writer.Places.HasLinkFailed && !_isDiskFull;
 
@@ -177,6 +191,13 @@ internal sealed class MessageStore : IMessageSink, IScrubbedFiles
 
     /// <summary>Whether it has no files, and nothing to do.</summary>
     public bool IsUnused => _state.LastId == 0 && _held.Count == 0 && _garbage.Count == 0;
+
+    // A cut leaves the newest segments, and frees none that large batches keep.
+    private long YieldingLogBytes => !_port.SharesDisk ? 0 : Math.Max(
+        0, _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next) - (2 * _log.SegmentBytes) - Reclaimer.UsedBytes);
+
+    /// <summary>Whether publishes to a topic are refused for lack of space.</summary>
+    public bool LacksSpaceFor(Topic topic) => IsShortOfSpace || Headroom.Refuses(topic);
 
     /// <summary>How much of an extent is here.</summary>
     public int HeldOf(ExtentKey key) => _held.GetValueOrDefault(key);

@@ -61,7 +61,7 @@ internal sealed record TopicPort
 
     /// <summary>
     /// The age at which such batches are copied after all, because their segment also holds data that was deleted. It
-    /// is above the usual retention of a week.
+    /// is above Kafka's default retention of a week.
     /// </summary>
     public long LinkedMicrosMax { get; init; } = 8 * TimeSpan.MicrosecondsPerDay;
 
@@ -76,6 +76,9 @@ internal sealed record TopicPort
 
     /// <summary>Free space that publishes leave for the log, so that keys can still be written.</summary>
     public long ReserveBytes { get; init; } = 256 << 20;
+
+    /// <summary>Free space beyond the reserve that large topics without a size leave for the other topics.</summary>
+    public long HeadroomBytes { get; init; }
 
     /// <summary>Whether the log is on the same disk, so that a shorter log makes room for messages.</summary>
     public bool SharesDisk { get; init; }

@@ -1,6 +1,7 @@
 using System.Text;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
@@ -289,6 +290,11 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         lock (_state.Lock)
         {
             bool isShort = _store.IsShortOfSpace;
+            if (!isShort && FindTooLarge(new StoreCommand(command)) is { } topic)
+            {
+                RefuseForHeadroom(target, topic);
+                return false;
+            }
             // A staged batch goes to the disk only with its commit.
             bool mustWait = _store.IsBehind && !TransactionRules.IsStage(new StoreCommand(command));
             if (!(isShort || mustWait)
@@ -428,6 +434,30 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         && (_options.MemoryQuotaBytes == 0
             || _store.Cache.UnwrittenBytes + (_size?.UsedBytes ?? 0) < _options.MemoryQuotaBytes);
 
+    // The first topic of a command that gets messages, and must leave the rest of the disk to others.
+    private Topic? FindTooLarge(in StoreCommand command)
+    {
+        if (_store.HasFree(_port.ReserveBytes + _port.HeadroomBytes))
+            return null;
+        for (var steps = new WireReader(command.TopicBody); steps.Read();)
+        {
+            if (steps.Field != TopicSteps.StepsFieldNumber)
+                continue;
+            TopicStep.Types.Kind kind = TopicCommand.KindOf(steps.Bytes);
+            if (!kind.IsPublish() && !kind.IsAppend())
+                continue;
+            string name = Encoding.UTF8.GetString(TopicCommand.FieldOf(steps.Bytes, TopicStep.TopicFieldNumber));
+            if (_state.Find(name) is { } topic && _store.Headroom.Refuses(topic))
+                return topic;
+        }
+        return null;
+    }
+
+    private void RefuseForHeadroom(in ReplyTarget target, Topic topic) => _responder.Refuse(
+        target, Code.DiskFull, RefusalReason.DiskFull,
+        TopicFindings.RefusalText(topic.Name, (ulong)topic.Bytes, isDurable: _port.SharesDisk),
+        TopicFindings.GrowthCure(topic.Name, isDurable: _port.SharesDisk));
+
     private void RefuseForSpace(in ReplyTarget target)
     {
         if (_state.PartitionCount == 0 && (!IsPublishWaiting || IsLogMakingRoom))
@@ -456,7 +486,8 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
         long reservedBytes = _port.ReserveBytes + Math.Max(0, _options.Snapshots.KeepBytes - logBytes);
         var logTime = DateTimeOffset.FromUnixTimeMilliseconds((_clock.UnixMicros - _time.WallAheadMicros) / 1_000);
         IEnumerable<ConsumerLag> consumers = TopicSummaries.Listed(_consumers.Describe(), logTime);
-        TopicSummary summary = TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers);
+        TopicSummary summary =
+            TopicSummaries.Of(_state, _store, _repair.FetchedTotal, reservedBytes, consumers, logTime);
         summary.Transactions =
             _state.Transactions.Activity.Describe(_state.Transactions, logTime.ToUnixTimeMilliseconds() * 1_000);
         TopicSummaries.AddShortenedWindows(summary, _state.Producers, logTime);

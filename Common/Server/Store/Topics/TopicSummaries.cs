@@ -1,6 +1,7 @@
 using Chorus.Common.KeyValue;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Growth = Chorus.Common.Protocol.TopicUsage.Types.Growth;
 
 namespace Chorus.Common.Store;
 
@@ -9,14 +10,19 @@ internal static class TopicSummaries
 {
     private const int ListedMax = 100;
 
+    // When the topics without a size fill the disk, this many of the largest are named.
+    private const int NamedMax = 3;
+
     /// <summary>Makes the summary; needs the lock of the state.</summary>
     /// <param name="state">The topics.</param>
     /// <param name="store">Their files.</param>
     /// <param name="fetchedFiles">Files that were completed from other nodes.</param>
     /// <param name="claimedBytes">The free space that is not for messages.</param>
     /// <param name="consumers">Those from <see cref="Listed"/>.</param>
+    /// <param name="logTime">The time of the log.</param>
     public static TopicSummary Of(
-        TopicState state, MessageStore store, long fetchedFiles, long claimedBytes, IEnumerable<ConsumerLag> consumers)
+        TopicState state, MessageStore store, long fetchedFiles, long claimedBytes, IEnumerable<ConsumerLag> consumers,
+        DateTimeOffset logTime)
     {
         return new()
         {
@@ -33,13 +39,8 @@ internal static class TopicSummaries
             MissingBytes = store.MissingBytes,
             LimitBytes = (ulong)Math.Min(state.Topics.Sum(topic => (decimal)topic.Settings.Bytes), long.MaxValue),
             FreeBytes = (ulong)Math.Max(0, store.FreeBytes),
-            Largest =
-            {
-                // A large topic must not displace one that is losing keys.
-                state.Topics.OrderByDescending(topic => IsLosingKeys(topic))
-                    .ThenByDescending(topic => topic.Bytes).Take(ListedMax).OrderByDescending(topic => topic.Bytes)
-                    .Select(topic => UsageOf(topic)),
-            },
+            ProducerBytes = (ulong)state.Producers.UsedBytes,
+            Largest = { ListTopics(state, store.Headroom, logTime.ToUnixTimeMilliseconds() * 1_000) },
             Lags = { consumers },
         };
     }
@@ -58,6 +59,36 @@ internal static class TopicSummaries
     public static IEnumerable<ConsumerLag> Listed(IEnumerable<ConsumerLag> all, DateTimeOffset now) => all
         .OrderByDescending(consumer => UrgencyOf(consumer, now)).ThenByDescending(BacklogOf)
         .Take(ListedMax).OrderByDescending(BacklogOf);
+
+    // A large topic must not displace one that a finding is about.
+    private static IEnumerable<TopicUsage> ListTopics(TopicState state, Headroom headroom, long timeMicros)
+    {
+        Topic[] filling = FindFilling(state, headroom);
+        List<TopicUsage> all = [];
+        foreach (Topic topic in state.Topics)
+        {
+            TopicUsage usage = UsageOf(topic);
+            usage.NearLimit = UnreadMessages.NearLimitOf(state, topic, timeMicros);
+            if (headroom.Refuses(topic))
+                usage.Growth = Growth.Refused;
+            else if (filling.Contains(topic))
+                usage.Growth = Growth.FillingDisk;
+            all.Add(usage);
+        }
+        return all.OrderByDescending(usage => usage.LiveExceedsLimit || usage.Growth != Growth.Harmless)
+            .ThenByDescending(usage => usage.NearLimit is not null).ThenByDescending(usage => usage.Bytes)
+            .Take(ListedMax).OrderByDescending(usage => usage.Bytes);
+    }
+
+    private static Topic[] FindFilling(TopicState state, Headroom headroom)
+    {
+        Topic[] unsized = [.. state.Topics.Where(topic => topic.Settings.Bytes == 0)];
+        if (!headroom.IsNear(unsized.Sum(topic => topic.Bytes)))
+            return [];
+        // To limit a topic that is much smaller than the largest would not help.
+        long bytesMin = unsized.Max(topic => topic.Bytes) / 10;
+        return [.. unsized.Where(topic => topic.Bytes > bytesMin).OrderByDescending(one => one.Bytes).Take(NamedMax)];
+    }
 
     private static TopicUsage UsageOf(Topic topic)
     {

@@ -46,6 +46,9 @@ internal sealed class TrimmedFiles(TopicPort port, Func<Configuration> members, 
     /// <summary>How many there are.</summary>
     public int Count => _files.Count;
 
+    /// <summary>Their length.</summary>
+    public long Bytes => _bytes;
+
     /// <summary>Whether files that could be deleted only wait for their turn.</summary>
     public bool IsPacing { get; private set; }
 

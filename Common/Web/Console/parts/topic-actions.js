@@ -9,7 +9,7 @@ import { findOffsets, partitionField, placeFields } from "./place.js";
 
 const AGE_UNITS = { days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1_000, milliseconds: 1 };
 const SIZE_UNITS = { GiB: 2 ** 30, MiB: 2 ** 20, bytes: 1 };
-const DEFAULTS = { age_ms: 7 * AGE_UNITS.days, limit_bytes: SIZE_UNITS.GiB, compact: false, until_consumed: false };
+const DEFAULTS = { age_ms: 0, limit_bytes: 0, compact: false, until_consumed: false };
 const COMPRESSIONS = [
   ["producer", "As Kafka's producers send it"],
   ["zstd", "zstd"],
@@ -38,7 +38,7 @@ function settingFields(topic) {
     checkbox(
       "Compact",
       compact,
-      "Keep only the newest message of each key. This lifts limits that are at their defaults.",
+      "Keep only the newest message of each key. This lifts limits of 7 days and 1 GiB.",
     ),
     checkbox("Keep until consumed", untilConsumed, "Remove a message when all consumers have read it, and not before."),
   ];
@@ -81,7 +81,9 @@ export function createTopic(page) {
     ],
     action: "Create",
     async run(values) {
-      const body = { partitions: Number(values.partitions), ...changesOf(values, DEFAULTS) };
+      // Both limits are always named, because the server's own defaults depend on the other settings and its version.
+      const limits = { age_ms: 0, limit_bytes: 0 };
+      const body = { partitions: Number(values.partitions), ...limits, ...changesOf(values, DEFAULTS) };
       await change("PUT", topicPath(values.topic), body, { "If-None-Match": "*" });
       go(addressOf(["topics", values.topic]));
       return `Created topic ${values.topic}.`;

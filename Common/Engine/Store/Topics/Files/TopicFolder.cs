@@ -18,6 +18,9 @@ internal sealed class TopicFolder(IStorage parent, string folderName = TopicFold
     /// <inheritdoc/>
     public long FreeBytes => (Existing ?? parent).FreeBytes;
 
+    /// <summary>The size of its disk.</summary>
+    public long CapacityBytes => PosixStorage.CapacityOf(Existing?.Location ?? parent.Location);
+
     private PosixStorage? Existing => _folder ?? (IsThere() ? Created : null);
 
     private PosixStorage Created => _folder ??= new PosixStorage(Location);

@@ -88,6 +88,15 @@ internal readonly struct ReplayRules(byte version)
     /// <summary>A full table of transactional ids first evicts those of an application that has many.</summary>
     public bool EvictsLongSeriesFirst { get; init; } = version >= CommandVersions.LargeTransactions;
 
+    /// <summary>A new topic has no limit that removes messages, unless its creator names one.</summary>
+    public bool NewTopicsKeepAll { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>The default size goes with the setting "until consumed", under which it has only refused.</summary>
+    public bool DefaultSizeOnlyRefuses { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>Every new topic assigns keys to partitions as Kafka's Java producer does.</summary>
+    public bool NewTopicsUseMurmur2 { get; init; } = version >= CommandVersions.SafeDefaults;
+
     /// <summary>No number of newer producers displaces one. The leader limits them by the memory quota.</summary>
     public bool KeepsAllProducers { get; init; } = version >= CommandVersions.SafeDefaults;
 

@@ -28,6 +28,8 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
             step.Topic, step.Kind.IsCreation() ? step.Settings : null, timeMicros, PartitionerOf(step));
         if (step.Kind == Kind.Grow)
             state.Grow(topic, step.Settings.Partitions, index, timeMicros);
+        if (step.Kind.IsSetting() && state.Rules.DefaultSizeOnlyRefuses)
+            LiftDefaultSize(topic, step.Settings);
         TopicResult result = TopicConditions.ResultOf(topic);
         switch (step.Kind)
         {
@@ -149,6 +151,14 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
         if (settings.HasPartitionBytes)
             topic.DroppedMicros = 0;
         KafkaOffsets.NoteSettings(state, topic);
+    }
+
+    // Once the topic stops waiting for its consumers, a size that nobody has chosen would remove messages.
+    private void LiftDefaultSize(Topic topic, TopicSettings? changes)
+    {
+        if (changes is { HasUntilConsumed: true, UntilConsumed: false }
+            && topic.Settings is { UntilConsumed: true, Bytes: TopicLimits.DefaultBytes, HasPartitionBytes: false })
+            state.Configure(topic, new TopicSettings(topic.Settings) { Bytes = 0 });
     }
 
     private void Publish(Partition partition, TopicStep step, StepMessages all, TopicResult result)

@@ -24,20 +24,14 @@ internal sealed class TopicState
         Transactions = new TransactionTable(this);
     }
 
-    /// <summary>The settings of a topic that names none.</summary>
-    public static TopicSettings Defaults => new()
-    {
-        Partitions = 1,
-        AgeMs = TopicLimits.DefaultAgeMs,
-        Bytes = TopicLimits.DefaultBytes,
-        UntilConsumed = false,
-    };
-
     /// <summary>
     /// Whether the rules of version 4 are adopted: the oldest extent of each partition does not count against the size
     /// limit, so that <c>Apply</c> never removes too much. Leaders trim the excess.
     /// </summary>
     public bool KeepsOldestExtents => _rules is not null;
+
+    /// <summary>The settings of a topic that names none.</summary>
+    public static TopicSettings Defaults => new() { Partitions = 1, AgeMs = 0, Bytes = 0, UntilConsumed = false };
 
     /// <summary>The command version that is switched on. May be read without the lock.</summary>
     public byte EnabledVersion => _rules?.Version ?? CommandVersions.AlwaysEnabled;
@@ -167,7 +161,8 @@ internal sealed class TopicState
     public Topic Create(string name, TopicSettings? settings, long timeMicros, Partitioner partitioner = default)
     {
         ulong id = NextId(timeMicros);
-        TopicSettings all = Merge(new TopicSettings(Defaults) { Partitioner = partitioner }, settings);
+        TopicSettings all = Merge(DefaultsFor(settings), settings);
+        all.Partitioner = Rules.NewTopicsUseMurmur2 ? Partitioner.Murmur2 : partitioner;
         if (Rules.NewTopicsKeepCompression)
             all.Compression = Compression.Producer;
         return Add(new Topic(new TopicInfo { Name = name, Id = id, Files = id, Settings = all }));
@@ -179,7 +174,7 @@ internal sealed class TopicState
         if (topic.Companion is not null)
             return topic.Companion;
         ulong id = NextId(timeMicros);
-        var settings = new TopicSettings(Defaults) { Partitions = topic.Settings.Partitions, AgeMs = 0, Bytes = 0 };
+        var settings = new TopicSettings(Defaults) { Partitions = topic.Settings.Partitions };
         string name = Companions.NameOf(topic.Name, topic.Files);
         var info = new TopicInfo { Name = name, Id = id, Files = id, Settings = settings };
         return Add(new Topic(info) { Owner = topic });
@@ -572,6 +567,14 @@ internal sealed class TopicState
         _byFiles.Remove(topic.Files);
         Sink?.NoteTopicChange();
         Digest.Remove(topic);
+    }
+
+    private TopicSettings DefaultsFor(TopicSettings? chosen)
+    {
+        if (!Rules.NewTopicsKeepAll)
+            return new(Defaults) { AgeMs = TopicLimits.DefaultAgeMs, Bytes = TopicLimits.DefaultBytes };
+        // The size of such a topic removes nothing. It makes the producers wait for a consumer that has stopped.
+        return chosen is { UntilConsumed: true } ? new(Defaults) { Bytes = TopicLimits.DefaultBytes } : Defaults;
     }
 
     private bool TryAdd(Topic topic)

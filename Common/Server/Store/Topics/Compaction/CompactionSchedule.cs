@@ -56,7 +56,8 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
             return null;
         CompactionSettings times = history.Times;
         long lagMicros = Math.Min(options.LagMicros, times.LagMsMax * 1_000 ?? long.MaxValue);
-        long cutoffMicros = timeMicros - Math.Max(store.IsShortOfSpace ? 0 : lagMicros, times.LagMsMin * 1_000);
+        bool lacksSpace = store.LacksSpaceFor(partition.Topic);
+        long cutoffMicros = timeMicros - Math.Max(lacksSpace ? 0 : lagMicros, times.LagMsMin * 1_000);
         var plan = new CompactionPlan(partition, timeMicros, cutoffMicros, times.GoingShareMin);
         CompactionProgress progress = partition.Compaction ?? new CompactionProgress();
         if (progress.HasCursor)
@@ -183,7 +184,8 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
         bool isForced = times.LagMsMax is { } lagMsMax && clock.MonotonicMicros >= history.ForceAtMicros
             && (hasExpired || HasWaited(history.Clean, lagMsMax * 1_000));
         bool mayDropTombstones = hasExpired && times.LagMsMax is null;
-        bool mayMakeRoom = store.IsShortOfSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
+        bool lacksSpace = store.LacksSpaceFor(partition.Topic);
+        bool mayMakeRoom = lacksSpace && HasWaited(history.WasShort ? history.Looked : history.Clean, 0);
         bool isOverdue = HasWaited(history.Looked, options.PatienceMicros);
         bool isDue = isForced || mayDropTombstones || mayMakeRoom || isOverdue
             || HasGrown(partition, history, plan.CutoffMicros) || MayBeMostlyDeleted(plan, history);
@@ -198,7 +200,7 @@ internal sealed class CompactionSchedule(MessageStore store, SizeRounds rounds, 
             bool holdsRemoved = partition.Extents is [{ } oldest, ..] && oldest.Key.First < partition.FirstOriginal;
             return plan with { GoingShareMin = ForcedShare, AlwaysCopies = holdsRemoved };
         }
-        return store.IsShortOfSpace ? plan with { GoingShareMin = Math.Min(ShortageShare, times.GoingShareMin) } : plan;
+        return lacksSpace ? plan with { GoingShareMin = Math.Min(ShortageShare, times.GoingShareMin) } : plan;
     }
 
     // Tombstones take little space and can free much, so their number counts too.

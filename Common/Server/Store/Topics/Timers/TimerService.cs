@@ -21,6 +21,9 @@ internal sealed class TimerService
     private static readonly TimerObstacle DiskFull = new(
         "the leader's disk has no room for messages", "Trim or delete a topic, or enlarge the disk");
 
+    private static readonly TimerObstacle TopicTooLarge = new(
+        "the topic has no size limit, and the leader's disk is nearly full", "Give it a size, or enlarge the disk");
+
     private static readonly TimerObstacle DiskBehind = new(
         "too many messages wait for the leader's disk", "Check that disk, or publish less");
 
@@ -174,6 +177,8 @@ internal sealed class TimerService
             return TopicFull;
         if (AwaitsPass(topic))
             return AwaitsCompaction;
+        if (_store.Headroom.Refuses(topic))
+            return TopicTooLarge;
         var probe = new TopicStep { Kind = TopicStep.Types.Kind.Fire, Topic = topic.Name };
         return AddRoute(TopicCommand.Write(probe)) is null ? SlotNotServed : null;
     }
