@@ -37,7 +37,7 @@ internal static class KafkaDoor
         port.AddPipelined(
             KafkaApi.Produce, ProduceRequest.Read,
             (request, call) => rounds.Gather(() => produce.BeginAsync(request, call)));
-        var settings = new SettingsWriter(requests.Client, appends, () => replica.View.Newest?.Status);
+        var settings = new SettingsWriter(requests.Client, appends);
         var creation = new KafkaTopicCreation(settings, topics, Math.Max(options.Partitions, 1));
         port.Add(KafkaApi.CreateTopics, CreateTopicsRequest.Read, creation.CreateAsync);
         var admin = new KafkaTopicAdmin(requests, topics);

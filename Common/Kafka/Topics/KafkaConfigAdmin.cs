@@ -104,7 +104,7 @@ internal sealed class KafkaConfigAdmin(SettingsWriter writer, KafkaTopics topics
             else
                 return new(new(KafkaError.InvalidConfig, "only a list can be appended to or subtracted from"));
         }
-        KafkaOutcome outcome = KafkaConfigs.Read(values, topic.Settings, out SettingsChange change);
+        KafkaOutcome outcome = KafkaConfigs.Read(values, topic.Settings, out TopicSettings change);
         if (outcome.Error != KafkaError.None || onlyChecks)
             return new(outcome);
         var step = new TopicStep { Kind = Kind.Set, Topic = topic.Name, TopicId = topic.Id, Settings = new() };

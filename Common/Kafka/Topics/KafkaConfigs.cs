@@ -5,15 +5,6 @@ using Chorus.Kafka.Wire;
 
 namespace Chorus.Kafka.Topics;
 
-/// <summary>New settings of a topic, in two forms.</summary>
-/// <param name="Full">For a step of command version 5; null if the other form loses nothing.</param>
-/// <param name="Plain">What version 4 can store of them; null if release 0.4.0 refused them.</param>
-internal sealed record SettingsChange(TopicSettings? Full, TopicSettings? Plain)
-{
-    /// <summary>Whether the full form only reads back better, which is no reason to switch version 5 on.</summary>
-    public bool IsFullOptional { get; init; }
-}
-
 /// <summary>Translates between Kafka's settings of a topic and <see cref="TopicSettings"/>.</summary>
 internal static class KafkaConfigs
 {
@@ -29,13 +20,6 @@ internal static class KafkaConfigs
 
     private static readonly string[] TimeLimits =
         [ProduceRules.TimeDifference, ProduceRules.TimeBefore, ProduceRules.TimeAfter];
-
-    // Tools that copy all settings of a topic name these, so they are accepted where they cannot be enforced.
-    private static readonly (string Name, string? Value)[] DefaultTimeLimits =
-    [
-        (ProduceRules.TimeBefore, $"{long.MaxValue}"), (ProduceRules.TimeAfter, $"{long.MaxValue}"),
-        (ProduceRules.TimeDifference, $"{long.MaxValue}"), (ProduceRules.TimeAfter, "3600000"),
-    ];
 
     private static readonly string[] CompactionTimes =
         [CompactionSettings.MinLag, CompactionSettings.MaxLag, CompactionSettings.TombstoneAge];
@@ -115,9 +99,9 @@ internal static class KafkaConfigs
     /// <param name="present">All settings of the topic before the change.</param>
     /// <param name="change">The change, if the values are accepted.</param>
     public static KafkaOutcome Read(
-        IEnumerable<(string Name, string? Value)> configs, TopicSettings present, out SettingsChange change)
+        IEnumerable<(string Name, string? Value)> configs, TopicSettings present, out TopicSettings change)
     {
-        change = new SettingsChange(null, null);
+        change = new TopicSettings();
         Dictionary<string, string?> values = [];
         foreach ((string name, string? value) in configs)
         {
@@ -132,31 +116,12 @@ internal static class KafkaConfigs
         bool hasPolicy = before != CleanupPolicy.Default || after != CleanupPolicy.Default;
         if (hasPolicy)
             CarryLimits(values, present, before, after);
-        TopicSettings plain = PlainOf(values, present);
-        TopicSettings full = FullOf(values, plain, present);
+        change = ChangeOf(values, present);
         if (hasPolicy)
-            ApplyPolicy(full, values, before, after);
-        if (!DeclaredSettings.Fit(DeclaredSettings.Merge(present.Declared, full.Declared))
-            || !DeclaredSettings.Fit(full.Declared))
-            return new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
-
-        // The plain form would delete what the client means to keep.
-        if (hasPolicy)
-        {
-            change = new SettingsChange(full, Plain: null);
-            return default;
-        }
-        bool mayBePlain = !full.HasPartitionBytes && present.Declared.Count == 0;
-        KafkaConfig[] lost =
-            [.. Of(TopicState.MergeAll(present, full), 1).Except(Of(TopicState.Merge(present, plain), 1))];
-        bool isNew = TimeLimits.Any(name => IsTimeLimit(name, values.GetValueOrDefault(name)))
-            || values.GetValueOrDefault(ProduceRules.TimeType) == ProduceRules.LogAppendTime;
-        change = new SettingsChange(full, isNew ? null : plain)
-        {
-            // The plain form cannot say that the size limit was lifted with the age, and not by itself.
-            IsFullOptional = mayBePlain && lost is [{ Name: Size, IsDefault: true }] && plain.AgeMs > 0,
-        };
-        return default;
+            ApplyPolicy(change, values, before, after);
+        bool fits = DeclaredSettings.Fit(DeclaredSettings.Merge(present.Declared, change.Declared))
+            && DeclaredSettings.Fit(change.Declared);
+        return fits ? default : new KafkaOutcome(KafkaError.InvalidConfig, DeclaredSettings.TooLongText);
     }
 
     private static CleanupPolicy PolicyOf(string? list) =>
@@ -176,21 +141,21 @@ internal static class KafkaConfigs
     }
 
     private static void ApplyPolicy(
-        TopicSettings full, Dictionary<string, string?> values, CleanupPolicy before, CleanupPolicy after)
+        TopicSettings change, Dictionary<string, string?> values, CleanupPolicy before, CleanupPolicy after)
     {
         if (before.Compacts != after.Compacts)
-            full.Compact = after.Compacts;
+            change.Compact = after.Compacts;
         // Kafka has no default size limit, and here it would remove the only message of a key.
         if (!after.Deletes || (values.TryGetValue(Size, out string? size) && size is null))
         {
-            full.ClearPartitionBytes();
-            full.Bytes = 0;
+            change.ClearPartitionBytes();
+            change.Bytes = 0;
         }
         if (!after.Deletes)
-            full.AgeMs = 0;
+            change.AgeMs = 0;
         // Otherwise a topic that gives up its last limit would lose "delete".
         if (!values.ContainsKey(Cleanup))
-            full.Declared.Add(new DeclaredSetting { Name = Cleanup, Value = $"{after}" });
+            change.Declared.Add(new DeclaredSetting { Name = Cleanup, Value = $"{after}" });
     }
 
     private static bool IsKnown(string name) =>
@@ -199,9 +164,6 @@ internal static class KafkaConfigs
 
     private static bool IsNumber(string name) =>
         name is Age or Size or ProduceRules.BatchSize || TimeLimits.Contains(name) || CompactionTimes.Contains(name);
-
-    private static bool IsTimeLimit(string name, string? value) =>
-        value is not null && !DefaultTimeLimits.Contains((name, value));
 
     private static string MajorityOf(int replicas) => $"{(replicas / 2) + 1}";
 
@@ -251,39 +213,29 @@ internal static class KafkaConfigs
         _ => true,
     };
 
-    private static TopicSettings PlainOf(Dictionary<string, string?> values, TopicSettings present)
+    private static TopicSettings ChangeOf(Dictionary<string, string?> values, TopicSettings present)
     {
-        var plain = new TopicSettings();
+        var change = new TopicSettings();
         if (values.TryGetValue(Age, out string? age))
-            plain.AgeMs = AgeOf(age);
-        if (values.TryGetValue(Size, out string? size))
-            plain.Bytes = PartitionBytesOf(size) is { } bytes ? Math.Max(bytes * present.Partitions, BytesMin) : 0;
+            change.AgeMs = AgeOf(age);
+        bool namesSize = values.TryGetValue(Size, out string? size);
         // Kafka has no default size limit, so a client that states an age means to keep everything until then.
-        else if (age is not null && Of(present, 1).Any(one => one is { Name: Size, IsDefault: true }))
-            plain.Bytes = 0;
-        return plain;
-    }
-
-    private static TopicSettings FullOf(
-        Dictionary<string, string?> values, TopicSettings plain, TopicSettings present)
-    {
-        var full = new TopicSettings(plain);
+        bool liftsDefaultSize = age is not null && Of(present, 1).Any(one => one is { Name: Size, IsDefault: true });
+        if (PartitionBytesOf(size) is { } bytes)
+            change.PartitionBytes = Math.Max(bytes, BytesMin);
+        else if (namesSize || liftsDefaultSize)
+            change.Bytes = 0;
         foreach ((string name, string? value) in values)
         {
-            full.Declared.Add(new DeclaredSetting { Name = name });
+            change.Declared.Add(new DeclaredSetting { Name = name });
             if (value is not null)
-                full.Declared[^1].Value = value;
+                change.Declared[^1].Value = value;
         }
         // A topic from before command version 5 is at its default already.
         if (values.TryGetValue(CompressionType, out string? compression)
             && (compression is not null || present.HasCompression))
-            full.Compression = CompressionOf(compression) ?? Compression.Producer;
-        if (PartitionBytesOf(values.GetValueOrDefault(Size)) is { } bytes)
-        {
-            full.ClearBytes();
-            full.PartitionBytes = Math.Max(bytes, BytesMin);
-        }
-        return full;
+            change.Compression = CompressionOf(compression) ?? Compression.Producer;
+        return change;
     }
 
     // Null if it is accepted.

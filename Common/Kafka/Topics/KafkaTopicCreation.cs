@@ -1,3 +1,4 @@
+using Chorus.Common.KeyValue;
 using Chorus.Common.Protocol;
 using Chorus.Kafka.Port;
 using Chorus.Kafka.Wire;
@@ -53,20 +54,19 @@ internal sealed class KafkaTopicCreation(SettingsWriter writer, KafkaTopics topi
             return Refusal(asked.Name, outcome);
         var defaults = new TopicSettings(KafkaConfigs.Defaults) { Partitions = (uint)partitions };
         outcome = KafkaConfigs.Read(
-            asked.Configs.Select(config => (config.Name, config.Value)), defaults, out SettingsChange change);
+            asked.Configs.Select(config => (config.Name, config.Value)), defaults, out TopicSettings change);
         if (outcome.Error != KafkaError.None)
             return Refusal(asked.Name, outcome);
 
         TopicStep step = KafkaTopicAdmin.Creation(asked.Name, partitions);
         WrittenSettings written = onlyChecks
-            ? new(await CheckAbsentAsync(call, asked.Name).ConfigureAwait(false), IsFull: change.Full is not null)
+            ? new(await CheckAbsentAsync(call, asked.Name).ConfigureAwait(false))
             : await writer.WriteAsync(call, step, change).ConfigureAwait(false);
         if (written.Outcome.Error != KafkaError.None)
             return Refusal(asked.Name, written.Outcome);
         Guid uuid = onlyChecks ? Guid.Empty : topics.UuidOf(new() { Name = asked.Name, Files = written.TopicId });
-        // The default compression depends on the command version, which only the store knows.
-        TopicInfo? created = onlyChecks ? null : (await topics.FindAsync(call, asked.Name).ConfigureAwait(false)).Info;
-        KafkaConfig[] configs = KafkaConfigs.Of(created?.Settings ?? written.After(defaults, change), replicas);
+        defaults.Compression = Compression.Producer;
+        KafkaConfig[] configs = KafkaConfigs.Of(TopicState.MergeWithCompaction(defaults, change), replicas);
         return new(asked.Name, uuid, KafkaError.None, ErrorMessage: null, partitions, (short)replicas, configs);
     }
 

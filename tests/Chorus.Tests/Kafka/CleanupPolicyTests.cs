@@ -35,8 +35,8 @@ public sealed class CleanupPolicyTests
         {
             IEnumerable<string[]> words = request.Split(' ').Select(word => word.Split('='));
             (string Name, string? Value)[] configs = [.. words.Select(word => (word[0], word.ElementAtOrDefault(1)))];
-            Assert.Equal(default, KafkaConfigs.Read(configs, settings, out SettingsChange change));
-            settings = TopicState.MergeWithCompaction(settings, change.Full!);
+            Assert.Equal(default, KafkaConfigs.Read(configs, settings, out TopicSettings change));
+            settings = TopicState.MergeWithCompaction(settings, change);
             Array.ForEach(configs, config => stated[config.Name] = config.Value);
         }
 
@@ -48,22 +48,14 @@ public sealed class CleanupPolicyTests
     }
 
     [Fact]
-    public void A_cluster_without_version_6_does_not_get_delete_instead()
-    {
-        KafkaConfigs.Read([("cleanup.policy", "compact")], KafkaConfigs.Defaults, out SettingsChange change);
-
-        Assert.Null(change.Plain);
-    }
-
-    [Fact]
     public void A_size_for_all_partitions_stays_one_when_compaction_is_added()
     {
         var settings = new TopicSettings(KafkaConfigs.Defaults) { Partitions = 10, Bytes = 100 << 20 };
 
-        KafkaConfigs.Read([("cleanup.policy", "compact,delete")], settings, out SettingsChange change);
+        KafkaConfigs.Read([("cleanup.policy", "compact,delete")], settings, out TopicSettings change);
 
         Assert.True(
-            TopicState.MergeWithCompaction(settings, change.Full!) is { Bytes: 100 << 20, HasPartitionBytes: false });
+            TopicState.MergeWithCompaction(settings, change) is { Bytes: 100 << 20, HasPartitionBytes: false });
     }
 
     [Theory]
@@ -72,9 +64,9 @@ public sealed class CleanupPolicyTests
     public void AlterConfigs_resets_only_the_policy_that_is_the_default(string policy, bool isReset)
     {
         (string, string?)[] configs = [("cleanup.policy", policy), ("segment.ms", "1")];
-        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out SettingsChange change);
+        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out TopicSettings change);
 
-        TopicSettings settings = TopicState.MergeWithCompaction(KafkaConfigs.Defaults, change.Full!);
+        TopicSettings settings = TopicState.MergeWithCompaction(KafkaConfigs.Defaults, change);
 
         Assert.Equal(isReset, KafkaConfigs.Resettable(settings).Contains("cleanup.policy"));
     }
@@ -87,9 +79,9 @@ public sealed class CleanupPolicyTests
             ("cleanup.policy", "compact"), ("delete.retention.ms", "-1"), ("max.compaction.lag.ms", $"{long.MaxValue}"),
         ];
 
-        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out SettingsChange change);
+        KafkaConfigs.Read(configs, KafkaConfigs.Defaults, out TopicSettings change);
 
-        Assert.Equal(new(0, null, (long)TopicLimits.AgeMsMax), CompactionSettings.Of(change.Full!));
+        Assert.Equal(new(0, null, (long)TopicLimits.AgeMsMax), CompactionSettings.Of(change));
     }
 
     [Theory]
