@@ -45,6 +45,18 @@ public sealed class VersionSwitchTests
         Assert.Equal(CommandVersions.Automatic, VersionOf(leader));
     }
 
+    [Fact]
+    public void A_command_of_the_newest_version_is_refused_with_the_command_that_switches_it_on()
+    {
+        using var world = new MessageWorld(1);
+
+        Response refusal = world.Cluster.Ask(
+            MessageWorld.Write(new TopicStep { Kind = TopicStep.Types.Kind.ExpireProducers, Topic = "t" }));
+
+        Assert.Equal(Code.Refused, refusal.Code);
+        Assert.EndsWith("Client command-version 10 -yes", refusal.Cure, StringComparison.Ordinal);
+    }
+
     [Theory]
     [InlineData(CommandVersions.Automatic, Code.Refused)]
     [InlineData(CommandVersions.Newest, Code.Ok)]
@@ -55,6 +67,20 @@ public sealed class VersionSwitchTests
             new ObserverReport(new("log"), 1, default, 0, 0) { CommandVersion = reported });
 
         Assert.Equal(expected, world.Cluster.Ask(SwitchToNewest).Code);
+    }
+
+    [Fact]
+    public void A_replica_that_is_down_holds_up_the_switch_to_the_newest_version()
+    {
+        using var world = new MessageWorld(3);
+        Node down = world.Cluster.Leader;
+        down.Stop();
+        world.Cluster.Run(3_000);
+
+        Response refusal = world.Cluster.Ask(SwitchToNewest);
+
+        Assert.Equal(Code.Refused, refusal.Code);
+        Assert.StartsWith($"{down.Name} does not answer", refusal.Message, StringComparison.Ordinal);
     }
 
     private static uint VersionOf(Node node) => node.Status().EnabledCommandVersion;
