@@ -35,11 +35,7 @@ function settingFields(topic) {
       amountField("Keep at most", "limit_bytes", topic.limit_bytes, SIZE_UNITS),
     ),
     topic.compression && field("Compression", choice({ name: "compression" }, COMPRESSIONS, topic.compression)),
-    checkbox(
-      "Compact",
-      compact,
-      "Keep only the newest message of each key. This lifts limits of 7 days and 1 GiB.",
-    ),
+    checkbox("Compact", compact, "Keep only the newest message of each key. This lifts limits of 7 days and 1 GiB."),
     checkbox("Keep until consumed", untilConsumed, "Remove a message when all consumers have read it, and not before."),
   ];
 }
