@@ -15,11 +15,6 @@ internal static partial class ChangesLog
     [LoggerMessage(752, LogLevel.Warning, "{Name} has ended after index {Index}: {Why}")]
     public static partial void SubscriptionEnded(this ILogger logger, string name, LogIndex index, string why);
 
-    [LoggerMessage(753, LogLevel.Warning,
-        "the registration of a Chorus client for {Ignored} is ignored, because one for {Used} came first. Use "
-            + "AddKeyedChorusClient, with a different key for each cluster")]
-    public static partial void RegistrationIgnored(this ILogger logger, string ignored, string used);
-
     [LoggerMessage(754, LogLevel.Warning,
         "{Name} follows only group {Group} of a sharded store, and misses the changes of the other groups. Use "
             + "KeyChangeLog to follow them all")]

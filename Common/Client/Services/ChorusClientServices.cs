@@ -42,7 +42,7 @@ public static class ChorusClientServices
     /// <param name="options">The settings; at least the servers must be set.</param>
     /// <exception cref="ArgumentException">There is no server.</exception>
     /// <remarks>
-    /// Only the first call takes effect. A later one with other servers is ignored with a warning in the log.
+    /// Only the first call takes effect. If a later one names none of its servers, making a client throws.
     /// </remarks>
     public static IServiceCollection AddChorusClient(this IServiceCollection services, ChorusClientOptions options) =>
         services.AddSingleton(new Registration(null, Checked(options))).AddDefaultChorusClient(options);
@@ -94,7 +94,7 @@ public static class ChorusClientServices
         return AddClients(services, key, options);
     }
 
-    /// <summary>Adds the clients without a key, unless there are some; never the cause of a warning.</summary>
+    /// <summary>Adds the clients without a key, unless there are some; never the cause of that error.</summary>
     internal static IServiceCollection AddDefaultChorusClient(
         this IServiceCollection services, ChorusClientOptions options)
     {
@@ -189,16 +189,18 @@ public static class ChorusClientServices
         (key is null ? null : provider.GetKeyedService<IStateSerializer>(key))
             ?? provider.GetService<IStateSerializer>() ?? JsonStateSerializer.Default;
 
-    // There is no logger while services are added, so the warning comes when a client is made.
+    // Checked when a client is made, because a test may replace all registrations by a test cluster until then.
     private static ChorusClientOptions OptionsOf(IServiceProvider provider, object? key)
     {
         ChorusClientOptions used = Get<ChorusClientOptions>(provider, key);
-        foreach (Registration other in provider.GetServices<Registration>())
+        foreach (Registration other in provider.GetServices<Registration>().Where(other => Equals(other.Key, key)))
         {
-            if (!Equals(other.Key, key) || ServersOf(other.Options).SetEquals(ServersOf(used)) || !other.TryWarn())
+            if (ServersOf(other.Options).Overlaps(ServersOf(used)))
                 continue;
-            provider.GetService<ILoggerFactory>()?.CreateLogger<ChorusClient>()
-                .RegistrationIgnored(string.Join(',', other.Options.Servers), string.Join(',', used.Servers));
+            throw new InvalidOperationException(
+                $"Chorus clients are registered for {string.Join(',', used.Servers)} and for "
+                    + $"{string.Join(',', other.Options.Servers)}, and all requests would go to the first. Remove one "
+                    + "registration, or use AddKeyedChorusClient with a different key for each cluster");
         }
         return used;
     }
@@ -225,14 +227,5 @@ public static class ChorusClientServices
         };
     }
 
-    private sealed class Registration(object? key, ChorusClientOptions options)
-    {
-        private int _hasWarned;
-
-        public object? Key => key;
-
-        public ChorusClientOptions Options => options;
-
-        public bool TryWarn() => Interlocked.Exchange(ref _hasWarned, 1) == 0;
-    }
+    private sealed record Registration(object? Key, ChorusClientOptions Options);
 }

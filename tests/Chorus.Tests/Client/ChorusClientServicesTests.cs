@@ -132,19 +132,18 @@ public sealed class ChorusClientServicesTests
         Assert.Contains("host:11000", Assert.Throws<ArgumentException>(() => Provide()).Message);
 
     [Fact]
-    public async Task A_second_cluster_needs_a_key_and_without_one_it_is_ignored_with_a_warning()
+    public async Task A_second_cluster_needs_a_key_and_without_one_no_client_is_made()
     {
         using var folder = new TemporaryDirectory();
         using var cluster = new RunningReplica("a", folder.Path);
         await cluster.SetAsync(0, 1);
         string unused = $"127.0.0.1:{FreePorts.Take(1)[0]}";
-        var heard = new Heard();
         await using ServiceProvider services = new ServiceCollection()
-            .AddSingleton<ILoggerFactory>(new OneLogger(heard))
             .AddChorusClient(unused).AddChorusClient(unused).AddChorusClient(cluster.ClientAddress)
             .AddKeyedChorusClient("orders", cluster.ClientAddress).BuildServiceProvider();
-        services.GetRequiredService<KeyChangeLog>();
-        Assert.Contains($"{cluster.ClientAddress} is ignored", Assert.Single(heard.Warnings));
+        Assert.Contains(
+            $"{unused} and for {cluster.ClientAddress}",
+            Assert.Throws<InvalidOperationException>(services.GetRequiredService<IKeyValueStore>).Message);
         Assert.Equal("value 0", (await services.GetRequiredKeyedService<KvClient>("orders").GetAsync("key/0")).Text);
         KeyChange change = await services.GetRequiredKeyedService<KeyChangeLog>("orders").ReadAsync().FirstAsync();
         Assert.Equal("key/0"u8.ToArray(), change.Key);
