@@ -37,7 +37,7 @@ import { isMistyped, messageLanes, writeOnce } from "./writes.js";
 
 /**
  * `duplicate` says whether the cluster had already applied the transaction with this `idempotencyKey`. The type
- * includes `void` because programs that were written for 0.8.0 use the call as a `Promise<void>`.
+ * includes `void` because programs may use the call as a `Promise<void>`.
  * @typedef {{duplicate: boolean} & void} TransactionResult
  */
 
@@ -77,8 +77,8 @@ export class Chorus {
     refuseUnknown(rest);
     this.#servers = new Servers(servers, { token, timeoutMs, fetch });
     this.#onError = onError;
-    this.#keyed = messageLanes(this.#servers, true);
-    this.#keyless = messageLanes(this.#servers, false);
+    this.#keyed = messageLanes(this.#servers);
+    this.#keyless = messageLanes(this.#servers);
   }
 
   /** Waits until all earlier writes have succeeded or failed. Their errors go to their own callers. */
@@ -281,7 +281,7 @@ export class Chorus {
    * @param {SubscribeOptions} options
    */
   subscribe(topic, options = {}) {
-    return follow(this.#servers, () => messagesOf(this.#servers, topic, options), this.#onError);
+    return follow(this.#servers, () => messagesOf(topic, options), this.#onError);
   }
 
   /**

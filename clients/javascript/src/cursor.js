@@ -31,6 +31,3 @@ export function hasReached(cursor, other) {
  * @param {string} cursor
  */
 export const awaitsReplacements = (cursor) => cursor.endsWith("_r");
-
-/** @param {string} cursor */
-export const isOfCompactedArchive = (cursor) => cursor.endsWith("_l");

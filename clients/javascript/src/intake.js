@@ -26,7 +26,7 @@ export class Intake {
     return Math.ceil(this.#window.bytes);
   }
 
-  /** How many jobs probably fit. A server before 0.11.0 ignores `bytesMax`, and a newer one gives the others back. */
+  /** How many jobs probably fit. The server gives the others back. */
   get jobsMax() {
     return Math.max(1, Math.floor(this.#window.bytes / this.#jobBytes));
   }

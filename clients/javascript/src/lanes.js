@@ -31,7 +31,6 @@ export const IN_HALVES = Symbol("in halves");
  * @property {number} stepsMax
  * @property {(path: string, shipment: Shipment<any>) => Promise<unknown[]>} send Returns for each item its result, its
  * error, AGAIN or IN_HALVES.
- * @property {() => boolean} [sendsSingly] Whether the next batch must have only one item.
  */
 
 /** The lanes of one carrier, for each path that has pending calls. */
@@ -81,7 +80,6 @@ export class Lanes {
     lane.advancedAt = this.#servers.clock.nowMs();
     this.#expireCalls(lane);
     while (lane.batches.length > 0) {
-      if (lane.batches[0].calls.size > 1 && this.#carrier.sendsSingly?.()) lane.splitFirst(1);
       const [batch] = lane.batches;
       batch.isOpen = false;
       if (batch.calls.size > 0) await this.#send(path, lane, batch);

@@ -1,8 +1,7 @@
-// Finds the newest messages of a selection. A server of 0.8.0 cannot do that, so there the client searches itself.
+// Finds the newest messages of a selection.
 
-import { hasReached, isOfCompactedArchive, offsetsOf, withOffsets } from "./cursor.js";
-import { ChorusError, hasCode } from "./errors.js";
-import { incomplete } from "./pages.js";
+import { offsetsOf, withOffsets } from "./cursor.js";
+import { ChorusError } from "./errors.js";
 
 /** @import { Pages } from "./pages.js" */
 /** @import { Fields } from "./values.js" */
@@ -15,7 +14,7 @@ import { incomplete } from "./pages.js";
  * @property {Fields} [gap] The optional history that the server has left out.
  */
 
-// Of the parameters last and limit.
+// Of the parameter last.
 const MESSAGES_MAX = 10_000;
 
 /**
@@ -40,13 +39,6 @@ export function checkHistory(history, last) {
 }
 
 /**
- * Whether this is the refusal of a server of 0.8.0, which has no code of its own.
- * @param {unknown} error
- */
-export const lacksLast = (error) =>
-  error instanceof ChorusError && /^unknown parameter '(last|before)'/.test(error.problem.detail);
-
-/**
  * @param {Pages} pages
  * @param {number} count
  * @param {string | null} [before]
@@ -67,137 +59,15 @@ export async function readLast(pages, count, before, history) {
 }
 
 /**
- * The place from which a stream delivers the last messages, and then the new ones.
- * @param {Pages} pages
- * @param {number} count
- */
-export async function findStartOfLast(pages, count) {
-  try {
-    const { messages, cursor } = await search(pages, count);
-    const offsets = offsetsOf(cursor);
-    for (const { partition, offset } of messages) offsets[partition] = Math.min(offsets[partition], offset);
-    return withOffsets(cursor, offsets);
-  } catch (error) {
-    if (!(error instanceof ChorusError) || error.code !== "no_topic") throw error;
-    if (error.problem.incomplete) throw incomplete(error.problem.incomplete.cause);
-    return "0";
-  }
-}
-
-/**
  * @param {Pages} pages
  * @param {{last: number, before?: string | null, history?: string}} parameters
  * @returns {Promise<Span>}
  */
 async function getSpan(pages, parameters) {
   const given = Object.fromEntries(Object.entries(parameters).filter(([, value]) => value));
-  try {
-    const { messages, earlier = null, cursor, gap } = await pages.getAfterGaps(given);
-    if (gap) await pages.reportGap(new ChorusError(gap));
-    return { messages, earlier, cursor, gap };
-  } catch (error) {
-    if (!lacksLast(error)) throw error;
-    return await search(pages, parameters.last, parameters.before);
-  }
-}
-
-/**
- * @param {Pages} pages
- * @param {number} count
- * @param {string | null} [before]
- */
-async function search(pages, count, before) {
-  if (before) await checkBefore(pages, before);
-  const cursor = before || (await pages.findEnd());
-  /** @type {Span} */
-  const span = { messages: [], earlier: null, cursor };
-  for (const partition of offsetsOf(cursor).keys()) {
-    const { matches, unsearched } = await searchPartition(pages, cursor, partition, count);
-    if (unsearched > 0) moveEarlier(span, partition, unsearched);
-    keepNewest(span, matches, count);
-  }
-  if (!before) await catchUp(pages, span, count);
-  return span;
-}
-
-/**
- * @param {Pages} pages
- * @param {string} before
- */
-async function checkBefore(pages, before) {
-  if (offsetsOf(before).length === 0) {
-    const cure = "Pass `earlier` of the previous read unchanged";
-    throw new ChorusError({ code: "bad_request", status: 400, detail: "before must be a cursor", cure });
-  }
-  try {
-    // The server refuses the cursor of a topic that is gone.
-    await pages.get({ from: before, limit: 1 });
-  } catch (error) {
-    if (!hasCode(error, "gap")) throw error;
-  }
-  if (!hasReached(await pages.findEnd(), before)) throw incomplete("it has not reached the cursor");
-}
-
-/**
- * Reads growing windows of offsets, backwards from a cursor, until it has enough matches. `unsearched` is the offset
- * below which there may be more.
- * @param {Pages} pages
- * @param {string} cursor
- * @param {number} partition
- * @param {number} count
- */
-async function searchPartition(pages, cursor, partition, count) {
-  /** @type {Fields[]} */
-  let matches = [];
-  let gap = null;
-  let first = 0;
-  let until = offsetsOf(cursor)[partition];
-  for (let width = count; until > first && matches.length < count; width = Math.min(4 * width, MESSAGES_MAX)) {
-    const from = Math.max(first, until - width);
-    try {
-      matches = (await readWindow(pages, cursor, partition, from, until)).concat(matches);
-      until = from;
-    } catch (error) {
-      if (!(error instanceof ChorusError) || error.code !== "gap") throw error;
-      gap = error;
-      first = gap.problem.until;
-    }
-  }
-  if (matches.length >= count) return { matches, unsearched: until };
-  if (gap && (await isHole(pages, cursor, gap.problem))) await pages.reportGap(gap);
-  return { matches, unsearched: 0 };
-}
-
-/**
- * Whether a gap is more than the beginning of what the topic keeps.
- * @param {Pages} pages
- * @param {string} cursor
- * @param {Fields} gap
- */
-async function isHole(pages, cursor, { partition, until }) {
-  // What a Logger lacks of a compacted topic may be the only message of a key.
-  if (isOfCompactedArchive(cursor)) return true;
-  return (await pages.get({ from: "start", partition, limit: 1 })).next_offset < until;
-}
-
-/**
- * @param {Pages} pages
- * @param {string} cursor With it, the server notices if the topic is no longer the same.
- * @param {number} partition
- * @param {number} from
- * @param {number} until
- */
-async function readWindow(pages, cursor, partition, from, until) {
-  /** @type {Fields[]} */
-  const matches = [];
-  const offsets = offsetsOf(cursor);
-  for (let next = from; next < until; ) {
-    offsets[partition] = next;
-    const page = await pages.get({ from: withOffsets(cursor, offsets), partition, limit: until - next });
-    matches.push(...page.messages);
-    next = page.more ? page.next_offset : until;
-  }
-  return matches.filter((message) => message.offset < until);
+  const { messages, earlier = null, cursor, gap } = await pages.getAfterGaps(given);
+  if (gap) await pages.reportGap(new ChorusError(gap));
+  return { messages, earlier, cursor, gap };
 }
 
 /**

@@ -81,7 +81,7 @@ export class Pages {
   async getAfterGaps(parameters) {
     for (let asked = parameters; ; ) {
       try {
-        return await this.#getAtAnyServer(asked);
+        return await this.get(asked);
       } catch (error) {
         if (!(error instanceof ChorusError) || error.code !== "gap") throw error;
         await this.reportGap(error);
@@ -93,17 +93,6 @@ export class Pages {
   /** @param {ChorusError} gap */
   async reportGap(gap) {
     await reportGap(gap, this.#onGap);
-  }
-
-  /** @param {Fields} parameters */
-  async #getAtAnyServer(parameters) {
-    try {
-      return await this.get(parameters);
-    } catch (error) {
-      if (!lacksHistory(error)) throw error;
-      const { history: _, ...known } = parameters;
-      return await this.get(known);
-    }
   }
 
   /** @param {string} path */
@@ -126,24 +115,13 @@ export async function reportGap(gap, onGap) {
 }
 
 /**
- * Whether this is the refusal of a server before 0.10.0, which always waits for its Loggers.
- * @param {unknown} error
+ * The status of its error makes that an outage, after which another server is tried.
+ * @param {Fields} page
  */
-export const lacksHistory = (error) =>
-  error instanceof ChorusError && error.problem.detail === "unknown parameter 'history'";
-
-/**
- * Its status makes it an outage, after which another server is tried.
- * @param {string} cause
- */
-export function incomplete(cause) {
-  const detail = `the Logger may lack the newest messages (${cause})`;
-  return new ChorusError({ code: "incomplete", status: 503, detail, cure: "Try again, or read at a replica" });
-}
-
-/** @param {Fields} page */
 function refuseIncomplete(page) {
-  if (page.incomplete) throw incomplete(page.incomplete.cause);
+  if (!page.incomplete) return;
+  const detail = `the Logger may lack the newest messages (${page.incomplete.cause})`;
+  throw new ChorusError({ code: "incomplete", status: 503, detail, cure: "Try again, or read at a replica" });
 }
 
 /** @param {unknown} ticket */

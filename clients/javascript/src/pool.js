@@ -174,7 +174,7 @@ export class Pool {
   async #sortByShard() {
     this.#mapDueAt = Infinity;
     const { status, json } = await this.#servers.askForSlots();
-    const hasChanged = this.#shards.learn(status, json);
+    const hasChanged = this.#shards.learn(json);
     this.#mapDueAt = nowMs() + (status === 200 && !hasChanged ? KNOWN_MAP_INTERVAL_MS : MAP_INTERVAL_MS);
     if (!hasChanged) return;
     for (const queue of this.#queues.values()) queue.clear();

@@ -22,15 +22,12 @@ export class Retries {
   #clock;
   /** Of the first attempt that may have arrived, or else of the latest. */
   #sentAt = 0;
-  #lane;
-  #usesLane = false;
 
   /** @param {Request} request */
-  constructor({ body, batch, isRead, lane }) {
+  constructor({ body, batch, isRead }) {
     this.#isWrite = !isRead && (batch ?? body) !== undefined;
     // The cluster forgets a write also while this machine sleeps.
     this.#clock = this.#isWrite ? nowWithSleepMs : nowMs;
-    this.#lane = lane;
   }
 
   /** Whether it is too late to begin another attempt. */
@@ -49,23 +46,11 @@ export class Retries {
     return Infinity;
   }
 
-  /**
-   * The lane that the next attempt names, if any. To the cluster, a publish with a lane is no repeat of one without.
-   * So once a copy may have arrived, the form stays, even if only some servers accept it.
-   * @param {boolean | undefined} serversHaveLanes
-   */
-  chooseLane(serversHaveLanes) {
-    if (!this.mayHaveArrived) this.#usesLane = Boolean(serversHaveLanes);
-    return this.#usesLane ? this.#lane : undefined;
-  }
-
   /** @param {ChorusError} error Gets its `maybeApplied`. */
   note(error) {
     const { server, unsent } = error.problem;
     if (error.code === "bad_certificate") {
       this.untrusted.add(server);
-    } else if (unsent === "old_server") {
-      if (!this.mayHaveArrived) this.#lane = undefined;
     } else if (isOutage(error)) {
       this.mayHaveArrived ||= unsent !== "no_listener";
     }

@@ -41,7 +41,7 @@ const BODY_BYTES_MAX = 5 << 20;
  * @property {string} [body] Makes it a POST.
  * @property {boolean} [isRead] Whether it changes nothing, although it has a body.
  * @property {Batched} [batch] In place of `body`.
- * @property {string} [lane] Is added to the path if the servers know lanes.
+ * @property {string} [lane] Is added to the path.
  * @property {string} [subject] The key or topic that decides its shard, unless the path begins with a topic.
  * @property {boolean} [isForJob] Whether it renews, acknowledges or releases jobs.
  * @property {boolean} [outwaitsSilence] Whether its first attempt goes on at a silent server.
@@ -69,8 +69,6 @@ const BODY_BYTES_MAX = 5 << 20;
 
 /** Sends requests to one server of a cluster, and moves on to the next when that fails. */
 export class Servers {
-  /** @type {boolean | undefined} Whether a publish may name its lane; undefined before the first response. */
-  hasLanes;
   /** @type {string[]} */
   #urls;
   #headers;
@@ -145,9 +143,8 @@ export class Servers {
           if (retries.isTooOld || this.#isTooLateToConnect(retries, deadline)) return undefined;
           if (batch) body ??= checkedBody(batch.makeBody(this.#pool.batchBytesOf(turn)));
           turn.bytes = bytesOf(path, body);
-          const lane = retries.chooseLane(this.hasLanes);
           const limits = this.#limitsOf(turn.url, request, retries, deadline);
-          return this.#attempt(turn.url, { ...request, body, lane }, limits);
+          return this.#attempt(turn.url, { ...request, body }, limits);
         });
         if (reply) return reply;
       } catch (error) {
@@ -380,20 +377,12 @@ export class Servers {
       redirect: "error",
     });
     this.#answeredAt.set(url, nowMs());
-    const knowsLanes = Boolean(response.headers?.get("X-Chorus-Lanes"));
-    // An error of a proxy says nothing about the servers.
-    if (knowsLanes || response.status < 500 || response.status === 507) this.hasLanes ||= knowsLanes;
     if (response.ok) return response;
     const { status } = response;
     // A proxy sends its own errors as HTML.
     const problem = response.headers.get("Content-Type")?.includes("json") ? await response.json() : {};
     // In Node, an unread body holds its connection until the garbage collector finds it.
     if (!response.bodyUsed) response.body?.cancel?.().catch(() => {});
-    if (lane && !knowsLanes && problem.code === "bad_request") {
-      this.hasLanes = false;
-      const detail = `${url} is older than 0.10.0, and cannot recognize the repeat of a publish to a newer server`;
-      throw new ChorusError({ code: "unreachable", detail, cure: "Finish the upgrade", unsent: "old_server" });
-    }
     if (!problem.code && status === 400 && url.startsWith("http:")) problem.cure = "If this port has TLS, use https://";
     if (!problem.code && status === 414) problem.cure = "Use shorter keys, prefixes or patterns, or fewer of them";
     throw new ChorusError({ code: "http_error", detail: `${url} responds with status ${status}`, ...problem, status });

@@ -4,9 +4,6 @@
 
 const SLOTS = 1_024;
 
-// Servers before 0.10.0 do not name the shards of slots. But most slots are on the same shard as their neighbours.
-const GUESSED_RANGE_SLOTS = 64;
-
 const encoder = new TextEncoder();
 
 export class ShardMap {
@@ -15,16 +12,11 @@ export class ShardMap {
 
   /**
    * Takes a response to GET /slots, and returns whether that has changed the map.
-   * @param {number} status
    * @param {unknown} json
    */
-  learn(status, json) {
+  learn(json) {
     const before = this.#shardOfSlot;
-    if (Array.isArray(json) && json.length === SLOTS) {
-      this.#shardOfSlot = json;
-    } else if (status === 404) {
-      this.#shardOfSlot ??= Array.from({ length: SLOTS }, (_, slot) => Math.floor(slot / GUESSED_RANGE_SLOTS));
-    }
+    if (Array.isArray(json) && json.length === SLOTS) this.#shardOfSlot = json;
     return String(before) !== String(this.#shardOfSlot);
   }
 

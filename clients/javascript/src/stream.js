@@ -20,8 +20,7 @@ const FINAL_EVENTS = ["gone", "expired", "unavailable"];
 /**
  * @template T
  * @typedef {object} Source What a subscription and a watch do differently.
- * @property {(signal: AbortSignal) => string | Promise<string>} resume Returns the path for a new connection.
- * @property {(error: unknown) => boolean} [avoid] Returns true if the next connection will avoid this refusal.
+ * @property {() => string} resume Returns the path for a new connection.
  * @property {(event: ServerEvent) => Promise<T[]>} accept Returns what the caller gets for an event.
  * @property {() => string | Promise<string>} [ticket]
  * @property {() => unknown} [onConnect]
@@ -68,14 +67,14 @@ export function follow(servers, makeSource, onError) {
  * @param {(error: unknown) => void} onError
  * @returns {AsyncGenerator<T, void>}
  */
-async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConnect }, signal, onError) {
+async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, signal, onError) {
   /** @type {Set<string>} The servers that cannot serve this stream, although another one may. */
   const unsuited = new Set();
   for (let failures = 1; !signal.aborted; failures++) {
     const start = performance.now();
     const url = servers.urlExcept(unsuited);
     try {
-      const path = await resume(signal);
+      const path = resume();
       const headers = ticket && (await headersOf(ticket, signal));
       let isConnected = false;
       for await (const event of readEvents(servers, url, { path, headers }, signal)) {
@@ -90,7 +89,6 @@ async function* readOverOutages(servers, { resume, avoid, accept, ticket, onConn
       }
     } catch (error) {
       if (signal.aborted) return;
-      if (avoid?.(error)) continue;
       if (hasCode(error, "other_source")) {
         if (unsuited.add(url).size === servers.count) throw error;
         continue;

@@ -26,8 +26,7 @@ export async function subscribersOf(servers, topic, signal) {
     try {
       for (const name of (await servers.askOne(url, request)).json.subscribers) names.add(name);
     } catch (error) {
-      // A server before 0.10.0 lacks the route.
-      if (!(error instanceof ChorusError) || !(isOutage(error) || error.status === 404)) throw error;
+      if (!(error instanceof ChorusError) || !isOutage(error)) throw error;
       failures.set(url, error);
     }
   }

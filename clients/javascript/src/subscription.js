@@ -1,11 +1,10 @@
 // Turns the events of a topic's stream into messages.
 
 import { ChorusError, refuseUnknown } from "./errors.js";
-import { checkHistory, checkLast, findStartOfLast, lacksLast } from "./last.js";
-import { checkTicket, filterOf, lacksHistory, Pages, placeOf, reportGap } from "./pages.js";
+import { checkHistory, checkLast } from "./last.js";
+import { checkTicket, filterOf, placeOf, reportGap } from "./pages.js";
 import { Message, segmentOf } from "./values.js";
 
-/** @import { Servers } from "./servers.js" */
 /** @import { Source } from "./stream.js" */
 
 /**
@@ -22,38 +21,26 @@ import { Message, segmentOf } from "./values.js";
  */
 
 /**
- * @param {Servers} servers
  * @param {string} topic
  * @param {SubscribeOptions} options
  * @returns {Source<Message & {cursor: string}>}
  */
-export function messagesOf(servers, topic, options) {
+export function messagesOf(topic, options) {
   const { from, last, history, keys, match, ticket, onGap, onConnect, signal, ...rest } = options;
   refuseUnknown(rest);
   checkTicket(ticket);
   checkHistory(history, last);
   if (last !== undefined) checkLast(last, from);
   const path = `/topic/${segmentOf(topic)}/messages?stream&${filterOf(keys, match)}`;
-  // With `last`, there is none until the first event or a search has told where those messages begin.
+  // With `last`, there is none until the first event has told where those messages begin.
   let cursor = last ? null : (placeOf(from) ?? "end");
-  let mustSearch = false;
-  let omitsHistory = false;
   return {
     ticket,
     onConnect,
     signal,
-    async resume(ended) {
-      if (last && mustSearch) {
-        const pages = new Pages(servers, topic, { keys, match, ticket, onGap, signal: ended });
-        cursor ??= await findStartOfLast(pages, last);
-      }
+    resume() {
       if (cursor !== null) return `${path}&from=${encodeURIComponent(cursor)}`;
-      return history && !omitsHistory ? `${path}&last=${last}&history=${history}` : `${path}&last=${last}`;
-    },
-    avoid(error) {
-      mustSearch = lacksLast(error);
-      omitsHistory = lacksHistory(error);
-      return mustSearch || omitsHistory;
+      return history ? `${path}&last=${last}&history=${history}` : `${path}&last=${last}`;
     },
     async accept({ event, id, data }) {
       if (event === "gap" && data) await reportGap(new ChorusError(JSON.parse(data)), onGap);

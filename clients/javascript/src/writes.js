@@ -41,15 +41,12 @@ export function isMistyped({ key, headers }) {
 /**
  * Lanes whose results are the places of messages.
  * @param {Servers} servers
- * @param {boolean} haveKeys
  */
-export function messageLanes(servers, haveKeys) {
+export function messageLanes(servers) {
   const names = new LaneNames();
   return new Lanes(servers, {
     stepsMax: MESSAGES_MAX,
     send: (path, shipment) => publishTogether(servers, names, path, shipment),
-    // A request that names no lane puts all its messages without a key into one partition.
-    sendsSingly: () => !haveKeys && servers.hasLanes === undefined,
   });
 }
 

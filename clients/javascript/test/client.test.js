@@ -276,7 +276,7 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     const places = await Promise.all(values.map(publish));
     const stored = await valuesOf(name);
     assert.deepEqual([stored.length, places.map(({ offset }) => stored[offset])], [200, values]);
-    assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 198]));
+    assert.deepEqual(new Set(bodies.map((body) => body.length)), new Set([1, 199]));
   });
 
   it("spreads each batch over another 16 partitions", async (name) => {
@@ -443,11 +443,11 @@ test("the subscribers of all servers are united, and a server that fails is name
   const lists = { a: ["7", "9"], b: ["7", "10"] };
   async function scripted(url) {
     const subscribers = lists[url.split("/")[3]];
-    return subscribers ? Response.json({ subscribers }) : new Response("", { status: 404 });
+    return subscribers ? Response.json({ subscribers }) : new Response("", { status: 503 });
   }
   const ask = (...names) => connect({ fetch: scripted }, `${names.map((name) => `${URL}/${name}`)}`).subscribers("t");
-  assert.deepEqual(await ask("a", "old", "b"), { names: ["10", "7", "9"], unanswered: [`${URL}/old`] });
-  await assert.rejects(ask("old"), { status: 404 });
+  assert.deepEqual(await ask("a", "down", "b"), { names: ["10", "7", "9"], unanswered: [`${URL}/down`] });
+  await assert.rejects(ask("down"), { status: 503 });
 });
 
 test("effects can be recorded", () => {

@@ -77,24 +77,21 @@ export class ModelQueue {
   }
 
   async #take(request) {
-    const { server, query, headers } = request;
+    const { query, headers } = request;
     this.leaseMs = Number.parseInt(query.get("lease"), 10);
-    let bytesLeft = Number((server.kind === "new" && headers["X-Chorus-Bytes-Max"]) || 4 << 20);
-    // An old server ignores the limit of bytes, and before its first take a worker does not know the size of the jobs.
-    const mayLapse = server.kind === "old" && this.jobs[0].attempt === 0;
+    let bytesLeft = Number(headers["X-Chorus-Bytes-Max"] || 4 << 20);
     const messages = [];
     for (const job of this.jobs) {
       if (job.isDone || job.leasedUntil >= this.world.now) continue;
       if (messages.length === Number(query.get("limit")) || (messages.length > 0 && job.bytes > bytesLeft)) break;
-      if (job.attempt++ > 0 && !job.mayLapse) this.lapses++;
-      job.mayLapse = mayLapse;
+      if (job.attempt++ > 0) this.lapses++;
       this.#lease(job);
       bytesLeft -= job.bytes;
       const { offset, attempt } = job;
       messages.push({ offset, attempt, value: "".padEnd(job.bytes), receipt: `${offset} ${attempt}` });
     }
     if (messages.length === 0) await new Promise((resolve) => setTimeout(resolve, 2_000));
-    if (server.kind === "new" && bytesLeft < 0) request.receipt = messages[0].receipt;
+    if (bytesLeft < 0) request.receipt = messages[0].receipt;
     return { messages };
   }
 

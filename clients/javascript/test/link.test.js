@@ -12,9 +12,7 @@ const REPEAT_MS_MAX = 300_000;
 const RATES = [16_000, 125_000];
 
 function worldOf(seed) {
-  const kind = seed % 4 === 3 ? "old" : "new";
-  const kinds = times(seed % 3 === 0 ? 1 : 3, () => kind);
-  const world = new World(seed, kinds);
+  const world = new World(seed, seed % 3 === 0 ? 1 : 3);
   world.latencyMs = world.pick([20, 20, 600]);
   return world;
 }
@@ -109,7 +107,7 @@ test("slow is not dead: a worker's jobs arrive within their lease", async () => 
     const world = worldOf(seed);
     const size = world.pick([300, 20_000, 100_000]);
     // Only a new server can keep a take small whose jobs are larger than the last ones.
-    const isMixed = world.servers[0].kind === "new" && world.chance(0.5);
+    const isMixed = world.chance(0.5);
     const sizes = times(40, (i) => (isMixed && i < 8 ? 10 : size));
     // At 128 kbit/s, this one needs two leases.
     if (isMixed) sizes[20] = 1_000_000;

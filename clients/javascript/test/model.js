@@ -42,9 +42,9 @@ export class ModelCluster {
   }
 
   /** With `growsMidway`, the topic gets another partition after the first part of the request. */
-  publish({ lane, number, key, messages }, isNew, growsMidway = false) {
+  publish({ lane, number, key, messages }, growsMidway = false) {
     const isBad = messages.some((message) => message.headers?.bad);
-    if (isBad || (lane && !isNew)) return { status: 400, code: "bad_request" };
+    if (isBad) return { status: 400, code: "bad_request" };
     const producer = lane ?? key;
     const sequence = lane ? number * 2 ** 32 + this.#hash(key) : 1;
     const parts = new Map();
@@ -146,10 +146,10 @@ export class World {
   leaderlessFate = "refused";
   #timers = new Heap();
 
-  constructor(seed, kinds = ["new", "new", "new"]) {
+  constructor(seed, serverCount = 3) {
     this.random = seededRandom(seed);
     this.cluster = new ModelCluster(this.random);
-    this.servers = kinds.map((kind, i) => ({ url: `http://s${i}.invalid`, kind, state: "up", open: 0, openMax: 0 }));
+    this.servers = times(serverCount, (i) => ({ url: `http://s${i}.invalid`, state: "up", open: 0, openMax: 0 }));
   }
 
   set bytesPerSecond(rate) {
@@ -228,7 +228,6 @@ export class World {
       }
       const fields = {
         "Content-Type": "application/json",
-        "X-Chorus-Lanes": server.kind === "new" ? "1" : null,
         "X-Chorus-Receipt": request.receipt ?? null,
       };
       const link = server.state === "trickling" ? Object.assign(new Link(), { bytesPerSecond: 10 }) : this.downlink;
@@ -251,7 +250,7 @@ export class World {
     const { server, messages } = request;
     const apply = () => {
       if (!messages) return this.routes[request.route]?.(request) ?? [];
-      return this.cluster.publish(request, server.kind === "new", this.chance(this.faults.growth));
+      return this.cluster.publish(request, this.chance(this.faults.growth));
     };
     await sleep(this.latencyMs * (0.5 + this.random()));
     if (server.state === "down") throw new Error("failed", { cause: this.pick(CONNECT_ERRORS) });
@@ -269,7 +268,7 @@ export class World {
     if (request.lane && this.chance(this.faults.clone)) {
       const key = `clone ${this.now}`;
       const number = request.number + this.pick([0, 0, 3]);
-      this.cluster.publish({ ...request, number, key, messages: [{ value: `${key} a` }, { value: `${key} b` }] }, true);
+      this.cluster.publish({ ...request, number, key, messages: [{ value: `${key} a` }, { value: `${key} b` }] });
     }
     if (this.chance(this.faults.eviction)) this.cluster.forget();
     const json = await apply();

@@ -6,7 +6,6 @@ import { connect, forSeeds, ModelCluster, seededRandom, sleep, times, World } fr
 
 const TIMEOUT_MS = 30_000;
 const BUSY_MS = 2_000;
-const KINDS = ["new new new", "old old old", "new old new"].map((kinds) => kinds.split(" "));
 
 // No sound call may fail because of the first ones.
 const MILD = { lostResponse: 0.15, lateCopy: 0.1, eviction: 0.03, cancel: 0.1, busy: 0.1, bad: 0.01, step: 0.3 };
@@ -81,7 +80,7 @@ function checkOutcomes({ cluster, servers, faults, requests, latencyMs }, calls,
 
 test("each call gets a true outcome in time, under any mix of faults", async () => {
   await forSeeds(45, async (seed) => {
-    const world = new World(seed, KINDS[seed % KINDS.length]);
+    const world = new World(seed);
     const isHarsh = seed % 4 > 0;
     const faults = Object.entries(isHarsh ? { ...MILD, ...HARSH } : MILD);
     world.faults = Object.fromEntries(faults.filter(() => world.chance(0.6)));
@@ -175,35 +174,30 @@ scenario("messages without a key spread, share requests and take few entries", a
 });
 
 // The first shard has only the slots of "greeting", "a/ü" and "a/b", so a wrong hash leads to the one that is down.
-const SLOTS = {
-  "": times(1_024, (slot) => ([426, 193, 615].includes(slot) ? 1 : 2)),
-  ", at servers that name no slots": { status: 404 },
-};
+const SLOTS = times(1_024, (slot) => ([426, 193, 615].includes(slot) ? 1 : 2));
 
-for (const [where, slots] of Object.entries(SLOTS)) {
-  scenario(`calls to a shard that is down hold up no others${where}`, async (world, client) => {
-    const callsFor = (name) => [
-      client.get(name),
-      client.set(name, 1),
-      client.delete(name),
-      client.list(name).next(),
-      client.publish(name, 1),
-      client.schedule(name, 1, { after: "1h" }),
-    ];
-    world.routes.slots = () => slots;
-    world.leaderless = /invoices/;
-    const failing = Promise.allSettled(times(300, (i) => callsFor(`${i}/{invoices}`)).flat());
-    while (world.now < 25_000) {
-      const start = world.now;
-      const healthy = times(20, (i) => callsFor(`${i}/{greeting}`)).flat();
-      await Promise.all([...healthy, client.get("a/ü"), client.createTopic("a/b")]);
-      assert.ok(world.now - start < 600, `${world.now - start} ms`);
-      await sleep(4_000);
-    }
-    assert.equal((await failing).filter(({ status }) => status !== "rejected").length, 0);
-    assert.ok(world.now <= TIMEOUT_MS + 2, `${world.now} ms`);
-  });
-}
+scenario("calls to a shard that is down hold up no others", async (world, client) => {
+  const callsFor = (name) => [
+    client.get(name),
+    client.set(name, 1),
+    client.delete(name),
+    client.list(name).next(),
+    client.publish(name, 1),
+    client.schedule(name, 1, { after: "1h" }),
+  ];
+  world.routes.slots = () => SLOTS;
+  world.leaderless = /invoices/;
+  const failing = Promise.allSettled(times(300, (i) => callsFor(`${i}/{invoices}`)).flat());
+  while (world.now < 25_000) {
+    const start = world.now;
+    const healthy = times(20, (i) => callsFor(`${i}/{greeting}`)).flat();
+    await Promise.all([...healthy, client.get("a/ü"), client.createTopic("a/b")]);
+    assert.ok(world.now - start < 600, `${world.now - start} ms`);
+    await sleep(4_000);
+  }
+  assert.equal((await failing).filter(({ status }) => status !== "rejected").length, 0);
+  assert.ok(world.now <= TIMEOUT_MS + 2, `${world.now} ms`);
+});
 
 scenario("many shards that are down share the connections, and their calls outlast that", async (world, client) => {
   world.routes.slots = () => times(1_024, (slot) => slot % 64);
@@ -288,20 +282,18 @@ scenario("callers in a loop stay in one batch", async (world, client) => {
     for (let i = 0; i < 20; i++) await client.publish("t", i);
   }
   await Promise.all(times(32, loop));
-  assert.equal(world.requests.length, 21);
+  assert.equal(world.requests.length, 20);
 });
 
 scenario("a lane that a clone has overtaken takes another name", async (world, client) => {
   for (const value of "ab") await client.publish("t", value, { key: "k" });
-  world.cluster.publish({ ...world.requests[1], number: 99 }, true);
+  world.cluster.publish({ ...world.requests[1], number: 99 });
   assert.equal((await client.publish("t", "c", { key: "k" })).offset, 3);
 });
 
-scenario("a publish goes on to old servers if the only new one refuses connections", async (world, client) => {
-  await client.get("k");
-  for (const server of world.servers) server.kind = "old";
-  world.requests[0].server.state = "down";
-  assert.equal((await client.publish("t", "a")).offset, 0);
+scenario("the first publishes of a client share one request, which names its lane", async (world, client) => {
+  await Promise.all(times(8, (i) => client.publish("t", i)));
+  assert.deepEqual([world.requests.length, Boolean(world.requests[0].lane)], [1, true]);
 });
 
 scenario("an unsent call is removed by its signal, or expires without maybeApplied", async (world, client) => {
@@ -311,7 +303,7 @@ scenario("an unsent call is removed by its signal, or expires without maybeAppli
   await assert.rejects(cancelled, { name: "AbortError" });
   assert.equal(world.requests.length, 0);
   for (const server of world.servers) server.state = "hung";
-  const calls = times(1_000, (i) => (i % 2 ? client.set("k", 1) : client.publish("t", i)).catch((error) => error));
+  const calls = times(1_000, (i) => (i % 2 ? client.set("k", 1) : client.publish(`t${i}`, i)).catch((error) => error));
   const errors = await Promise.all(calls);
   assert.deepEqual(
     [errors[1], errors[998], errors[999]].map((error) => error.maybeApplied),
@@ -379,7 +371,7 @@ scenario("a flush waits for a transaction's function, but not for ever if that a
 
 test("the model responds as the replica at CHORUS_URL does", async () => {
   const topic = `${process.env.CHORUS_URL}/topic/${crypto.randomUUID()}`;
-  const isNew = (await fetch(topic, { method: "PUT", body: '{"partitions": 4}' })).headers.has("X-Chorus-Lanes");
+  await fetch(topic, { method: "PUT", body: '{"partitions": 4}' });
   const random = seededRandom(1);
   const below = (limit) => Math.floor(random() * limit);
   const model = new ModelCluster(random);
@@ -409,6 +401,6 @@ test("the model responds as the replica at CHORUS_URL does", async () => {
       const turn = name === lane ? number + index : 0;
       if (real[index] && !model.hashes.has(name)) model.hashes.set(name, real[index].partition + 400 - turn);
     });
-    assert.deepEqual(essence(model.publish(request, isNew)), essence(real), `step ${step}`);
+    assert.deepEqual(essence(model.publish(request)), essence(real), `step ${step}`);
   }
 });

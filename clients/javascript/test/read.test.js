@@ -28,15 +28,10 @@ function scripted(...responses) {
   return { client: connect(respond, `${URL}/a,${URL}/b`), requests };
 }
 
-const released = async (url, request) =>
-  /&last=/.test(url) ? refusal(400, { code: "bad_request", detail: "unknown parameter 'last'" }) : fetch(url, request);
 const hurried = (url, request) => fetch(/stream/.test(url) ? url : url.replace(/last=\d+/, "last=1"), request);
-let turn = 0;
 const SERVERS = {
   "a server": fetch,
   "a server that ends its pages early": hurried,
-  "a server of 0.8.0": released,
-  "servers of both versions": (url, request) => (turn++ % 3 ? hurried : released)(url, request),
 };
 
 /** Spreads the key "mine" thinly over three partitions, and returns its values from the oldest on. */
@@ -126,16 +121,13 @@ test("a long search finds the message that has replaced its match", async () => 
   assert.deepEqual([await valuesOf(reading), reading.earlier, reading.cursor], [["10"], "1_10", "1_11"]);
 });
 
-test("a hole in the history before the last messages is a gap at servers of both versions", async () => {
+test("a hole in the history before the last messages is a gap", async () => {
   const gap = () => refusal(410, { code: "gap", partition: 0, until: 8, cursor: "1_8" });
   const kept = { messages: [{ partition: 0, offset: 8, value: "a" }], cursor: "1_9" };
-  const unknown = () => refusal(400, { code: "bad_request", detail: "unknown parameter 'last'" });
-  for (const script of [() => [gap(), kept], () => [unknown(), kept, gap(), kept, { next_offset: 1 }, {}]]) {
-    await assert.rejects(valuesOf(scripted(...script()).client.read("t", { last: 3 })), { code: "gap" });
-    let gaps = 0;
-    const reading = scripted(...script()).client.read("t", { last: 3, onGap: () => gaps++ });
-    assert.deepEqual([await valuesOf(reading), gaps], [["a"], 1]);
-  }
+  await assert.rejects(valuesOf(scripted(gap(), kept).client.read("t", { last: 3 })), { code: "gap" });
+  let gaps = 0;
+  const reading = scripted(gap(), kept).client.read("t", { last: 3, onGap: () => gaps++ });
+  assert.deepEqual([await valuesOf(reading), gaps], [["a"], 1]);
 });
 
 test("a read renews its ticket, and leaves a Logger that may lack messages", async () => {
@@ -180,15 +172,11 @@ test("optional history ends a read at its gap, which needs no handler", async ()
   assert.throws(() => client.read("t", { last: 2, history: true }), /can only be/);
 });
 
-test("the option history is left out for a server of 0.9.0", async () => {
+test("a read and a subscription with optional history get the last messages", async () => {
   const topic = unique();
   await chorus.publish(topic, "one");
-  const unknown = { code: "bad_request", detail: "unknown parameter 'history'" };
-  const old = connect(async (url, request) => (/history=/.test(url) ? refusal(400, unknown) : fetch(url, request)));
-  for (const client of [chorus, old]) {
-    assert.deepEqual(await valuesOf(client.read(topic, { last: 2, history: "optional" })), ["one"]);
-    const messages = client.subscribe(topic, { last: 2, history: "optional" });
-    assert.equal(await nextValue(messages), "one");
-    await messages.return();
-  }
+  assert.deepEqual(await valuesOf(chorus.read(topic, { last: 2, history: "optional" })), ["one"]);
+  const messages = chorus.subscribe(topic, { last: 2, history: "optional" });
+  assert.equal(await nextValue(messages), "one");
+  await messages.return();
 });

@@ -26,7 +26,3 @@ def has_reached(cursor: str, other: str) -> bool:
 def awaits_replacements(cursor: str) -> bool:
     """Whether compaction has removed messages before the cursor in favour of some that follow it."""
     return cursor.endswith("_r")
-
-
-def is_of_compacted_archive(cursor: str) -> bool:
-    return cursor.endswith("_l")

@@ -26,7 +26,7 @@ class Intake:
         return math.ceil(self._window.size)
 
     def jobs_max(self) -> int:
-        """How many probably fit. A server before 0.11.0 ignores `bytes_max`, and a newer one gives the others back."""
+        """How many probably fit. The server gives the others back."""
         return max(1, int(self._window.size / self._job_bytes))
 
     def note_take(self, jobs: int, size: int, seconds: float) -> None:

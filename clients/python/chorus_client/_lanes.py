@@ -26,8 +26,6 @@ class Carrier:
     steps_max: int
     # Returns for each item its result, its error, AGAIN or IN_HALVES.
     send: Callable[["Lanes", Shipment], Awaitable[Sequence[object]]]
-    # Whether a batch has only one item until a server has responded.
-    begins_singly: bool = False
 
 
 class Lanes:
@@ -136,8 +134,6 @@ class Lanes:
             lane.sender.mailbox.put(TURN)
 
     def _close_first(self, lane: Lane) -> Batch:
-        if self._carrier.begins_singly and self.servers.has_lanes is None and len(lane.batches[0].calls) > 1:
-            lane.split_first(1)
         lane.batches[0].is_open = False
         return lane.batches[0]
 

@@ -32,21 +32,12 @@ def place_of(from_: str | datetime | None, default: str) -> str:
     return default if from_ is None else str(from_)
 
 
-def incomplete(cause: str) -> ChorusError:
-    """Its status makes it an outage, after which another server is tried."""
-    detail = f"the Logger may lack the newest messages ({cause})"
-    cure = "Try again, or read at a replica"
-    return ChorusError({"code": "incomplete", "status": 503, "detail": detail, "cure": cure})
-
-
-def lacks_history(error: ChorusError) -> bool:
-    """Whether this is the refusal of a server before 0.10.0, which always waits for its Loggers."""
-    return error.problem.get("detail") == "unknown parameter 'history'"
-
-
 def refuse_incomplete(page: Fields) -> None:
+    """The status of its error makes that an outage, after which another server is tried."""
     if "incomplete" in page:
-        raise incomplete(page["incomplete"]["cause"])
+        detail = f"the Logger may lack the newest messages ({page['incomplete']['cause']})"
+        cure = "Try again, or read at a replica"
+        raise ChorusError({"code": "incomplete", "status": 503, "detail": detail, "cure": cure})
 
 
 class Pages:
@@ -85,7 +76,7 @@ class Pages:
     async def get_after_gaps(self, parameters: Fields) -> Fields:
         while True:
             try:
-                return await self._get_at_any_server(parameters)
+                return await self.get(parameters)
             except ChorusError as error:
                 if error.code != "gap":
                     raise
@@ -101,14 +92,6 @@ class Pages:
 
     async def find_end(self) -> str:
         return str((await self.get({"from": "end", "limit": 1}))["cursor"])
-
-    async def _get_at_any_server(self, parameters: Fields) -> Fields:
-        try:
-            return await self.get(parameters)
-        except ChorusError as error:
-            if not lacks_history(error):
-                raise
-        return await self.get({name: value for name, value in parameters.items() if name != "history"})
 
     async def _send(self, path: str) -> Fields:
         if self._stop and self._stop.is_set():

@@ -210,15 +210,15 @@ class Pool:
             try:
                 # A server that hangs must leave this caller time for its own request.
                 status, content = await ask_for_slots(deadline.left() / 4)
-                if not self._sort_by_shard(status, content) and status == 200:
+                if not self._sort_by_shard(content) and status == 200:
                     interval = KNOWN_MAP_INTERVAL_SECONDS
             finally:
                 self._map_due_at = now() + interval
 
-    def _sort_by_shard(self, status: int, content: object) -> bool:
+    def _sort_by_shard(self, content: object) -> bool:
         """Returns whether the map has changed."""
         with self._lock:
-            if not self._shards.learn(status, content):
+            if not self._shards.learn(content):
                 return False
             for waiter in [waiter for queue in self._queues.values() for waiter in queue.waiters]:
                 del waiter.queue.waiters[waiter]

@@ -26,8 +26,6 @@ class Retries:
         self._now = now_with_sleep if self._is_write else now
         # Of the first attempt that may have arrived, or else of the latest.
         self._sent_at = 0.0
-        self._lane = request.lane
-        self._uses_lane = False
         self._may_have_arrived = False
 
     def is_too_old(self) -> bool:
@@ -48,24 +46,11 @@ class Retries:
             self.body = None
             self.request.batch.discard_body()
 
-    def choose_lane(self, servers_have_lanes: bool | None) -> str:
-        """The lane that the next attempt names, if any.
-
-        To the cluster, a publish with a lane is no repeat of one without. So once a copy may have arrived, the form
-        stays, even if only some servers accept it.
-        """
-        if not self._may_have_arrived:
-            self._uses_lane = bool(servers_have_lanes)
-        return self._lane if self._uses_lane else ""
-
     def note(self, error: ChorusError) -> None:
         """Also gives the error its `maybe_applied`."""
         unsent = error.problem.get("unsent")
         if error.code == "bad_certificate":
             self.untrusted.add(error.problem["server"])
-        elif unsent == "old_server":
-            if not self._may_have_arrived:
-                self._lane = ""
         elif is_outage(error):
             self._may_have_arrived |= unsent != "no_listener"
         error.maybe_applied = self._is_write and self._may_have_arrived

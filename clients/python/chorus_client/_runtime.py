@@ -40,7 +40,7 @@ class Request(NamedTuple):
     check: Callable[[Any], None] | None = None
     # In place of the body.
     batch: Batched | None = None
-    # Is added to the path if the servers know lanes.
+    # Is added to the path.
     lane: str = ""
     # Whether it renews, acknowledges or releases jobs.
     is_for_job: bool = False

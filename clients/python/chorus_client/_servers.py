@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
 from ._clock import CallClock, Deadline, now
-from ._errors import OUTAGES, ChorusError, check_type, is_outage
+from ._errors import ChorusError, check_type, is_outage
 from ._link import Limits, Transfer
 from ._pool import Need, RequestDeadline, Turn
 from ._retries import REPEAT_SECONDS_MAX, Retries
@@ -109,8 +109,6 @@ class Servers:
         if token:
             self._headers["Authorization"] = f"Bearer {token.strip()}"
         self.timeout = timeout
-        # Whether a publish may name its lane; None before the first response.
-        self.has_lanes: bool | None = None
         self._answered_at: dict[str, float] = {}
         # The problem of the last outage, unless an attempt has succeeded since.
         self._last_outage: dict[str, Any] | None = None
@@ -216,20 +214,10 @@ class Servers:
         whole = request._replace(path=request.path + request.lane, headers={**self._headers, **request.headers})
         response = await self.runtime.open(url, whole, deadline)
         self._answered_at[url] = now()
-        knows_lanes = bool(response.header("X-Chorus-Lanes"))
-        # An error of a proxy says nothing about the servers.
-        if knows_lanes or response.status not in OUTAGES:
-            self.has_lanes = self.has_lanes or knows_lanes
         if response.status < 300:
             return response
         with closing(response):
-            refusal = refusal_of(url, response, await body_of(response))
-        if request.lane and not knows_lanes and refusal.code == "bad_request":
-            self.has_lanes = False
-            detail = f"{url} is older than 0.10.0, and cannot recognize the repeat of a publish to a newer server"
-            cure = "Finish the upgrade"
-            raise ChorusError({"code": "unreachable", "detail": detail, "cure": cure, "unsent": "old_server"})
-        raise refusal
+            raise refusal_of(url, response, await body_of(response))
 
     @contextmanager
     def noting_failures(self, url: str) -> Iterator[None]:
@@ -263,8 +251,7 @@ class Servers:
             if not deadline.left() or (retries and retries.is_too_old()):
                 return None
             if retries:
-                body = make_body(scope, turn, retries)
-                request = request._replace(body=body, lane=retries.choose_lane(self.has_lanes))
+                request = request._replace(body=make_body(scope, turn, retries))
             limits = self._limits_of(url, retries, deadline) if retries else Limits(deadline.seconds)
             reply = await self.attempt(url, request, limits)
             has_outcome = True

@@ -8,9 +8,6 @@ from ._runtime import Request
 
 SLOTS = 1024
 
-# Servers before 0.10.0 do not name the shards of slots. But most slots are on the same shard as their neighbours.
-GUESSED_RANGE_SLOTS = 64
-
 TAG = re.compile(rb"[^{]*\{([^}]+)\}")
 
 
@@ -18,13 +15,11 @@ class ShardMap:
     def __init__(self) -> None:
         self._shard_of_slot: list[int] = []
 
-    def learn(self, status: int, content: object) -> bool:
+    def learn(self, content: object) -> bool:
         """Takes a response to GET /slots, and returns whether that has changed the map."""
         before = self._shard_of_slot
         if isinstance(content, list) and len(content) == SLOTS:
             self._shard_of_slot = content
-        elif status == 404 and not before:
-            self._shard_of_slot = [slot // GUESSED_RANGE_SLOTS for slot in range(SLOTS)]
         return before != self._shard_of_slot
 
     def shard_of(self, request: Request) -> int | None:

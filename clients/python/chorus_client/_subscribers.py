@@ -27,8 +27,7 @@ async def subscribers_of(servers: Servers, topic: str) -> Subscribers:
         try:
             names.update((await servers.ask_one(url, request)).json["subscribers"])
         except ChorusError as error:
-            # A server before 0.10.0 lacks the route.
-            if not is_outage(error) and error.status != 404:
+            if not is_outage(error):
                 raise
             failures[url] = error
     if len(failures) == len(servers.urls):

@@ -6,8 +6,8 @@ from datetime import datetime
 from urllib.parse import quote
 
 from ._errors import ChorusError
-from ._last import check_history, check_last, find_start_of_last, lacks_last
-from ._pages import Pages, lacks_history, place_of
+from ._last import check_history, check_last
+from ._pages import Pages, place_of
 from ._stream import Event, Stream
 from ._values import Fields, Message
 
@@ -35,26 +35,16 @@ class Subscription(Stream[StreamMessage]):
             check_last(last, from_)
         self._pages = pages
         self._last = last
-        # With `last`, there is none until the first event or a search has told where those messages begin.
+        # With `last`, there is none until the first event has told where those messages begin.
         self._cursor = "" if last else place_of(from_, "end")
-        self._must_search = False
         self._history = history
-        self._omits_history = False
 
     async def _resume(self) -> str:
         path = f"{self._pages.path}?stream&{self._pages.key_filter}"
         if self._last and not self._cursor:
-            if not self._must_search:
-                history = f"&history={self._history}" if self._history and not self._omits_history else ""
-                return f"{path}&last={self._last}{history}"
-            self._cursor = await find_start_of_last(self._pages, self._last)
+            history = f"&history={self._history}" if self._history else ""
+            return f"{path}&last={self._last}{history}"
         return f"{path}&from={quote(self._cursor)}"
-
-    async def _recover(self, error: ChorusError) -> None:
-        self._must_search = lacks_last(error)
-        self._omits_history = lacks_history(error)
-        if not self._must_search and not self._omits_history:
-            await super()._recover(error)
 
     async def _accept(self, event: Event) -> list[StreamMessage]:
         if event["event"] == "gap":

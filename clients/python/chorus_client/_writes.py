@@ -150,8 +150,7 @@ def merge(jobs: list[Item]) -> bytes:
     return encode(body)
 
 
-# A compacted topic refuses messages without a key, which must not affect those that have one. And a request that names
-# no lane puts all of them into one partition.
-KEYLESS_MESSAGES = Carrier(MESSAGES_MAX, publish_together, begins_singly=True)
+# A compacted topic refuses messages without a key, which must not affect those that have one.
+KEYLESS_MESSAGES = Carrier(MESSAGES_MAX, publish_together)
 KEYED_MESSAGES = Carrier(MESSAGES_MAX, publish_together)
 ACKNOWLEDGEMENTS = Carrier(STEPS_MAX, acknowledge_together)

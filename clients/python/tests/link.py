@@ -63,23 +63,20 @@ class ModelQueue:
 
     def _take(self, request):
         self._lease = float(request.query["lease"])
-        bytes_left = int((request.server.kind == "new" and request.headers.get("X-Chorus-Bytes-Max")) or 4 << 20)
-        # An old server ignores the limit of bytes, and a new worker does not know the size of the jobs.
-        may_lapse = request.server.kind == "old" and self.jobs[0].attempt == 0
+        bytes_left = int(request.headers.get("X-Chorus-Bytes-Max") or 4 << 20)
         messages = []
         for offset, job in enumerate(self.jobs):
             if job.is_done or job.leased_until >= self.world.now:
                 continue
             if len(messages) == int(request.query["limit"]) or (messages and job.size > bytes_left):
                 break
-            self.lapses += job.attempt > 0 and not job.may_lapse
-            job.may_lapse = may_lapse
+            self.lapses += job.attempt > 0
             job.attempt += 1
             job.leased_until = self.world.now + self._lease
             bytes_left -= job.size
             place = {"partition": 0, "offset": offset, "time": "2030-01-01T00:00:00Z", "attempt": job.attempt}
             messages.append({**place, "value": " " * job.size, "receipt": f"{offset} {job.attempt}"})
-        if request.server.kind == "new" and bytes_left < 0:
+        if bytes_left < 0:
             request.receipt = messages[0]["receipt"]
         request.wait = 0 if messages else 2
         return {"messages": messages}

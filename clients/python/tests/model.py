@@ -60,9 +60,9 @@ class ModelCluster:
         self.table.clear()
         self._epoch += 1
 
-    def publish(self, lane, number, key, messages, is_new=True, grows_midway=False):
+    def publish(self, lane, number, key, messages, grows_midway=False):
         """With `grows_midway`, the topic gets another partition after the first part of the request."""
-        if (lane and not is_new) or any(message.get("headers") for message in messages):
+        if any(message.get("headers") for message in messages):
             return {"status": 400, "code": "bad_request"}
         producer = lane or key
         sequence = (number << 32) + self.hashes[key] if lane else 1
@@ -109,8 +109,7 @@ class ModelResponse:
         is_stream = isinstance(content, bytes)
         self.status = content.get("status", 200) if isinstance(content, dict) else 200
         kind = "text/event-stream" if is_stream else "application/problem+json"
-        lanes = "1" if request.server.kind == "new" else None
-        self.header = {"Content-Type": kind, "X-Chorus-Lanes": lanes, "X-Chorus-Receipt": request.receipt}.get
+        self.header = {"Content-Type": kind, "X-Chorus-Receipt": request.receipt}.get
         self._rest = content if is_stream else json.dumps(content).encode()
         if request.server.state == "trickling":
             self._rest, link = self._rest.ljust(1000), Link(10)
@@ -141,14 +140,14 @@ class World(TaskRuntime):
     Without `is_async`, the client acts as the blocking one does, and each task stands for a thread.
     """
 
-    def __init__(self, seed, is_async, kinds=("new", "new", "new")):
+    def __init__(self, seed, is_async, server_count=3):
         super().__init__(None)
         self.is_async = is_async
         self.random = random.Random(seed)
         self.cluster = ModelCluster(self.random)
         self.servers = {
-            f"http://s{number}.invalid": SimpleNamespace(kind=kind, state="up", open=0, open_max=0)
-            for number, kind in enumerate(kinds)
+            f"http://s{number}.invalid": SimpleNamespace(state="up", open=0, open_max=0)
+            for number in range(server_count)
         }
         # The client's monotonic clock, which stands still while its machine sleeps.
         self.now = 0.0
@@ -288,8 +287,7 @@ class World(TaskRuntime):
             self.cluster.publish(request.lane, number, key, [{"value": f"{key} a"}, {"value": f"{key} b"}])
         if self.strikes("eviction"):
             self.cluster.forget()
-        is_new, grows = request.server.kind == "new", self.strikes("growth")
-        return self.cluster.publish(request.lane, request.number, request.key, request.messages, is_new, grows)
+        return self.cluster.publish(request.lane, request.number, request.key, request.messages, self.strikes("growth"))
 
     def _pass_time(self, timeout):
         assert timeout is not None and self.now < 7200, "the scenario never ends"

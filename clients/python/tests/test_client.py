@@ -688,14 +688,14 @@ class ClientTests(unittest.TestCase):
     def test_the_subscribers_of_all_servers_are_united_and_a_server_that_fails_is_named(self):
         def respond(request):
             names = {"a": ["7", "9"], "b": ["7", "10"]}.get(request.path.split("/")[1])
-            request.send_response(200 if names else 404)
+            request.send_response(200 if names else 503)
             request.end_headers()
             request.wfile.write(json.dumps({"subscribers": names}).encode())
 
         url = self.serve(respond)
-        found = Chorus([f"{url}/a", f"{url}/old", f"{url}/b"]).subscribers("t")
-        self.assertEqual(found, (["10", "7", "9"], [f"{url}/old"]))
-        self.assertEqual(self.failure_of(Chorus(f"{url}/old").subscribers, "t").status, 404)
+        found = Chorus([f"{url}/a", f"{url}/down", f"{url}/b"]).subscribers("t")
+        self.assertEqual(found, (["10", "7", "9"], [f"{url}/down"]))
+        self.assertEqual(self.failure_of(Chorus(f"{url}/down").subscribers, "t").status, 503)
 
     def test_effects_can_be_recorded(self):
         job, effects = make_job({"id": 7}, headers={"via": "web"}, attempt=2), RecordedEffects()

@@ -94,7 +94,7 @@ class AsyncioTests(unittest.TestCase):
 
     def for_seeds(self, usual_count, run):
         for seed in seeds(usual_count):
-            world = World(seed, self.is_async, ["old" if seed % 4 == 3 else "new"] * (3 if seed % 3 else 1))
+            world = World(seed, self.is_async, 3 if seed % 3 else 1)
             world.latency = world.random.choice([0.02, 0.02, 0.6])
             with self.subTest(seed=seed):
                 run(world, world.random.choice)
@@ -134,7 +134,7 @@ class AsyncioTests(unittest.TestCase):
                 await working
 
             # Only a new server can keep a take small whose jobs are larger than the last ones.
-            is_mixed = next(iter(world.servers.values())).kind == "new" and pick([True, False])
+            is_mixed = pick([True, False])
             size = pick([300, 20_000, 100_000])
             sizes = [10 if is_mixed and i < 8 else size for i in range(40)]
             if is_mixed:
@@ -145,9 +145,6 @@ class AsyncioTests(unittest.TestCase):
             world.run(schedule)
             assert not queue.lapses, "no job loses an attempt on its way"
 
-        # An old server lets leases lapse, which the worker reports.
-        logging.disable(logging.WARNING)
-        self.addCleanup(logging.disable, logging.NOTSET)
         self.for_seeds(8, run)
 
     def test_dead_is_found_quickly_and_a_reported_failure_is_final(self):

@@ -16,7 +16,6 @@ from tests.model import ModelCluster, World, scenario, seeds
 
 TIMEOUT = 30
 BUSY_SECONDS = 2
-KINDS = [("new", "new", "new"), ("old", "old", "old"), ("new", "old", "new")]
 
 # No sound call may fail because of the first ones.
 MILD = {"lost_response": 0.15, "late_copy": 0.1, "eviction": 0.03, "cancel": 0.1, "busy": 0.1, "bad": 0.01, "fork": 0.1}
@@ -110,7 +109,7 @@ class AsyncioTests(unittest.TestCase):
                 self.run_seed(seed)
 
     def run_seed(self, seed):
-        world, calls = World(seed, self.is_async, KINDS[seed % len(KINDS)]), []
+        world, calls = World(seed, self.is_async), []
         is_harsh = seed % 4 > 0
         faults = MILD | HARSH if is_harsh else MILD
         world.faults = {name: chance for name, chance in faults.items() if world.random.random() < 0.6}
@@ -175,13 +174,8 @@ class AsyncioTests(unittest.TestCase):
     @scenario()
     async def test_calls_to_a_shard_that_is_down_hold_up_no_others(self, world, client):
         # These are the slots of "greeting", "a/ü" and "a/b", so a wrong hash leads to the shard that is down.
-        await self.call_two_shards(world, client, [1 if slot in (426, 193, 615) else 2 for slot in range(1024)])
+        slots = [1 if slot in (426, 193, 615) else 2 for slot in range(1024)]
 
-    @scenario()
-    async def test_a_shard_that_is_down_holds_up_no_others_at_servers_that_name_no_slots(self, world, client):
-        await self.call_two_shards(world, client, {"status": 404})
-
-    async def call_two_shards(self, world, client, slots):
         def calls_for(tag, count):
             for number in range(count):
                 name = f"{number}/{tag}"
@@ -257,14 +251,10 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual((error.code, error.maybe_applied, len(world.cluster.copies["a"])), ("overtaken", True, 1))
 
     @scenario()
-    async def test_a_batch_keeps_its_form_when_its_sender_leaves(self, world, client):
-        for server in world.servers.values():
-            server.kind = "old"
+    async def test_a_batch_stays_the_same_when_its_sender_leaves(self, world, client):
         calls = [asyncio.create_task(client.publish("t", value, key="k")) for value in "abc"]
         while not any(len(request.messages) > 1 for request in world.requests):
             await asyncio.sleep(0.001)
-        for server in world.servers.values():
-            server.kind = "new"
         world.latency = 0
         await client.get("k")
         calls[-1].cancel()
@@ -273,12 +263,9 @@ class AsyncioTests(unittest.TestCase):
         self.assertEqual(len(world.cluster.copies["b"]), 1)
 
     @scenario()
-    async def test_a_publish_goes_on_to_old_servers_if_the_only_new_one_refuses_connections(self, world, client):
-        await client.get("k")
-        for server in world.servers.values():
-            server.kind = "old"
-        world.requests[0].server.state = "down"
-        self.assertEqual((await client.publish("t", "a")).offset, 0)
+    async def test_the_first_publish_of_a_client_names_its_lane(self, world, client):
+        await client.publish("t", "a")
+        self.assertTrue(world.requests[0].lane)
 
     @scenario()
     async def test_an_unsent_call_can_be_cancelled_and_expires_without_maybe_applied(self, world, client):
@@ -395,8 +382,7 @@ class ReplicaTests(unittest.TestCase):
         def ask(method, route, body, key=""):
             with closing(HTTPConnection(os.environ["CHORUS_URL"].removeprefix("http://"))) as connection:
                 connection.request(method, topic + route, json.dumps(body), {"Idempotency-Key": key, "Accept": "*/*"})
-                response = connection.getresponse()
-                return json.load(response), bool(response.getheader("X-Chorus-Lanes"))
+                return json.load(connection.getresponse())
 
         def essence(content):
             code, places = (content["code"], content.get("places", [])) if "code" in content else (None, content)
@@ -413,9 +399,9 @@ class ReplicaTests(unittest.TestCase):
             number = 1 + (step // 3 if below(2) else below(step // 3 + 1))
             lane, key, messages = "lane" if number % 4 else None, f"request {number}", batches[number]
             query = f"&lane={lane}&number={number}" if lane else ""
-            real, is_new = ask("POST", f"/messages?batch{query}", messages, key)
+            real = ask("POST", f"/messages?batch{query}", messages, key)
             # The model learns each hash from the first place that shows it.
             for index, place in enumerate([] if "code" in real else real):
                 name = messages[index]["key"] or lane or key
                 model.hashes.setdefault(name, (place["partition"] - (number + index if name == lane else 0)) % 4)
-            self.assertEqual(essence(model.publish(lane, number, key, messages, is_new)), essence(real), step)
+            self.assertEqual(essence(model.publish(lane, number, key, messages)), essence(real), step)

@@ -66,14 +66,9 @@ class ReadTests(unittest.TestCase):
         gaps = []
         self.assertEqual((len(self.read(from_="0", on_gap=gaps.append)), len(gaps)), (3, 3))
 
-    def test_the_option_history_is_left_out_for_a_server_that_refuses_it(self):
-        async def refuse(servers, url, request, timeout):
-            if "history=" in request.path:
-                raise ChorusError({"code": "bad_request", "status": 400, "detail": "unknown parameter 'history'"})
-            return await self.open(servers, url, request, timeout)
-
+    def test_a_read_and_a_subscription_with_optional_history_get_the_last_messages(self):
         options = {"keys": "mine", "last": 1, "history": "optional"}
-        with patch.object(Servers, "open", refuse), closing(self.chorus.subscribe(self.topic, **options)) as messages:
+        with closing(self.chorus.subscribe(self.topic, **options)) as messages:
             self.assertEqual(self.read(**options), self.mine[-1:])
             self.assertEqual(next(messages).value, self.mine[-1])
 
@@ -131,16 +126,6 @@ class ShortPageTests(ReadTests):
         return await OPEN(servers, url, request._replace(path=path), timeout)
 
 
-class ReleasedServerTests(ReadTests):
-    """The same at a server of 0.8.0."""
-
-    @staticmethod
-    async def open(servers, url, request, timeout):
-        if "&last=" in request.path:
-            raise ChorusError({"code": "bad_request", "status": 400, "detail": "unknown parameter 'last'"})
-        return await OPEN(servers, url, request, timeout)
-
-
 class ScriptedTests(unittest.TestCase):
     def script(self, *responses):
         """A client whose servers respond with one page, stream or refusal after the other."""
@@ -168,15 +153,13 @@ class ScriptedTests(unittest.TestCase):
         reading = self.script({"earlier": "1_5", "cursor": "1_9"}, {}, newer).read("t", last=1)
         self.assertEqual((values_of(reading), reading.earlier, reading.cursor), (["10"], "1_10", "1_11"))
 
-    def test_a_hole_in_the_history_before_the_last_messages_is_a_gap_at_servers_of_both_versions(self):
+    def test_a_hole_in_the_history_before_the_last_messages_is_a_gap(self):
         gap = ChorusError({"code": "gap", "status": 410, "detail": "hole", "partition": 0, "until": 8, "cursor": "1_8"})
         kept = {"messages": [self.message(8)], "cursor": "1_9"}
-        unknown = ChorusError({"code": "bad_request", "status": 400, "detail": "unknown parameter 'last'"})
-        for script in [gap, kept], [unknown, kept, gap, kept, {"next_offset": 1}, {}]:
-            self.assertRaisesRegex(ChorusError, "hole", list, self.script(*script).read("t", last=3))
-            gaps = []
-            self.assertEqual(values_of(self.script(*script).read("t", last=3, on_gap=gaps.append)), ["8"])
-            self.assertEqual(gaps, [gap])
+        self.assertRaisesRegex(ChorusError, "hole", list, self.script(gap, kept).read("t", last=3))
+        gaps = []
+        self.assertEqual(values_of(self.script(gap, kept).read("t", last=3, on_gap=gaps.append)), ["8"])
+        self.assertEqual(gaps, [gap])
 
     def test_a_read_renews_its_ticket_and_leaves_a_logger_that_may_lack_messages(self):
         expired = ChorusError({"code": "ticket_expired", "status": 401})

@@ -53,7 +53,7 @@ internal sealed class Presence(HttpClient http, string[] servers, TimeProvider t
         return Online;
     }
 
-    // A failure, including the 404 of a server before 0.10.0, says nothing about the users, so the last list stays.
+    // A failure says nothing about the users, so the last list stays.
     private async Task<string?> AskAsync(string server, int index)
     {
         try
