@@ -8,6 +8,7 @@ using Chorus.Client.Prompt;
 using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
@@ -330,6 +331,8 @@ internal sealed class Repl(
                     $"wrong number of arguments for '{name}': {words.Count - 1}",
                     name == "set" ? "Write: set KEY VALUE (quote text that contains "
                         + "spaces)." : $"Type help to see {name}.");
+            case [string name, ..] when name.Contains('\0'):
+                throw ChorusException.Usage($"the input is {UserText.NotUtf8}", "Save it as UTF-8.");
             default:
                 throw ChorusException.Usage(
                     $"unknown command '{ByteText.Show(words[0])}'", Nearest.Sentence(words[0], Names, ""));

@@ -58,6 +58,15 @@ public sealed class SavedFileTests
     }
 
     [Fact]
+    public void Commands_in_unmarked_UTF16_are_refused_with_that_cause()
+    {
+        using var program = new ProgramRun();
+
+        Assert.NotEqual(0, program.RunWithInput(Encoding.Latin1.GetString(SavedText.As("utf-16", "get a")), "repl"));
+        Assert.Contains("not UTF-8", program.Error);
+    }
+
+    [Fact]
     public void A_line_in_another_encoding_does_not_end_the_revocations_before_it()
     {
         using var folder = new TemporaryDirectory();
