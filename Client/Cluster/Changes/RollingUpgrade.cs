@@ -65,8 +65,6 @@ internal sealed class RollingUpgrade(Launcher launcher)
             Target.Confirm($"drops the flags {dropped}");
         if (Plan.Kafka > 0 && wanted.Kafka != Plan.Kafka)
             Target.Confirm("closes the present Kafka ports");
-        if (dropped.Length > 0 && request.Flags is not null)
-            Context.Warn($"the flags after -- replace the present ones, so these end: {dropped}. -set keeps them");
         if (FlagList.ValueOf(Plan.Flags, "bucket") is { } bucket && !FlagList.Has(wanted.Flags, "bucket"))
             Context.Warn($"this ends the backup. To keep it, upgrade again with -set bucket={bucket}");
         // No error, because an interrupted upgrade is repeated with the same options.

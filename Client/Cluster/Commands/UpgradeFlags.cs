@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.CommandLine.Parsing;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -30,7 +29,7 @@ internal sealed class UpgradeFlags
 
     public Argument<string[]> NodeFlags { get; } = new("FLAG")
     {
-        Description = "flags for the servers, after --; they replace all present ones",
+        Description = "flags for the servers, after --, to add or change; the others stay",
         Arity = ArgumentArity.ZeroOrMore,
     };
 
@@ -49,7 +48,7 @@ internal sealed class UpgradeFlags
             ExplicitFlags.FullPath(parsed.Given(_programs), folder),
             parsed.Given(_image),
             ExplicitFlags.FullPath(parsed.Given(_manifests), folder),
-            flags.Length > 0 || parsed.Tokens.Any(token => token.Type == TokenType.DoubleDash) ? flags : null)
+            flags.Length > 0 ? flags : null)
         {
             Set = parsed.GetValue(_set) ?? [],
             Unset = parsed.GetValue(_unset) ?? [],

@@ -26,7 +26,7 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
             throw ChorusException.Usage("-programs does not apply to Kubernetes: use -image");
         if ((Image ?? Manifests) is not null && !isKubernetes)
             throw ChorusException.Usage("-image and -manifests apply to Kubernetes only: use -programs");
-        IReadOnlyList<string> flags = Flags is null ? plan.Flags : FlagList.Replace(plan.Flags, Flags);
+        IReadOnlyList<string> flags = FlagList.With(plan.Flags, Flags ?? []);
         ClusterPlan changed = plan with
         {
             Programs = Programs ?? plan.Programs,
@@ -50,7 +50,7 @@ internal sealed record UpgradeRequest(string? Programs, string? Image, string? M
         {
             throw ChorusException.Usage(
                 "-insecure and -keyring cannot change in an upgrade: old and new nodes could not communicate",
-                $"The flags after -- replace all present ones, which are: {ShellWords.Join(plan.Flags)}");
+                $"Leave them as they are. The present flags are: {ShellWords.Join(plan.Flags)}");
         }
         // A plan of 0.2.0 does not name the keyring that its flags or the environment have given.
         if (plan is { Target: TargetKind.Local, Keyring: "" } && !FlagList.Has(plan.Flags, "keyring")

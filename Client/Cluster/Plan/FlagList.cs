@@ -57,19 +57,6 @@ internal static class FlagList
     public static List<string> With(IReadOnlyList<string> flags, IReadOnlyList<string> changes) =>
         [.. Without(flags, Split(changes).Select(flag => flag.Name)), .. changes];
 
-    /// <summary>
-    /// The flags after an upgrade with <c>--</c>. They replace the present ones, but a setting of the bucket without
-    /// <c>-bucket</c>, which a Logger would refuse, changes only that setting.
-    /// </summary>
-    public static IReadOnlyList<string> Replace(IReadOnlyList<string> present, IReadOnlyList<string> wanted)
-    {
-        if (!Split(wanted).Any(flag => IsOfBucket(flag.Name)) || Has(wanted, "bucket") || !Has(present, "bucket"))
-            return wanted;
-        IEnumerable<GivenFlag> kept = Split(present)
-            .Where(flag => (IsOfBucket(flag.Name) || flag.Name == "logger-keep") && !Has(wanted, flag.Name));
-        return [.. wanted, .. kept.SelectMany(flag => flag.Joined(flag.Name))];
-    }
-
     /// <summary>The flags that one list has and another lacks, without their values.</summary>
     public static string[] Dropped(IReadOnlyList<string> before, IReadOnlyList<string> after) =>
         [.. Split(before).Where(flag => !Has(after, flag.Name)).Select(flag => $"-{flag.Name}").Distinct()];

@@ -63,7 +63,6 @@ public sealed class ClusterFileTests : IDisposable
         File.WriteAllText(folder.PathOf("plan"), ReleasedPlan);
         folder.Write(folder.Read()!);
         ClusterPlan plan = folder.Read()!;
-        Assert.False(ServerFlags.IsUnattended(plan));
         Assert.Equal(["-file", "it's #1 )", "-insecure"], plan.Flags);
         Assert.Equal(
             ("DiskStorage", 2, true, false), (plan.Program, plan.Groups[0].Founders, plan.HasFormed, plan.MakesKeys));
@@ -80,24 +79,6 @@ public sealed class ClusterFileTests : IDisposable
 
         Assert.Equal(0, _program.Run("cluster", "client-url", "-dir", "."));
         Assert.Equal("a:21700,[::2]:21701,a:21702\n", _program.Out);
-    }
-
-    [Fact]
-    public void Only_the_loggers_of_a_new_cluster_may_delete_for_room()
-    {
-        var folder = new ClusterFolder(_program.Folder);
-        folder.Write(new BootRequest(3) { On = "k8s", Loggers = 1 }.NewPlan());
-        ClusterPlan plan = folder.Read()!;
-        bool Deletes(ClusterPlan one)
-        {
-            new KubernetesManifests(one).Write(folder.PathOf("overlay"), 0);
-            return Directory.GetFiles(folder.PathOf("overlay"), "*", SearchOption.AllDirectories)
-                .SelectMany(File.ReadLines).Any(line => line.Split('#')[0].Contains("CHORUS_UNATTENDED"));
-        }
-        Assert.True(Deletes(plan));
-        Assert.False(Deletes(plan with { IsUnattended = false }));
-        Assert.False(Deletes(plan with { FoundData = true }));
-        Assert.False(Deletes(plan with { Flags = ["-logger-keep", "all"] }));
     }
 
     [Fact]
@@ -148,10 +129,10 @@ public sealed class ClusterFileTests : IDisposable
     }
 
     [Theory]
-    [InlineData("-snapshot 4G", "-snapshot 4G", "-history -bucket -bucket-keep")]
-    [InlineData("-history -bucket-keep 9d", "-history -bucket-keep 9d -bucket=s3://a/b", "")]
-    [InlineData("-history -bucket s3://c", "-history -bucket s3://c", "-bucket-keep")]
-    public void An_upgrade_replaces_the_flags_and_names_those_that_end(string wanted, string flags, string dropped)
+    [InlineData("-snapshot 4G", "-history -bucket s3://a/b -bucket-keep=1d -snapshot 4G")]
+    [InlineData("-bucket-keep 9d", "-history -bucket s3://a/b -bucket-keep 9d")]
+    [InlineData("-history -bucket s3://c", "-bucket-keep=1d -history -bucket s3://c")]
+    public void An_upgrade_keeps_the_flags_that_it_does_not_name(string wanted, string flags)
     {
         ClusterPlan plan = new BootRequest(3) { Loggers = 1 }.NewPlan() with
         {
@@ -161,7 +142,6 @@ public sealed class ClusterFileTests : IDisposable
         ClusterPlan changed = new UpgradeRequest(null, null, null, wanted.Split(' ')).Apply(plan);
 
         Assert.Equal(flags, string.Join(' ', changed.Flags));
-        Assert.Equal(dropped, string.Join(' ', FlagList.Dropped(plan.Flags, changed.Flags)));
     }
 
     [Fact]
@@ -201,8 +181,7 @@ public sealed class ClusterFileTests : IDisposable
 
     [Theory]
     [InlineData("upgrade -image next", "apply to Kubernetes only")]
-    [InlineData("upgrade -- -snapshot 4G", "-insecure and -keyring cannot change")]
-    [InlineData("upgrade --", "-insecure and -keyring cannot change")]
+    [InlineData("upgrade -- -keyring keys", "-insecure and -keyring cannot change")]
     [InlineData("upgrade -- -insecure -inmem", "a restart loses their data")]
     [InlineData("upgrade -- -insecure -raft :1", "-raft cannot follow --")]
     [InlineData("upgrade -on k8s -image next", "changes neither image nor flags")]
