@@ -65,6 +65,9 @@ internal sealed record RecoveryOptions
     /// <summary>Whether only warnings and errors go to standard error.</summary>
     public bool Quiet { get; init; }
 
+    /// <summary>Whether the run must end with a comparison. Replicas cannot vouch for a part of the log.</summary>
+    public bool Compares => LogFolder is null ? From == 1 && To is null : Servers.Count > 0;
+
     /// <summary>Checks what the flags say together.</summary>
     /// <exception cref="ChorusException">They contradict each other.</exception>
     public void Validate()

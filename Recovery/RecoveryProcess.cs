@@ -46,7 +46,23 @@ internal static class RecoveryProcess
                 ExitCodes.CheckFailed, "incomplete_log", $"-logfolder: the log is incomplete: {hole.Sentence}",
                 "Name the file of another replica, or recover from a Logger or a replica with -recov");
         }
-        return results.Max(ExitCodeOf);
+        int code = results.Max(ExitCodeOf);
+        if (code == ExitCodes.Ok && options.Compares
+            && results.Find(result => result is { IsEqual: null, IsCustom: false }) is { } unverified)
+            throw NotCompared(unverified, options);
+        return code;
+    }
+
+    private static ChorusException NotCompared(RecoveryResult result, RecoveryOptions options)
+    {
+        string cure = "Start a replica, and run this again";
+        if (options.LogFolder is not null)
+            cure = "Run it again while the cluster is idle. To install the file without a comparison, omit -servers";
+        else if (!options.Shards)
+            cure += $". To recover without a comparison, add -to {result.Last}";
+        return new(
+            ExitCodes.CheckFailed, "not_compared", $"the state was not compared, because {result.Comparison.WhyNot}",
+            cure);
     }
 
     private static List<RecoveryResult> OverNetwork(RecoveryOptions options, CancellationToken stop)

@@ -55,6 +55,9 @@ internal sealed record RecoveryResult
     /// <summary>Digest of the state, as replicas write it.</summary>
     public required string Digest { get; init; }
 
+    /// <summary>Whether the log is that of a custom state machine, so that no state was made to compare.</summary>
+    public bool IsCustom { get; init; }
+
     public required Comparison Comparison { get; init; }
 
     public required IReadOnlyList<FetchSourceReport> Sources { get; init; }

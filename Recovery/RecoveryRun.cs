@@ -187,6 +187,7 @@ internal sealed class RecoveryRun(RecoveryOptions options, RecoveryProgress prog
             Topics = _store.Topics.Topics.Count,
             Part = ShardPart.Of(_store),
             Digest = _store.Digest.ToString("x16", CultureInfo.InvariantCulture),
+            IsCustom = records.IsCustom,
             Comparison = records.IsCustom ? Comparison.None(comparison.Index, CustomState.NotApplied) : comparison,
             Sources = pumped.Sources,
         };

@@ -32,11 +32,25 @@ public sealed class RecoveryProcessTests : IDisposable
     }
 
     [Fact]
-    public void The_first_four_lines_are_four_numbers()
+    public void A_state_that_could_not_be_compared_is_printed_and_fails()
     {
         using var source = new ServedLog(_context, 100);
         using var output = new StringWriter();
         var options = new RecoveryOptions { Sources = [source.Address], Quiet = true };
+
+        ChorusException error = Assert.Throws<ChorusException>(() => RecoveryProcess.Run(options, output, default));
+
+        Assert.Equal((ExitCodes.CheckFailed, "not_compared"), (error.ExitCode, error.Code));
+        Assert.EndsWith($"add -to {source.Last}", error.Cure);
+        Assert.Contains(Digest(source), output.ToString());
+    }
+
+    [Fact]
+    public void The_first_four_lines_are_four_numbers()
+    {
+        using var source = new ServedLog(_context, 100);
+        using var output = new StringWriter();
+        var options = new RecoveryOptions { Sources = [source.Address], To = source.Last.Value, Quiet = true };
         Assert.Equal(ExitCodes.Ok, RecoveryProcess.Run(options, output, CancellationToken.None));
         string[] lines = output.ToString().Split('\n');
         Assert.All(lines[..4], line => Assert.True(long.Parse(line, CultureInfo.InvariantCulture) > 0));
@@ -132,6 +146,8 @@ public sealed class RecoveryProcessTests : IDisposable
         var options = new RecoveryOptions
         {
             Sources = [.. sources.Select(source => source.Address)],
+            // No replica runs that could confirm the state.
+            To = sources.Max(source => source.Last.Value),
             Json = true,
             Quiet = true,
         };
