@@ -59,6 +59,8 @@ internal sealed class StoreBackup(
                 {
                     folder.Write(groups.Select(group => (group.Name, group.Index)));
                     answer.Tell(Text(groups, directory), () => Node(groups));
+                    if (Array.Find(groups, group => group.Doubt is not null) is { } doubted)
+                        return answer.Fail(OfGroup(doubted.Name, doubted.Doubt!));
                     // Until now the manifest named the indexes of an earlier run, which had to stay restorable.
                     foreach (Copied copied in groups)
                         BackupCommand.Prune(terminal, copied.Options, copied.LastMicros, stop);
@@ -95,6 +97,7 @@ internal sealed class StoreBackup(
         ["keys"] = groups.Sum(group => (long)group.Part.Keys),
         ["bytes"] = groups.Sum(group => (long)group.Node["bytes"]!),
         ["incremental"] = groups.All(group => (bool)group.Node["incremental"]!),
+        ["confirmed"] = groups.All(group => (bool)group.Node["confirmed"]!),
         ["equal"] = groups.All(group => group.Node["equal"] is not null) ? true : null,
         ["note"] = Caveat,
         ["groups"] = new JsonArray([.. groups.Select(group => group.Node)]),
@@ -121,14 +124,16 @@ internal sealed class StoreBackup(
                 "not_there", "the sources have not reached the index at which it joined", "Try again");
             return new Copied(
                 group.Name, result.Last, part, BackupCommand.Text(result, path), BackupCommand.Node(result), options,
-                result.State.Last.TimeMicros);
+                result.State.Last.TimeMicros, BackupCommand.Doubt(result));
         }
         catch (ChorusException error)
         {
-            throw new ChorusException(
-                error.ExitCode, error.Code, $"group {group.Name}: {error.Message}", error.Cure, error);
+            throw OfGroup(group.Name, error);
         }
     }
+
+    private static ChorusException OfGroup(string name, ChorusException error) =>
+        new(error.ExitCode, error.Code, $"group {name}: {error.Message}", error.Cure, error);
 
     // A backup is wanted most when the home is in trouble, and a key that may only read cannot hold anything.
     private async Task<ShardLayout> HoldAsync(MoveHold hold, ShardLayout known)
@@ -164,5 +169,5 @@ internal sealed class StoreBackup(
 
     private sealed record Copied(
         string Name, LogIndex Index, ShardPart Part, string Text, JsonObject Node, BackupOptions Options,
-        long LastMicros);
+        long LastMicros, ChorusException? Doubt);
 }

@@ -40,8 +40,8 @@ internal static class BackupCommand
         return new Command(
             "backup", "Copies the data of a running cluster into a directory: a snapshot and the log after it. If "
                 + "the directory holds an earlier backup, only newer records are copied. Then it rebuilds the "
-                + "state from the backup and compares it with the replicas': exit code 4 if it differs, 5 if the "
-                + "backup is damaged.")
+                + "state from the backup and compares it with the replicas': exit code 4 if it differs, or if no "
+                + "leader confirms that it has all writes; 5 if the backup is damaged.")
             .WithFlags([directory, keep, sources, group, custom, .. context.ClusterFlags])
             .WithExamples(
                 new("Client backup -out /backup/kv", "a full backup; run it again to add newer records"),
@@ -68,6 +68,24 @@ internal static class BackupCommand
         $"the state of the backup has digest {result.Digest}, the replicas' has {result.Comparison.Digest}",
         "Keep the backup and the replicas' data for analysis, and report it; do not rely on this backup");
 
+    /// <summary>The error for a backup that is not known to be complete and right; null if it is.</summary>
+    public static ChorusException? Doubt(BackupResult result)
+    {
+        if (!result.IsEndConfirmed)
+        {
+            return new(
+                ExitCodes.CheckFailed, "not_confirmed",
+                $"no leader has confirmed that the cluster ends at index {result.Last}, so this backup may lack writes",
+                "What was copied is kept, and can be restored. Run this again when the cluster has a leader whose "
+                    + "client port it reaches; -servers names those ports");
+        }
+        if (result.IsEqual is not null || result.State.IsCustom)
+            return null;
+        return new(
+            ExitCodes.CheckFailed, "not_compared", $"this backup was not compared: {WhyNotCompared(result)}",
+            "What was copied is kept. Run this again");
+    }
+
     /// <summary>Applies <c>-keepfor</c> after a successful run, whose last record has the given time.</summary>
     public static void Prune(Terminal terminal, BackupOptions options, long lastMicros, CancellationToken stop)
     {
@@ -81,6 +99,10 @@ internal static class BackupCommand
         if (warning is not null)
             terminal.Error.WriteLine(KeyText.Printable($"warning: {warning}"));
     }
+
+    private static string WhyNotCompared(BackupResult result) => result.Comparison.WhyNot.Length > 0
+        ? result.Comparison.WhyNot
+        : $"no replica reported its digest at index {result.Last}";
 
     // A unit is required: a user who writes 30 for days must not be left with 30 seconds.
     private static long ParseKeepMicros(string text)
@@ -145,6 +167,8 @@ internal static class BackupCommand
                 "other_group", $"this backup holds {part?.ToString() ?? "a cluster that is not sharded"}",
                 "For the whole store, name a working group with -servers. For one group, name it with -group"));
         }
+        if (Doubt(result) is { } doubt)
+            return answer.Fail(doubt);
         Prune(context.Terminal, options, result.State.Last.TimeMicros, stop);
         return ExitCodes.Ok;
     }
@@ -218,12 +242,11 @@ internal static class BackupCommand
             : $"records {result.From} to {result.Last}";
         string verdict = result.IsEqual switch
         {
-            true => $"verified: its state equals that of {string.Join(", ", result.Comparison.Replicas)}",
             false => "DIFFERENT from the replicas' state",
+            _ when !result.IsEndConfirmed => "replayed, but NOT CONFIRMED by a leader",
+            true => $"verified: its state equals that of {string.Join(", ", result.Comparison.Replicas)}",
             null when result.State.IsCustom => $"checksums verified: {result.Comparison.WhyNot}",
-            null => "replayed, not compared: " + (result.Comparison.WhyNot.Length > 0
-                ? result.Comparison.WhyNot
-                : $"no replica reported its digest at index {result.Last}"),
+            null => $"replayed, not compared: {WhyNotCompared(result)}",
         };
         return string.Create(
             CultureInfo.InvariantCulture,
@@ -245,6 +268,7 @@ internal static class BackupCommand
         ["topics"] = result.State.Store.Topics.Topics.Count,
         ["messages"] = result.State.Messages?.Count,
         ["digest"] = result.State.IsCustom ? null : result.Digest,
+        ["confirmed"] = result.IsEndConfirmed,
         ["equal"] = result.IsEqual,
         ["why_not_compared"] = result.IsEqual is null ? result.Comparison.WhyNot : null,
     });

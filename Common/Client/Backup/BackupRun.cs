@@ -31,6 +31,9 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
 
     private readonly SystemClock _clock = new();
 
+    // The index that the backup must reach; null if no leader has confirmed one.
+    private LogIndex? _confirmedEnd;
+
     /// <summary>Backs up.</summary>
     /// <param name="context">Outlives the call.</param>
     /// <exception cref="ChorusException">It failed; says why and what to do.</exception>
@@ -51,7 +54,9 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
                 IsIncremental = earlier?.IsIncremental ?? result.IsIncremental,
                 Warning = earlier?.Warning ?? result.Warning,
             };
-            if (missing.Length == 0)
+            // A snapshot that was newer than the replicas' digest leaves nothing to compare.
+            bool mayCompareLater = _confirmedEnd is not null && result is { IsEqual: null, State.IsCustom: false };
+            if (missing.Length == 0 && (!mayCompareLater || round == RoundsMax))
                 return earlier;
             if (round == RoundsMax)
             {
@@ -90,12 +95,14 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
                 "wrong_cluster", $"the sources belong to cluster {sources.ClusterId}, not to {wanted}",
                 "If the group was restored, run Client shards rebind first");
         }
-        var digests = new ReplicaDigests(() => ReplicaDigests.Ask(
+        IReadOnlyList<Status> Ask() => ReplicaDigests.Ask(
             options.Servers.Count > 0
                 ? [.. options.Servers.Select(server => server.ToString())]
                 : sources.ClientAddresses,
-            sources.ClusterId));
-        Comparison comparison = digests.Choose(sources.Limit, null, stop);
+            sources.ClusterId);
+        _confirmedEnd ??= LeaderConfirmation.Find(Ask, stop);
+        var digests = new ReplicaDigests(Ask);
+        Comparison comparison = digests.Choose(LogIndex.Max(sources.Limit, _confirmedEnd ?? default), null, stop);
         string stateBase = digests.StateBase ?? sources.StateBase;
         Fetched fetched = Fetch(pump, sources, stateBase, comparison, mayRenew);
         if (fetched.HasPassedComparison)
@@ -120,6 +127,7 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
             IsIncremental = fetched.IsIncremental,
             State = state,
             Warning = fetched.Warning,
+            IsEndConfirmed = state.Last.Index >= _confirmedEnd,
             Comparison = state.IsCustom ? Comparison.None(comparison.Index, CustomState.NotApplied) : comparison,
         };
     }
@@ -352,6 +360,9 @@ internal sealed record BackupResult
 
     /// <summary>With what its digest was compared.</summary>
     public required Comparison Comparison { get; init; }
+
+    /// <summary>Whether a leader has confirmed that it has all writes from before the run.</summary>
+    internal bool IsEndConfirmed { get; init; }
 
     /// <summary>Says why a snapshot that was due is missing; otherwise null.</summary>
     internal string? Warning { get; init; }
