@@ -40,10 +40,9 @@ internal sealed class LoggerCommand
             + "and of messages",
         ParseSize, null, KeepAll);
     private readonly FlagOption<bool> _newRecord = Flag.Switch(
-        "newrecord", "at a gap that no source can fill, keep the old log in a subfolder and begin a new one");
+        "newrecord", "accept each gap in the log in advance, and begin the new log even before a bucket has the old");
     private readonly FlagOption<bool> _unattended = Flag.Switch(
-        "unattended", "without a bucket: begin a new log at a gap, and delete the oldest log and messages beyond 1 GiB "
-            + "each when the disk is nearly full; an explicit -keep all turns this off");
+        "unattended", "has no effect: a Logger resumes by itself, and deletes files only with -keep or -bucket");
     private readonly FlagOption<long> _flushPause = Flag.Value(
         "flushpause", "TIME", "least time from one flush to the next, 0 to 1000ms: 0 for the least lag, more for less "
             + "load on the disk",
@@ -111,8 +110,7 @@ internal sealed class LoggerCommand
         {
             Clusters = ClustersOf(parsed),
             KeepBytes = parsed.GetValue(_keep) is not AllBytes and var keep ? keep : null,
-            BeginsAnewAtGap = parsed.GetValue(_newRecord),
-            IsUnattended = parsed.GetValue(_unattended) && parsed.GetValue(_keep) != AllBytes,
+            AcceptsGaps = parsed.GetValue(_newRecord),
             FlushPauseMicros = parsed.GetValue(_flushPause) is not AutomaticPauseMicros and var pause ? pause : null,
             FollowsShards = parsed.GetValue(_shards),
             AdvertisedHost = parsed.GetValue(_advertise),

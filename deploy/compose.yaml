@@ -69,8 +69,6 @@ services:
       CHORUS_KAFKA: 0.0.0.0:9592
       CHORUS_INSECURE: "true"
       CHORUS_LOGFOLDER: /data
-      # If true and without a bucket, it deletes its oldest files rather than stop at a full disk.
-      CHORUS_UNATTENDED: ${CHORUS_UNATTENDED:-false}
     volumes: ["logger:/data"]
     depends_on: [node0]
 

@@ -41,9 +41,10 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
 
     /// <summary>Removes those members that the leader lists, and whose names meet a condition.</summary>
     /// <param name="isMeant">The condition.</param>
-    /// <param name="warn">Gets the warnings of the removals.</param>
-    public async Task RemoveMembersAsync(Func<string, bool> isMeant, Action<string> warn)
+    /// <param name="acceptsDataLoss">Whether they may take the last copy of messages with them.</param>
+    public async Task RemoveMembersAsync(Func<string, bool> isMeant, bool acceptsDataLoss)
     {
+        string[] consent = acceptsDataLoss ? ["-i-accept-data-loss"] : [];
         for (int attempt = 1; ; attempt++)
         {
             JsonObject? list = await RunAsync("members", "list").ConfigureAwait(false);
@@ -52,11 +53,7 @@ internal sealed class GroupClient(ClusterTarget target, ClusterPlan plan, int gr
             try
             {
                 foreach (string name in members.Select(member => $"{member?["id"]}").Where(isMeant))
-                {
-                    JsonObject? result = await RunAsync("members", "remove", name).ConfigureAwait(false);
-                    foreach (JsonNode? warning in result?["warnings"]?.AsArray() ?? [])
-                        warn($"{warning}");
-                }
+                    await RunAsync(["members", "remove", name, .. consent]).ConfigureAwait(false);
                 return;
             }
             catch (ChorusException) when (attempt < AttemptsMax)

@@ -22,6 +22,9 @@ internal sealed record LaunchContext(
     /// <summary>Whether -yes was given.</summary>
     public bool IsConfirmed { get; init; }
 
+    /// <summary>Whether a server may be removed although it may hold the last copy of messages.</summary>
+    public bool AcceptsDataLoss { get; init; }
+
     /// <summary>The connections of this command, which closes them at its end.</summary>
     public SshConnections Connections { get; } = new();
 

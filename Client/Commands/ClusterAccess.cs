@@ -57,6 +57,9 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>Whether <c>-group</c> has narrowed the command to one group.</summary>
     public bool IsOneGroup { get; init; }
 
+    /// <summary>The client of the group whose members are meant; null for a cluster in memory.</summary>
+    public ChorusClient? GroupClient { get => field ?? Groups?.ClientOf(null); init; }
+
     /// <summary>The client that <see cref="Send"/> uses; null for a cluster in memory.</summary>
     public RoutedClient? Routed { get; init; }
 
@@ -117,6 +120,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
         {
             Servers = ShardLayout.AddressesOf(group),
             IsOneGroup = true,
+            GroupClient = client,
             Status = address => ClusterProbe.AskStatusAsync(client, address, stop),
             ChangeMembers = (changes, waiting) => client.ChangeMembersAsync(changes, waiting, stop),
             TransferLeadership = target => client.TransferLeadershipAsync(target, stop),

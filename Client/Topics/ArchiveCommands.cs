@@ -1,19 +1,24 @@
 using System.CommandLine;
 using System.Text;
 using System.Text.Json.Nodes;
+using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
+using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
 
-/// <summary>The commands that change what the Loggers keep of a topic.</summary>
+/// <summary>The commands that change what the Loggers keep, or report as lost.</summary>
 internal static class ArchiveCommands
 {
     private const int AttemptMs = 5_000;
     private const int PauseMs = 300;
     private const int SilenceMsMax = 60_000;
+
+    // Every request to an archive names a topic, even one that concerns none.
+    private const string AnyTopic = "any";
 
     public static Command Erase(CommandContext context)
     {
@@ -52,6 +57,40 @@ internal static class ArchiveCommands
                 }
                 return Tell(topics, outcomes, "gave up", "message");
             });
+    }
+
+    public static Command AcceptGap(CommandContext context)
+    {
+        var id = new Argument<string>("ID") { Description = "name of the Logger" };
+        return new Command(
+            "accept-gap", "Accepts that a Logger's log has a gap, so that status -check passes again. It deletes "
+                + "nothing, and later gaps are reported.")
+        {
+            id,
+        }
+            .WithFlags(context.MemberFlags)
+            .WithExamples(new CommandExample("Client members accept-gap log0", "after a long outage of log0"))
+            .Does((parsed, stop) => AcceptGapAsync(context, parsed, parsed.GetRequiredValue(id), stop));
+    }
+
+    private static async Task<int> AcceptGapAsync(
+        CommandContext context, ParseResult parsed, string id, CancellationToken stop)
+    {
+        await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
+        ClusterStatus status =
+            await ClusterStatus.AskAsync(cluster.Status, cluster.Servers, only: false).ConfigureAwait(false);
+        if (!status.Answered.Any())
+            throw status.Silence;
+        string address = status.ObserverAddresses.FirstOrDefault(observer => observer.Id == id).Address
+            ?? throw ChorusException.Failed("not_found", $"{id} is not a Logger of this cluster", "See Client status");
+        var request = new TopicFetch { Action = ArchiveAction.AcceptGap, Offset = TopicLimits.RangeOffset };
+        Outcome outcome = await AskAsync(cluster.GroupClient!, address, TopicCommand.Fetch(AnyTopic, request), stop)
+            .ConfigureAwait(false);
+        bool hadGap = outcome.Result.Count > 0;
+        context.AnswerFor(parsed).Tell(
+            hadGap ? $"the gap of {id} is accepted" : $"{id} has no gap to accept",
+            () => new JsonObject { ["logger"] = id, ["accepted"] = hadGap });
+        return ExitCodes.Ok;
     }
 
     private static async Task<int> EraseAsync(TopicOperations topics, string name)
@@ -96,16 +135,22 @@ internal static class ArchiveCommands
             await new TopicSources(topics.Cluster.Routed!, name).LoggersAsync(topics.Stop).ConfigureAwait(false)
             ?? throw Unfinished("no replica has named the Loggers");
         request.Offset = TopicLimits.RangeOffset;
-        return await Task.WhenAll(loggers.Select(one => AskAsync(topics, one, name, request))).ConfigureAwait(false);
+        RoutedClient routed = topics.Cluster.Routed!;
+        ShardRoute? route = routed.Router.Routes[ShardSlots.Of(Encoding.ASCII.GetBytes(name))];
+        ChorusClient client = routed.Groups.ClientOf(route?.Group)!;
+        byte[] query = TopicCommand.Fetch(name, request);
+        return await Task.WhenAll(loggers.Select(one => AskAsync(client, one, query, topics.Stop)))
+            .ConfigureAwait(false);
     }
 
-    private static async Task<Outcome> AskAsync(TopicOperations topics, string logger, string name, TopicFetch request)
+    private static async Task<Outcome> AskAsync(
+        ChorusClient client, string logger, byte[] query, CancellationToken stop)
     {
         var last = new ArchiveActionResult();
         long changedMs = 0;
         while (true)
         {
-            ArchiveActionResult result = await CallAsync(topics, logger, name, request).ConfigureAwait(false);
+            ArchiveActionResult result = await CallAsync(client, logger, query, stop).ConfigureAwait(false);
             result.Count = Math.Max(result.Count, last.Count);
             if (result.Pending.Length == 0)
                 return new Outcome(logger, result);
@@ -114,17 +159,14 @@ internal static class ArchiveCommands
             if (Environment.TickCount64 - changedMs > SilenceMsMax)
                 throw Unfinished($"the Logger at {logger} has not finished: {KeyText.Printable(result.Pending)}");
             last = result;
-            await Task.Delay(PauseMs, topics.Stop).ConfigureAwait(false);
+            await Task.Delay(PauseMs, stop).ConfigureAwait(false);
         }
     }
 
     private static async Task<ArchiveActionResult> CallAsync(
-        TopicOperations topics, string logger, string name, TopicFetch request)
+        ChorusClient client, string logger, byte[] query, CancellationToken stop)
     {
-        RoutedClient routed = topics.Cluster.Routed!;
-        ShardRoute? route = routed.Router.Routes[ShardSlots.Of(Encoding.ASCII.GetBytes(name))];
-        ClientResult response = await routed.Groups.ClientOf(route?.Group)!
-            .FetchAtAsync(logger, TopicCommand.Fetch(name, request), AttemptMs, topics.Stop).ConfigureAwait(false);
+        ClientResult response = await client.FetchAtAsync(logger, query, AttemptMs, stop).ConfigureAwait(false);
         if (!response.IsOk)
             throw Unfinished($"the request to the Logger at {logger} has failed: {response.Message}");
         return ArchiveActionResult.Parser.ParseOrNull(response.Payload.Span) is { Understood: true } result

@@ -28,14 +28,28 @@ internal sealed class AppliedLogTool(ToolContext context, string path, Cancellat
             if (reader.Header.Index >= from && filter.Accepts(reader.Header, reader.Payload))
                 printer.Print(reader.Header, reader.Payload);
         }
-        foreach (AppliedLogHole hole in reader.Coverage().Holes.Where(hole => hole.First <= to && hole.Last >= from))
-            context.Error.WriteLine($"warning: {hole.Sentence}");
+        ThrowIfAny(reader.Coverage().Holes.Where(hole => hole.First <= to && hole.Last >= from));
     }
 
     /// <summary>Shows how many commands there are, and their rate by the leader's clock.</summary>
     public void Stat(bool asJson)
     {
         (LogStatistics counted, AppliedLogCoverage coverage) = Count();
+        Show(counted, coverage, asJson);
+        ThrowIfAny(coverage.Holes);
+    }
+
+    private static void ThrowIfAny(IEnumerable<AppliedLogHole> holes)
+    {
+        if (holes.Select(hole => hole.Sentence).ToArray() is not [_, ..] sentences)
+            return;
+        throw new ChorusException(
+            ExitCodes.CheckFailed, "incomplete_log", $"the log is incomplete: {string.Join("; ", sentences)}",
+            "Name the file of another replica, or the folder of a Logger");
+    }
+
+    private void Show(LogStatistics counted, AppliedLogCoverage coverage, bool asJson)
+    {
         double perSecond = counted.Seconds > 0 ? Math.Round(counted.Records / counted.Seconds, 1) : 0;
         if (!asJson)
         {

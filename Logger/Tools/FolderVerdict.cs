@@ -34,12 +34,17 @@ internal sealed class FolderVerdict(LogFolder folder)
     /// <summary>The first damage; null: there is none.</summary>
     public LogCorruptionException? Damage { get; set; }
 
+    /// <summary>Whether its files are intact, and yet a plain restore would refuse it against all intention.</summary>
+    public bool IsIncomplete => Damage is null && Restorable is { IsSound: false };
+
+    private string Verdict => Damage is not null ? "damaged" : IsIncomplete ? "incomplete" : "ok";
+
     /// <summary>For people.</summary>
     public string Text()
     {
         LogExtent extent = folder.Extent;
         var text = new StringBuilder(folder.Location);
-        text.Append(Damage is null ? ": ok\n" : ": DAMAGED\n");
+        text.Append(": ").Append(Verdict == "ok" ? Verdict : Verdict.ToUpperInvariant()).Append('\n');
         text.Append(CultureInfo.InvariantCulture, $"  {Plural.Grouped(Records, "record")}");
         if (Records > 0)
             text.Append(
@@ -79,7 +84,7 @@ internal sealed class FolderVerdict(LogFolder folder)
     {
         json.WriteStartObject();
         json.WriteString("folder", folder.Location);
-        json.WriteString("verdict", Damage is null ? "ok" : "damaged");
+        json.WriteString("verdict", Verdict);
         json.WriteString("cluster", folder.Extent.ClusterId);
         if (folder.Identity is { } identity)
             json.WriteString("node", identity.NodeId);
@@ -114,10 +119,10 @@ internal sealed class FolderVerdict(LogFolder folder)
         if (state.Obstacle is { } obstacle)
             return $"cannot be restored: {obstacle}";
         string time = state.Last.TimeMicros > 0 ? $", {ToolText.Time(state.Last.TimeMicros)}" : "";
-        string gap = GapMark.EndsAtGap(folder, state.Last.Index)
-            ? ". Its log stops there at a gap, so later writes are missing"
-            : "";
-        return $"can be restored up to index {state.Last.Index}{time}{gap}";
+        string text = $"can be restored up to index {state.Last.Index}{time}";
+        if (state.Shortfall is { } shortfall)
+            return $"{text}. {shortfall}, so later writes are missing, and restore needs -to {state.Last.Index}";
+        return RecordArchive.IsEarlierRecord(folder.Location) ? $"{text}. A gap follows" : text;
     }
 
     private void Write(Utf8JsonWriter json, RestorableState state)

@@ -1,5 +1,6 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Snapshots;
 using Chorus.Raft;
 
 namespace Chorus.Logger.Tools;
@@ -32,5 +33,16 @@ internal static class ToolReading
     {
         if (folder.Damages is [var damage, ..])
             throw damage;
+        if (folder.Identity is not { IsObserver: true })
+            return;
+        // A damaged last record looks like an interrupted write, and a lost last file like the end of the log.
+        LogIndex end = LogIndex.Max(folder.Extent.Limit.Index, SnapshotStore.Indexes(folder.Storage).FirstOrDefault());
+        if (end < folder.StoredCommit)
+        {
+            throw new LogCorruptionException(
+                $"{folder.Location} ends at index {end}, but has held the records up to {folder.StoredCommit}. The "
+                    + "rest is damaged or missing. Its Logger, or the next run of a backup, fetches it again.",
+                folder.Location);
+        }
     }
 }

@@ -33,7 +33,8 @@ internal sealed class VerifyCommand(ToolContext context)
         var command = new Command(
             "verify", "Reads every record and checks checksum, index, chain, and the order of terms and times; then "
                 + "the message files of topics. Exit code 5 if something is damaged or missing, with file and offset. "
-                + "It also prints whether a Logger's folder, a backup or a bucket can be restored, and to which time.")
+                + "It prints to which time a Logger's folder, a backup or a bucket can be restored. Exit code 4 if a "
+                + "folder cannot be restored in full, unless -keep or a bucket has cut its log.")
         {
             _folders, ToolFlags.Format, _deep, _maxAge,
         };
@@ -63,6 +64,7 @@ internal sealed class VerifyCommand(ToolContext context)
         if (asJson)
             json.WriteStartArray();
         bool damaged = false;
+        bool isIncomplete = false;
         List<BucketVerdict> buckets = [];
         foreach (string path in paths)
         {
@@ -80,6 +82,7 @@ internal sealed class VerifyCommand(ToolContext context)
             {
                 FolderVerdict verdict = Verify(LogFolder.Open(path), stop);
                 damaged |= verdict.Damage is not null;
+                isIncomplete |= verdict.IsIncomplete;
                 if (asJson)
                     verdict.Write(json);
                 else
@@ -103,7 +106,8 @@ internal sealed class VerifyCommand(ToolContext context)
         }
         if (damaged || !buckets.TrueForAll(verdict => verdict.IsIntact))
             return ExitCodes.Corruption;
-        return parsed.GetValue(_maxAge) is { } age ? CheckAge(buckets, age) : ExitCodes.Ok;
+        int code = parsed.GetValue(_maxAge) is { } age ? CheckAge(buckets, age) : ExitCodes.Ok;
+        return isIncomplete ? ExitCodes.CheckFailed : code;
     }
 
     private int CheckAge(List<BucketVerdict> buckets, TimeSpan age)

@@ -95,7 +95,7 @@ test_first_write() {
   refused 2 -yes cluster kill 1
   refused 2 -yes cluster remove 2
   CHORUS_YES=true refused 2 -yes cluster shutdown
-  refused 2 'drops the flags' cluster upgrade -- -history
+  refused 2 'drops the flags' cluster upgrade -unset history
   cp prod/plan plan.before
   refused 1 'log0 on root@host0 would not start' cluster upgrade -set logger-nice=high
   cmp prod/plan plan.before || fail "a refused upgrade has changed the plan"

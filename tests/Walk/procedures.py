@@ -228,7 +228,9 @@ def owner_for(world, guest):
 def attach_to(world, guest, owner):
     machine = owner.servers[owner.logger]
     guest.recording = guest.recording or Recording(owner, machine, "", is_current=False)
-    outcome = world.tool(guest, "attach", owner.logger, "-of", owner.name, "-yes", "-wait", 300, "-o", "json")
+    outcome = world.try_with_consent(guest, "attach", owner.logger, "-of", owner.name, "-yes", "-wait", 300, "-o", "json")
+    if outcome.code != 0:
+        raise Violation(f"advice works: attach ends with {outcome.code}: {outcome.text}")
     if not guest.recording.is_current and "earlier cluster" in outcome.text:
         guest.oldest = guest.trimmed
     if guest.recording.machine is not machine:
@@ -242,7 +244,7 @@ def attach(world, cluster):
 
 
 def remove(world, cluster, name, *options):
-    outcome = world.try_tool(cluster, "remove", name, *options, "-yes", "-wait", 300, may_interrupt=True)
+    outcome = world.try_with_consent(cluster, "remove", name, *options, "-yes", "-wait", 300)
     # A command that was killed at its very end has left nothing to remove.
     if outcome.code != 0 and not re.search("there is no |no Logger of .* is attached", outcome.text):
         raise Violation(f"advice works: remove ends with {outcome.code}: {outcome.text}")
@@ -271,6 +273,8 @@ def detach(world, cluster):
 def give_up(world, cluster, server):
     """Tells the cluster that the data of a server is gone, which it refuses while it has recently heard from it."""
     words = ["members", "replace" if server in cluster.nodes else "remove", server, *cluster.keyring]
+    if server not in cluster.nodes:
+        words.append("-i-accept-data-loss")
     world.say(f"Client {' '.join(words)}")
     wait_until(lambda: (outcome := world.ask(*words, "-timeout", 30)).code != 0 and f"advice works: {outcome.text}")
 

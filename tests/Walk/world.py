@@ -174,6 +174,14 @@ class World:
         outcome.text = killed + outcome.text
         return outcome
 
+    def try_with_consent(self, cluster, verb, *words):
+        """Repeats a command that is refused for a last copy of messages. The refusal counts as printed."""
+        outcome = self.try_tool(cluster, verb, *words, may_interrupt=True)
+        if outcome.code == 0 or "-i-accept-data-loss" not in outcome.text:
+            return outcome
+        forced = self.try_tool(cluster, verb, *words, "-i-accept-data-loss")
+        return Outcome(forced.code, forced.output, outcome.text + forced.text)
+
     def tool(self, cluster, verb, *words):
         """The same for a step of the guide, which must succeed."""
         return self._require(self.try_tool(cluster, verb, *words, may_interrupt=True))

@@ -1,18 +1,32 @@
 using Chorus.Bucket;
+using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 
 namespace Chorus.Client.Cluster;
 
 /// <summary>What <c>boot -from</c> restores to the first node, before any node starts.</summary>
-/// <param name="From">The bucket, or the full path of a backup's directory on this machine.</param>
+/// <param name="From">The bucket, or the full path of a backup or a Logger's folder on this machine.</param>
 /// <param name="Cluster">The id of the cluster in it; null: the only one.</param>
 /// <param name="To">The index or time; null: the newest state.</param>
 internal sealed record BootRestore(string From, string? Cluster, string? To)
 {
+    private const string HeirAdvice = "restore it with -loggers 1 instead";
+
     private static readonly string[] SharedValues = ["bucket-endpoint", "bucket-addressing", "bucket-sse"];
 
     public bool IsDirectory => !From.Contains("://", StringComparison.Ordinal);
+
+    /// <summary>Whether messages may be missing.</summary>
+    public bool AllowsMissing { get; init; }
+
+    /// <summary>The name of the Logger whose folder is restored; null for a backup or a bucket.</summary>
+    public string? OldLogger { get; init; }
+
+    /// <summary>The Logger of a plan that gets the history of a folder; null if none does.</summary>
+    public ServerProcess? HeirIn(ClusterPlan plan) =>
+        OldLogger is null ? null : plan.Loggers.Cast<ServerProcess?>().FirstOrDefault();
 
     /// <summary>The restore with a full path, if it is from a directory.</summary>
     /// <exception cref="ChorusException">That directory does not exist.</exception>
@@ -25,17 +39,17 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             Directory.Exists(path), $"-from: there is no directory {path}",
             "Name the directory of a backup on this machine, or s3://BUCKET/PREFIX");
         FlagChecks.Require(Cluster is null, "-cluster applies only to a bucket");
-        return this with { From = path };
+        return this with { From = path, OldLogger = LoggerOf(path) };
     }
 
-    /// <summary>For a bucket, a plan whose Loggers continue the backup, and whose nodes serve the history.</summary>
+    /// <summary>A plan whose nodes serve the history, and whose Loggers continue the backup in a bucket.</summary>
     public ClusterPlan Complete(ClusterPlan plan)
     {
         FlagChecks.Require(
             !plan.IsSharded, "-from restores one group",
             "Restore each group of a sharded store with Client restore -group, and run Client shards rebind");
         if (IsDirectory)
-            return plan;
+            return HeirIn(plan) is null ? plan : WithHistory(plan);
         BucketAddress source = BucketAddress.Parse(From);
         if (!plan.Loggers.Any())
             return plan;
@@ -44,12 +58,10 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             flags.Add($"-bucket={From}");
         else if (BucketAddress.Parse(own) != source)
             throw ChorusException.Usage("-bucket differs from -from, where the history is", "Leave -bucket out");
-        if (plan.Program == ClusterPlan.Kvstore && !FlagList.Has(flags, "history"))
-            flags.Add("-history");
-        return plan with { Flags = flags };
+        return WithHistory(plan with { Flags = flags });
     }
 
-    /// <summary>The arguments of <c>Client</c>, without the node's name, addresses and data directory.</summary>
+    /// <summary>The arguments of <c>Client</c>, without the node's name and addresses, and the folders.</summary>
     public List<string> Arguments(ClusterPlan plan)
     {
         List<string> arguments = ["restore", From];
@@ -57,6 +69,10 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
             arguments.Add($"-cluster={Cluster}");
         if (To is not null)
             arguments.Add($"-to={To}");
+        if (AllowsMissing)
+            arguments.Add("-allow-missing");
+        if (HeirIn(plan) is { } heir)
+            arguments.AddRange(heir.Name == OldLogger ? ["-inherit"] : ["-inherit", $"-logger={heir.Name}"]);
         if (IsDirectory)
             return arguments;
         if (plan.Loggers.Any())
@@ -110,12 +126,26 @@ internal sealed record BootRestore(string From, string? Cluster, string? To)
         foreach (string line in result.Output.Split('\n').Select(ProgramResult.LastLines))
         {
             if (line.StartsWith(Warning, StringComparison.Ordinal))
-                context.Warn(line[Warning.Length..]);
+                context.Warn(line[Warning.Length..].Replace(LoggerRestore.InheritAdvice, HeirAdvice));
             else if (line.StartsWith("state of ", StringComparison.Ordinal) || line.Contains(", digest ")
                 || line.StartsWith("time of the state", StringComparison.Ordinal))
                 context.Report(line);
         }
     }
+
+    private static string? LoggerOf(string path)
+    {
+        // The backup of a sharded store has no identity, and the restore says what is wrong with any other folder.
+        if (!NodeDirectory.Exists(path))
+            return null;
+        LogFolder folder = LogFolder.Open(path);
+        return LoggerRestore.IsOfLogger(folder) ? folder.Identity!.NodeId : null;
+    }
+
+    private static ClusterPlan WithHistory(ClusterPlan plan) =>
+        plan.Program == ClusterPlan.Kvstore && !FlagList.Has(plan.Flags, "history")
+            ? plan with { Flags = [.. plan.Flags, "-history"] }
+            : plan;
 
     private static async Task<ClusterPlan> WithSlotsAsync(MachineTarget target, ClusterPlan plan)
     {

@@ -162,9 +162,8 @@ internal sealed class ServerChanges(Launcher launcher)
         string name = Target.NameOf(server);
         foreach (int group in server.IsLogger ? Enumerable.Range(0, Plan.JoinedGroups + 1) : [server.Group])
         {
-            await launcher.ClientOf(group)
-                .RemoveMembersAsync(id => group == server.Group ? id == name : server.IsMember(name, id), Context.Warn)
-                .ConfigureAwait(false);
+            bool IsMeant(string id) => group == server.Group ? id == name : server.IsMember(name, id);
+            await launcher.ClientOf(group).RemoveMembersAsync(IsMeant, Context.AcceptsDataLoss).ConfigureAwait(false);
         }
     }
 

@@ -37,12 +37,14 @@ internal sealed class BootFlags
     private readonly FlagOption<string?> _manifests = Flag.Text(
         "manifests", "FOLDER", "your copy of deploy/kubernetes (default: the manifests inside this program)");
     private readonly FlagOption<string?> _from = Flag.Text(
-        "from", "DIRECTORY|s3://BUCKET/PREFIX", "restore first, from a backup on this machine or from a bucket; "
-            + "Loggers serve the history of a bucket, and upload there");
+        "from", "DIRECTORY|s3://BUCKET/PREFIX", "restore first, from a backup or a Logger's folder on this machine, or "
+            + "from a bucket; Loggers serve the history that it has, and upload to that bucket");
     private readonly FlagOption<string?> _cluster = Flag.Text(
         "cluster", "ID", "with -from: the cluster to restore, if the bucket has several");
     private readonly FlagOption<string?> _to = Flag.Text(
         "to", "INDEX|TIME", "with -from: an earlier state, as for Client restore");
+    private readonly FlagOption<bool> _allowMissing = Flag.Switch(
+        "allow-missing", "with -from: continue although messages are missing or damaged").WithoutVariable();
 
     public Argument<string> Count { get; } = new("N") { Description = "number of nodes" };
 
@@ -55,7 +57,7 @@ internal sealed class BootFlags
     public IEnumerable<Option> All =>
     [
         _on, _program, _programs, _groups, _loggers, _loggerVariables, _port, _kafka, _rsh, _context, _namespace,
-        _image, _components, _manifests, _from, _cluster, _to,
+        _image, _components, _manifests, _from, _cluster, _to, _allowMissing,
     ];
 
     /// <summary>Reads and checks each option by itself.</summary>
@@ -77,12 +79,16 @@ internal sealed class BootFlags
         string? from = parsed.Given(_from);
         if (from is null && (parsed.Given(_cluster) ?? parsed.Given(_to)) is not null)
             throw ChorusException.Usage("-cluster and -to need -from");
+        FlagChecks.Require(from is not null || !parsed.GetValue(_allowMissing), "-allow-missing needs -from");
         bool namesKeyring = parsed.GetResult("-keyring") is OptionResult { Implicit: false };
         return new BootRequest(ExplicitFlags.Integer(parsed.GetRequiredValue(Count), "N", 1, ClusterPlan.NodesMax))
         {
             Restore = from is null
                 ? null
-                : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to)).Locate(folder),
+                : new BootRestore(from, parsed.Given(_cluster), parsed.Given(_to))
+                {
+                    AllowsMissing = parsed.GetValue(_allowMissing),
+                }.Locate(folder),
             On = on,
             Hosts = hostFile is null ? [] : HostFile.Read(hostFile, folder, context.Warn),
             Program = parsed.Given(_program),

@@ -72,7 +72,7 @@ internal sealed record BootRequest(int Count)
     /// <summary>The plan of a new cluster.</summary>
     public ClusterPlan NewPlan()
     {
-        var plan = new ClusterPlan { On = On ?? ClusterPlan.Local, IsUnattended = true };
+        var plan = new ClusterPlan { On = On ?? ClusterPlan.Local };
         bool isSystemd = plan.Target == TargetKind.Systemd;
         string[] upFlags = ["-history", .. Origins.Select(origin => $"-http-origin={origin}")];
         plan = plan with

@@ -19,6 +19,10 @@ internal sealed class LaunchVerbs(CommandContext commands)
     public FlagOption<bool> Yes { get; } = Flag.Switch(
         "yes", "with systemd: confirm a step that stops servers, drops flags or sets data aside").WithoutVariable();
 
+    public FlagOption<bool> Consent { get; } = Flag.Switch(
+        "i-accept-data-loss", "remove a member even if it may hold the last copy of trimmed or deleted messages")
+        .WithoutVariable();
+
     public Command Define(
         Command command, Func<ParseResult, LaunchContext, Answer, Task<int>> run, params Option[] flags) => command
         .WithFlags([.. flags, Folder, commands.Output])
@@ -31,6 +35,7 @@ internal sealed class LaunchVerbs(CommandContext commands)
             {
                 IsDefaultFolder = folder == FolderOf(FolderDefault).Path,
                 IsConfirmed = flags.Contains(Yes) && parsed.GetValue(Yes),
+                AcceptsDataLoss = flags.Contains(Consent) && parsed.GetValue(Consent),
             };
             if (flags.OfType<FlagOption<double>>().FirstOrDefault(flag => flag.Name == Wait.Name) is { } wait)
                 context = context with { Wait = TimeSpan.FromSeconds(parsed.GetValue(wait)) };

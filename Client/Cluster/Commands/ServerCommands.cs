@@ -104,7 +104,7 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                     () => new JsonObject { ["node"] = name, ["removed"] = true });
                 return ExitCodes.Ok;
             },
-            _group, _owner, verbs.Wait, verbs.Yes).WithExamples(
+            _group, _owner, verbs.Consent, verbs.Wait, verbs.Yes).WithExamples(
                 new("Client cluster remove 4", "from five nodes to four"),
                 new("Client cluster remove disk-log0 -of kv -dir disk -yes", "undo an attach"));
     }
@@ -145,7 +145,7 @@ internal sealed class ServerCommands(Terminal terminal, LaunchVerbs verbs)
                     });
                 return ExitCodes.Ok;
             },
-            _owner, name, verbs.Wait, verbs.Yes).WithExamples(
+            _owner, name, verbs.Consent, verbs.Wait, verbs.Yes).WithExamples(
                 new CommandExample("Client cluster attach log0 -of kv -dir disk -yes", "one Logger for two clusters"));
     }
 

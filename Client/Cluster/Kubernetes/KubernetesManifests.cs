@@ -146,16 +146,8 @@ internal sealed partial class KubernetesManifests
         return overlay;
     }
 
-    private JsonArray LoggerChanges()
-    {
-        JsonArray changes = Changes(_plan.Loggers.Count(), ServerFlags.SharedBy(_plan, ServerProcess.Logger(0)));
-        if (ServerFlags.IsUnattended(_plan))
-        {
-            var variable = new JsonObject { ["name"] = Flag.VariableOf("unattended"), ["value"] = "true" };
-            changes.Add(Change("add", $"{Container}/env/-", variable));
-        }
-        return changes;
-    }
+    private JsonArray LoggerChanges() =>
+        Changes(_plan.Loggers.Count(), ServerFlags.SharedBy(_plan, ServerProcess.Logger(0)));
 
     private JsonArray Changes(int replicas, IReadOnlyList<string> flags)
     {

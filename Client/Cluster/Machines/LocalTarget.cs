@@ -28,6 +28,6 @@ internal sealed class LocalTarget(LaunchContext context) : MachineTarget(context
     {
         List<string> flags = trial.FlagsOf(server, DataOf(server), trial.CredentialsOf(server));
         return CallAsync(
-            plan, server, "try_flags", [VariablesOf(plan, server), PathOf(plan, ProgramOf(plan, server)), .. flags]);
+            plan, server, "try_flags", [VariablesOf(plan), PathOf(plan, ProgramOf(plan, server)), .. flags]);
     }
 }

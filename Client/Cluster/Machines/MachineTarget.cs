@@ -87,18 +87,12 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     public virtual Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
         ClusterPlan plan, IEnumerable<ClusterHost> except) => Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
-    public override async Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore)
+    public override Task<ProgramResult> RestoreAsync(ClusterPlan plan, BootRestore restore)
     {
         ServerProcess first = plan.Nodes.First();
-        string[] call =
-        [
-            .. FillFunction(), DataOf(first), PathOf(plan, "Client"), .. restore.Arguments(plan), "-id", first.Name,
-            "-data", DataOf(first), "-port", AddressOf(plan, first),
-            "-raft", plan.EndpointOf(first, ports => ports.Raft),
-        ];
-        context.Report($"its progress is in {DataOf(first)}.restore.log");
-        string[] lines = await ShellOf(plan, plan.HostOf(first)).CallAsync(call, RestoreTimeMax).ConfigureAwait(false);
-        return new ProgramResult(lines is [.., "0"] ? 0 : 1, string.Join('\n', lines.SkipLast(1)), "");
+        string? logFolder = restore.HeirIn(plan) is { } heir ? DataOf(heir) : null;
+        string[] fill = [.. FillFunction(), DataOf(first), PathOf(plan, "Client")];
+        return RestoreAsync(ShellOf(plan, plan.HostOf(first)), fill, plan, restore, DataOf(first), logFolder);
     }
 
     public override async Task StartAsync(Rollout rollout)
@@ -223,8 +217,30 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     protected static string ProgramOf(ClusterPlan plan, ServerProcess process) =>
         process.IsLogger ? ClusterPlan.Logger : plan.Program;
 
-    protected static string VariablesOf(ClusterPlan plan, ServerProcess process) =>
-        string.Join(' ', ServerFlags.VariablesOf(plan, process));
+    protected static string VariablesOf(ClusterPlan plan) => string.Join(' ', ServerFlags.VariablesOf(plan));
+
+    /// <summary>Runs <c>Client restore</c> for the first node.</summary>
+    /// <param name="shell">The machine.</param>
+    /// <param name="fill">The call of the function that runs it, up to the path of the program.</param>
+    /// <param name="plan">The cluster.</param>
+    /// <param name="restore">What to restore.</param>
+    /// <param name="data">The data directory to create.</param>
+    /// <param name="logFolder">The <c>-logfolder</c> of the Logger that inherits from a folder, if one does.</param>
+    protected async Task<ProgramResult> RestoreAsync(
+        MachineShell shell, string[] fill, ClusterPlan plan, BootRestore restore, string data, string? logFolder)
+    {
+        ServerProcess first = plan.Nodes.First();
+        List<string> call =
+        [
+            .. fill, .. restore.Arguments(plan), "-id", first.Name, "-data", data, "-port", AddressOf(plan, first),
+            "-raft", plan.EndpointOf(first, ports => ports.Raft),
+        ];
+        if (logFolder is not null)
+            call.AddRange("-logfolder", logFolder);
+        context.Report($"its progress is in {data}.restore.log");
+        string[] lines = await shell.CallAsync(call, RestoreTimeMax).ConfigureAwait(false);
+        return new ProgramResult(lines is [.., "0"] ? 0 : 1, string.Join('\n', lines.SkipLast(1)), "");
+    }
 
     protected abstract ServerPaths PathsOf(ServerProcess process);
 
@@ -253,7 +269,7 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     /// <summary>The arguments of <c>start_server</c> after the data directory.</summary>
     protected virtual string[] SettingsOf(ClusterPlan plan, ServerProcess process, ServerProcess contact) =>
     [
-        VariablesOf(plan, process), PathOf(plan, ProgramOf(plan, process)),
+        VariablesOf(plan), PathOf(plan, ProgramOf(plan, process)),
         .. ServerFlags.Of(plan, process, PathsOf(process), contact),
     ];
 

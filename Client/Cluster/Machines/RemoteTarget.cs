@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Formats.Tar;
 using System.Security.Cryptography;
+using System.Text.RegularExpressions;
 using Chorus.Common.Hosting;
 
 namespace Chorus.Client.Cluster;
@@ -39,17 +40,19 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
     {
         if (!restore.IsDirectory)
             return await base.RestoreAsync(plan, restore).ConfigureAwait(false);
+        if (restore.HeirIn(plan) is { } heir)
+            return await RestoreHereAsync(plan, restore, heir).ConfigureAwait(false);
         ServerProcess first = plan.Nodes.First();
         MachineShell shell = ShellOf(plan, plan.HostOf(first));
         string copy = $"{DataOf(first)}.restore-source";
         Context.Report($"copying the backup to {copy} on {shell.Name}");
         try
         {
-            await shell.SendAsync(
-                ["receive_backup", copy],
-                (pipe, stop) => TarFile.CreateFromDirectoryAsync(restore.From, pipe, includeBaseDirectory: false, stop),
-                RestoreTimeMax).ConfigureAwait(false);
-            return await base.RestoreAsync(plan, restore with { From = copy }).ConfigureAwait(false);
+            await SendFolderAsync(shell, restore.From, ["receive_backup", copy]).ConfigureAwait(false);
+            ProgramResult result = await base.RestoreAsync(plan, restore with { From = copy }).ConfigureAwait(false);
+            // The copy is about to be deleted, so no advice may name it.
+            string copyPattern = $@"[^\s']*{Regex.Escape(copy)}";
+            return result with { Output = Regex.Replace(result.Output, copyPattern, _ => restore.From) };
         }
         finally
         {
@@ -89,10 +92,42 @@ internal abstract class RemoteTarget(LaunchContext context, string root) : Machi
         string folder = $"{root}/trial-{RandomNumberGenerator.GetHexString(16, lowercase: true)}";
         string program = $"{root}/{_staged.GetValueOrDefault(host.Host, Current)}/{ProgramOf(plan, server)}";
         string[] arguments =
-            [DataOf(server), VariablesOf(plan, server), program, .. trial.FlagsOf(server, DataOf(server), folder)];
+            [DataOf(server), VariablesOf(plan), program, .. trial.FlagsOf(server, DataOf(server), folder)];
         return plan.MakesKeys
             ? ShellOf(plan, host).SendAsync(["try_flags_with", folder, .. arguments], trial.ArchiveOf(server))
             : ShellOf(plan, host).CallAsync(["try_flags", .. arguments]);
+    }
+
+    private static Task<string[]> SendFolderAsync(MachineShell shell, string folder, string[] call) => shell.SendAsync(
+        call, (pipe, stop) => TarFile.CreateFromDirectoryAsync(folder, pipe, includeBaseDirectory: false, stop),
+        RestoreTimeMax);
+
+    // One restore makes the folders of the node and of the Logger, whose machines need not reach each other by ssh.
+    private async Task<ProgramResult> RestoreHereAsync(ClusterPlan plan, BootRestore restore, ServerProcess heir)
+    {
+        ServerProcess first = plan.Nodes.First();
+        var here = new MachineShell(Context, host: null, plan.Rsh, "machine.sh");
+        string work = Context.Folder.PathOf("restoring");
+        string Made(ServerProcess server) => Path.Combine(work, server.Name);
+        try
+        {
+            await here.CallAsync(["remove_backup", work], RestoreTimeMax).ConfigureAwait(false);
+            string[] fill = ["fill", Made(first), new ServerPrograms("", Context.SearchPath).PathOf("Client")];
+            ProgramResult result =
+                await RestoreAsync(here, fill, plan, restore, Made(first), Made(heir)).ConfigureAwait(false);
+            // The node comes last, so that it never has data without the history.
+            foreach (ServerProcess server in result.IsOk ? [heir, first] : Array.Empty<ServerProcess>())
+            {
+                MachineShell shell = ShellOf(plan, plan.HostOf(server));
+                Context.Report($"copying the data of {server.Name} to {shell.Name}");
+                await SendFolderAsync(shell, Made(server), ["receive_data", DataOf(server)]).ConfigureAwait(false);
+            }
+            return result;
+        }
+        finally
+        {
+            await here.CleanUpAsync("remove_backup", work).ConfigureAwait(false);
+        }
     }
 
     // Returns the fingerprint of the machine's programs; empty if it has none.

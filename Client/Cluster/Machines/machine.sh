@@ -104,13 +104,21 @@ set_aside() {
 receive_backup() { rm -rf "$1" && mkdir -p -m 700 "$1" && tar -C "$1" -xf -; }
 remove_backup() { rm -rf "$1"; }
 
+# make_data DATA: creates a data directory, unless it exists.
+make_data() {
+  mkdir -p "$(dirname "$1")" || exit 1
+  if [ -g "$(dirname "$1")" ]; then mode=750; else mode=700; fi
+  [ -d "$1" ] || mkdir -m "$mode" "$1" || exit 1
+}
+
+# receive_data DATA <ARCHIVE: fills a data directory durably.
+receive_data() { make_data "$1" && claim_data "$1" && tar -C "$1" -xof - && sync; }
+
 # fill DATA COMMAND...: runs a command that fills a data directory. Says its output, and then its exit code.
 fill() {
   data=$1
   shift
-  mkdir -p "$(dirname "$data")" || exit 1
-  if [ -g "$(dirname "$data")" ]; then mode=750; else mode=700; fi
-  [ -d "$data" ] || mkdir -m "$mode" "$data" || exit 1
+  make_data "$data"
   { "$@" 2>&1 </dev/null; echo $?; } | tee "$data.restore.log" | say_input
   rmdir "$data" 2>/dev/null || true
 }

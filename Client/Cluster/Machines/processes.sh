@@ -45,6 +45,7 @@ as_server() {
 is_like_server() { true; }
 names_libzmq() { [ -n "${CHORUS_LIBZMQ:-}" ] || [ -d .native/lib ] || [ -d chorus-launch/.native/lib ]; }
 settle_programs() { true; }
+claim_data() { true; }
 
 # start_server DATA VARIABLES COMMAND...: unless it runs. It outlives the shell.
 start_server() {

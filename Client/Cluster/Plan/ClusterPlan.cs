@@ -93,9 +93,6 @@ internal sealed record ClusterPlan
     /// <summary>Whether data directories existed before the first boot.</summary>
     public bool FoundData { get; init; }
 
-    /// <summary>Whether its Loggers may delete history for room. False in plans from before 0.6.0.</summary>
-    public bool IsUnattended { get; init; }
-
     /// <summary>Whether the tool sets up keys, TLS and tokens: with systemd, and for <c>up -secure</c>.</summary>
     public bool IsSecure { get; init; }
 

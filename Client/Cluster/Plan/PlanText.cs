@@ -49,7 +49,6 @@ internal sealed class PlanText
         One("formed", plan.HasFormed ? "yes" : "no");
         One("abandoned", plan.IsAbandoned ? "yes" : "no");
         One("found_data", plan.FoundData ? "yes" : "no");
-        One("unattended", plan.IsUnattended ? "yes" : "no");
         One("keyring", plan.Keyring);
         if (plan.GuessesLoggerHosts)
             One("guesses_logger_machines", "yes");
@@ -158,7 +157,6 @@ internal sealed class PlanText
             HasFormed = Optional("formed") != "no",
             IsAbandoned = Optional("abandoned") == "yes",
             FoundData = Optional("found_data") == "yes",
-            IsUnattended = Optional("unattended") == "yes",
             GuessesLoggerHosts = Optional("guesses_logger_machines") == "yes",
             Keyring = Optional("keyring"),
             Context = Optional("context"),

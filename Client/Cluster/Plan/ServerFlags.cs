@@ -99,17 +99,11 @@ internal static class ServerFlags
     /// The tool's own settings, as assignments without spaces. They are variables, because an upgrade may go back to a
     /// release that refuses the flags.
     /// </summary>
-    public static IEnumerable<string> VariablesOf(ClusterPlan plan, ServerProcess process)
+    public static IEnumerable<string> VariablesOf(ClusterPlan plan)
     {
-        if (process.IsLogger && IsUnattended(plan))
-            yield return $"{Flag.VariableOf("unattended")}=true";
         if (AddsTokens(plan))
             yield return $"{Flag.VariableOf("auth")}=true";
     }
-
-    /// <summary>Whether Loggers get <c>-unattended</c>. Data that is older than the plan is not put at risk.</summary>
-    public static bool IsUnattended(ClusterPlan plan) =>
-        plan is { IsUnattended: true, FoundData: false } && FlagList.ValueOf(plan.Flags, "logger-keep") != "all";
 
     public static bool NeedsTokens(ClusterPlan plan)
     {

@@ -130,7 +130,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         [.. all.Where(one => one.Name != name)];
 
     private static Task RemoveMemberAsync(Launcher guest, string name) =>
-        guest.ClientOf(0).RemoveMembersAsync(id => id == name, guest.Context.Warn);
+        guest.ClientOf(0).RemoveMembersAsync(id => id == name, guest.Context.AcceptsDataLoss);
 
     private static async Task EvictAsync(Launcher owner, GuestRecording recording)
     {

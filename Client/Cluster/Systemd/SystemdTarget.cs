@@ -184,7 +184,7 @@ internal sealed class SystemdTarget(LaunchContext context) : RemoteTarget(contex
 
     protected override string[] SettingsOf(ClusterPlan plan, ServerProcess process, ServerProcess contact) =>
     [
-        VariablesOf(plan, process),
+        VariablesOf(plan),
         PathOf(plan, ProgramOf(plan, process)),
         string.Join(' ', ServerFlags.Of(plan, process, PathsOf(process), contact).Select(QuoteArgument)),
         EmbeddedFile.Read($"{TemplateOf(process)}.service"),

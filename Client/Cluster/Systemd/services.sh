@@ -107,14 +107,16 @@ last_error() {
   journalctl -q -o cat --since "@$(stat -c %Y "$drop_in")" "_SYSTEMD_UNIT=$unit" | grep '^error: ' | tail -n 1 | say_input
 }
 
-# fill_with ASSIGNMENTS DATA COMMAND...: systemd gives the directory to the service's user at the start. That user may
-# have left a link in place of the log.
+# claim_data DATA: at the start, systemd gives a directory with all its files to the service's user, unless it has it.
+claim_data() { [ ! -d "$1" ] || chown -h root:root "$1"; }
+
+# fill_with ASSIGNMENTS DATA COMMAND...: the service's user may have left a link in place of the log.
 fill_with() {
   set -a
   eval "$1"
   set +a
   shift
-  [ ! -d "$1" ] || chown -h root:root "$1" || exit 1
+  claim_data "$1" || exit 1
   rm -f "$1.restore.log"
   fill "$@"
 }

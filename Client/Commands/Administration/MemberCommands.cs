@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
+using Chorus.Client.Topics;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Overview;
@@ -37,6 +38,7 @@ internal static class MemberCommands
         Change(context, "demote", Action.Demote,
             "Makes voters learners: they receive all data, but have no vote until they are promoted.",
             new CommandExample("Client members demote node2", "node2 no longer votes")),
+        ArchiveCommands.AcceptGap(context),
     };
 
     private static Command List(CommandContext context) => new Command(
@@ -79,7 +81,7 @@ internal static class MemberCommands
             Description = "name of the member; separate several with commas to change them atomically",
         };
         FlagOption<bool>? consent = action is Action.Remove or Action.Replace
-            ? Flag.Switch("i-accept-data-loss", "even if it holds the last copy of messages that a Logger lacks")
+            ? Flag.Switch("i-accept-data-loss", "even if it may hold the last copy of trimmed or deleted messages")
                 .WithoutVariable()
             : null;
         Command command = new Command(name, summary) { ids }.WithFlags(consent is null ? [] : [consent]);
@@ -99,7 +101,6 @@ internal static class MemberCommands
         Answer answer = context.AnswerFor(parsed);
         await using ClusterAccess cluster = await context.OpenGroupAsync(parsed, stop).ConfigureAwait(false);
         MemberChange[] asked = [.. changes];
-        string[] warnings = await FindLastCopiesAsync(cluster, asked).ConfigureAwait(false);
         ClientResult result;
         for (int tries = 1; ; tries++)
         {
@@ -113,38 +114,8 @@ internal static class MemberCommands
         if (result.Code != Code.Ok)
             return answer.FailUnlessOk(result);
         string members = Encoding.UTF8.GetString(result.Payload.Span);
-        foreach (string warning in warnings)
-            context.Terminal.Error.WriteLine($"warning: {warning}");
-        answer.Tell($"members are {members}", () =>
-        {
-            var json = new JsonObject { ["members"] = members };
-            if (warnings.Length > 0)
-                json["warnings"] = new JsonArray([.. warnings.Select(warning => JsonValue.Create(warning))]);
-            return json;
-        });
+        answer.Tell($"members are {members}", () => new JsonObject { ["members"] = members });
         return ExitCodes.Ok;
-    }
-
-    // Before the change, while the members still name the Logger.
-    private static async Task<string[]> FindLastCopiesAsync(ClusterAccess cluster, MemberChange[] changes)
-    {
-        if (changes[0].Action is not (Action.Remove or Action.Replace))
-            return [];
-        string[] leaving = [.. changes.Select(change => change.Id)];
-        try
-        {
-            ClusterStatus status =
-                await ClusterStatus.AskAsync(cluster.Status, cluster.Servers, only: false).ConfigureAwait(false);
-            if (!status.ObserverAddresses.Any(observer => leaving.Contains(observer.Id)))
-                return [];
-            status = await status.WithLoggersAsync(cluster.Describe).ConfigureAwait(false);
-            return [.. LastCopies.Warnings(status, leaving)];
-        }
-        catch (ChorusException)
-        {
-            // A wrong address of one member must not prevent the change, which may be meant to remove that member.
-            return [];
-        }
     }
 
     private static async Task<int> ListAsync(CommandContext context, ParseResult parsed, CancellationToken stop)

@@ -58,7 +58,7 @@ internal sealed class BucketRestore : IDisposable
     /// <summary>The cluster's folder in the bucket.</summary>
     public string Location => _folder.Location;
 
-    /// <summary>Whether the bucket has lost later writes than those downloaded, or inherited messages.</summary>
+    /// <summary>Whether the bucket has lost inherited messages.</summary>
     public bool HasLostWrites { get; private set; }
 
     /// <summary>Downloads. Objects that turn out to be damaged are replaced by others, if the bucket has any.</summary>
@@ -77,12 +77,8 @@ internal sealed class BucketRestore : IDisposable
         };
         // Such an object is left out of the log, which then seems to end earlier.
         bool wantsMore = to is null || (to.Index is null && plan.LastMicros < to.TimeMicros);
-        foreach (string key in _listing.WrongLengths.Where(key => wantsMore && LogObject.Parse(key)?.Last > plan.Last))
-        {
-            _terminal.Error.WriteLine(
-                $"warning: {Location}{key} {BucketErrors.WrongLength}, so its newer writes are lost");
-            HasLostWrites = true;
-        }
+        if (wantsMore && _listing.WrongLengths.FirstOrDefault(key => LogObject.Parse(key)?.Last > plan.Last) is { } cut)
+            throw RestoreCommands.MissingWrites($"{Location}{cut} {BucketErrors.WrongLength}", new LogIndex(plan.Last));
         NodeDirectory directory = _directory = OpenDirectory(data);
         directory.SetCluster(_cluster.Id, _cluster.ReadStateBase(_root));
         for (int attempt = 1; ; attempt++)
@@ -125,6 +121,22 @@ internal sealed class BucketRestore : IDisposable
             while (reader.Read())
                 cut.Add(reader.Header, reader.Payload);
         }
+    }
+
+    /// <summary>Uploads the messages that only the log has, and refuses a history that still has gaps.</summary>
+    /// <param name="state">The state that is to inherit them.</param>
+    /// <param name="allowsMissing">Whether messages may be missing.</param>
+    public void CompleteHistory(ReplayedState state, bool allowsMissing)
+    {
+        if (!Inheritance.Of(_cluster.Id, state.Store.Topics).Ends.Any())
+            return;
+        StoredMessages stored = ListMessages();
+        using var rebuilt = new RebuiltMessages(
+            stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
+        state.Messages!.Replay(rebuilt);
+        rebuilt.Finish();
+        if (!allowsMissing && HistoryOf(state, stored).Gaps is [var first, ..])
+            throw LoggerRestore.MissingHistory($"nothing was restored, because {first}");
     }
 
     /// <summary>Lets the new cluster read the old messages of the bucket, or says that it could.</summary>
@@ -182,34 +194,37 @@ internal sealed class BucketRestore : IDisposable
         inheritance.GiveTo(_root, heir);
         if (!inheritance.Ends.Any())
             return;
-        StoredMessages stored = ListMessages();
-        using var rebuilt = new RebuiltMessages(
-            stored, state.Store.Topics, new TopicFolder(_directory!.Storage), new ParallelCalls(CallsMax));
-        state.Messages!.Replay(rebuilt);
-        rebuilt.Finish();
-        List<ExtentKey> starts = [];
-        var accepted = new AcceptedLosses();
+        // Retention may have gone on until the heir was recorded, so the bucket is listed again.
+        StoredHistory history = HistoryOf(state, ListMessages());
+        foreach (string gap in history.Gaps)
+            _terminal.Error.WriteLine($"warning: {gap}");
+        HasLostWrites = history.Gaps.Count > 0;
+        PartitionStarts.None.With(history.Starts).Write(BucketFolder.Of(_root, heir));
+        history.Accepted.Store(BucketFolder.Of(_root, heir));
+    }
+
+    private static StoredHistory HistoryOf(ReplayedState state, StoredMessages stored)
+    {
+        var history = new StoredHistory([], new AcceptedLosses(), []);
         foreach (Partition partition in state.Store.Topics.Topics.SelectMany(topic => topic.Partitions))
         {
             ulong kept = partition.Extents.FirstOrDefault()?.Key.First ?? partition.End;
             ulong first = Math.Min(kept, stored.FirstOf(partition.Topic.Files, partition.Number) ?? kept);
-            starts.Add(new ExtentKey(partition.Topic.Files, partition.Number, first));
+            var start = new ExtentKey(partition.Topic.Files, partition.Number, first);
+            history.Starts.Add(start);
             ulong owed = stored.StartOf(partition.Topic.Files, partition.Number) ?? first;
-            foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(starts[^1] with { First = owed }, kept)))
+            foreach (OffsetGap gap in stored.GapsIn(new OffsetGap(start with { First = owed }, kept)))
             {
                 if (stored.IsAccepted(gap))
                 {
-                    accepted.Add([gap]);
+                    history.Accepted.Add([gap]);
                     continue;
                 }
-                _terminal.Error.WriteLine(
-                    $"warning: the bucket lacks the messages {gap.Place.First} to {gap.Until - 1} of partition "
-                        + $"{partition.Number} of topic {partition.Topic.Name}");
-                HasLostWrites = true;
+                history.Gaps.Add($"the bucket lacks the messages {gap.Place.First} to {gap.Until - 1} of partition "
+                    + $"{partition.Number} of topic {partition.Topic.Name}");
             }
         }
-        PartitionStarts.None.With(starts).Write(BucketFolder.Of(_root, heir));
-        accepted.Store(BucketFolder.Of(_root, heir));
+        return history;
     }
 
     // Without the damaged object the log may end earlier, which must not pass for its end.
@@ -313,4 +328,10 @@ internal sealed class BucketRestore : IDisposable
             Inheritance.ParentOf(_root, one.Id) is { } parent ? $"{one} (heir of {parent.ClusterId})" : $"{one}");
         throw ChorusException.Failed("which_cluster", $"{_root.Location} {what} {string.Join(", ", choices)}", cure);
     }
+
+    /// <summary>What the bucket has of a state's older messages.</summary>
+    /// <param name="Starts">Where each partition begins.</param>
+    /// <param name="Accepted">The gaps that an operator has given up.</param>
+    /// <param name="Gaps">A sentence for each other gap.</param>
+    private sealed record StoredHistory(List<ExtentKey> Starts, AcceptedLosses Accepted, List<string> Gaps);
 }

@@ -15,6 +15,10 @@ namespace Chorus.Client.Commands;
 /// </summary>
 internal sealed class LoggerRestore
 {
+    /// <summary>Follows the warning that a history stays behind.</summary>
+    public const string InheritAdvice = "remove the new data directory before its node starts, and run Client restore "
+        + "with -inherit";
+
     // The JSON has all topics.
     private const int NamedTopicsMax = 20;
 
@@ -23,6 +27,8 @@ internal sealed class LoggerRestore
     private readonly Terminal _terminal;
     private readonly CancellationToken _stop;
     private string? _heir;
+    private string? _heirName;
+    private string _listingError = "";
     private FolderArchive? _archive;
     private RestoredOffsets? _offsets;
     private UnrestoredMessages _unrestored = new([], []);
@@ -45,6 +51,8 @@ internal sealed class LoggerRestore
 
     private string Name => _folder.Identity!.NodeId;
 
+    private string HeirName => _heirName ?? Name;
+
     /// <summary>Returns null if a folder is a backup.</summary>
     public static LoggerRestore? Of(string path, Terminal terminal, CancellationToken stop)
     {
@@ -56,21 +64,28 @@ internal sealed class LoggerRestore
     public static bool IsOfLogger(LogFolder folder) =>
         folder.Identity is { IsObserver: true, NodeId: not BackupRun.NodeName };
 
+    /// <summary>The refusal to inherit a history that has gaps.</summary>
+    public static ChorusException MissingHistory(string why) => new(
+        ExitCodes.Corruption, MissingMessages.Code, why,
+        "Restore from a Logger or a bucket that has them. To go on without them, add -allow-missing");
+
     /// <summary>How to start the Logger that inherits.</summary>
     public string HeirAdvice(bool isShard) => isShard
         ? "when all shards are restored and bound again, start one Logger with -shards, the -id of the home's "
             + $"recording, -logfolder {Path.GetDirectoryName(_heir)}, and -join naming a node of the home"
-        : $"then start the Logger with -id {Name} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming that "
-            + "node";
+        : $"then start the Logger with -id {HeirName} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming "
+            + "that node";
 
     /// <summary>Chooses the folder of the Logger that inherits, and refuses one that is in use.</summary>
     /// <param name="logFolder">The value of <c>-logfolder</c>; null: beside the data directory.</param>
+    /// <param name="name">The value of <c>-logger</c>; null: the name of the old Logger.</param>
     /// <param name="data">The data directory that is to be made.</param>
     /// <param name="isDryRun">Whether nothing will be written.</param>
-    public void PlanHeir(string? logFolder, string data, bool isDryRun)
+    public void PlanHeir(string? logFolder, string? name, string data, bool isDryRun)
     {
+        _heirName = name;
         string parent = logFolder is null ? Path.Combine(data, "..") : Path.Combine(_terminal.Folder, logFolder);
-        _heir = NewFolder.FullPathOf(Path.Combine(parent, Name));
+        _heir = NewFolder.FullPathOf(Path.Combine(parent, HeirName));
         FlagChecks.Require(
             !IsWithin(_heir, data) && !IsWithin(data, _heir),
             $"-inherit: the new Logger's folder {_heir} and -data overlap", "Choose another -data or -logfolder");
@@ -104,11 +119,26 @@ internal sealed class LoggerRestore
         }
         catch (Exception error) when (_heir is null && error is IOException or UnauthorizedAccessException)
         {
-            // The state itself is sound, and a disaster is no time to refuse it.
-            Warn($"the Logger's messages cannot be listed, so it may have some that this state lacks: {error.Message}");
+            // The state itself is sound, so -to may accept it.
+            _listingError = error.Message;
         }
         if (_heir is not null)
             RefuseDiverged(state);
+    }
+
+    /// <summary>Why a state that was compared lacks writes that the Logger knows of; null if it lacks none.</summary>
+    public string? Shortfall(ReplayedState state)
+    {
+        if (_endsAtGap)
+        {
+            return $"the log in {_folder.Location} stops at a gap after index {state.Last.Index}, and the cluster has "
+                + "committed later writes";
+        }
+        if (_archive is null)
+            return $"the Logger's messages cannot be listed, so this state may lack some: {_listingError}";
+        if (_unrestored.Newer.Count == 0 || _isCutOnPurpose)
+            return null;
+        return $"the Logger's log ends before {Describe(_unrestored.Newer, "newer message")}";
     }
 
     /// <summary>Creates the folder of the Logger that inherits, if that is planned.</summary>
@@ -123,10 +153,12 @@ internal sealed class LoggerRestore
         {
             NewFolder.Build(_heir, "-inherit", unfinished =>
             {
-                using NodeDirectory directory = NodeDirectory.Open(unfinished, Name, isObserver: true);
+                using NodeDirectory directory = NodeDirectory.Open(unfinished, HeirName, isObserver: true);
                 directory.SetCluster(clusterId, state.StateBase);
                 IStorage storage = directory.Storage;
                 _lost = InheritedArchive.Write(_archive!, restored, storage, new TopicFolder(storage), _stop);
+                if (_lost.Count > 0 && !state.Messages.AllowsMissing)
+                    throw MissingHistory($"the inherited history would lack {Describe(_lost, "message")}");
             });
             _hasCreatedHeir = true;
         }
@@ -137,8 +169,7 @@ internal sealed class LoggerRestore
             string cure = cause.Cure.Length > 0 ? cause.Cure.TrimEnd('.') : "Check that disk, or choose a -logfolder";
             throw new ChorusException(
                 cause.ExitCode, cause.Code, $"nothing was restored, because -inherit has failed: {cause.Message}",
-                $"{cure}. Then remove the unfinished folders of the node and of {Name}, and restore again",
-                error);
+                cure, error);
         }
     }
 
@@ -146,11 +177,8 @@ internal sealed class LoggerRestore
     public void Warn(ReplayedState state)
     {
         string source = _folder.Location;
-        if (_endsAtGap)
-        {
-            Warn($"the log in {source} stops at a gap after index {state.Last.Index}. The cluster has committed later "
-                + "writes, which this state lacks. Another Logger or a backup may have them");
-        }
+        if (_endsAtGap || _archive is null)
+            Warn(Shortfall(state)!);
         string salvage = $"Client salvage {Quote(source)} -to {state.Last.Index}";
         if (_unrestored.Newer.Count > 0 && _isCutOnPurpose)
         {
@@ -166,8 +194,7 @@ internal sealed class LoggerRestore
         if (_unrestored.Older.Count > 0 && _heir is null)
         {
             Warn($"the history of {Describe(_unrestored.Older, "trimmed or deleted message")} stays behind in "
-                + $"{source}, so keep that folder. For the new cluster to serve it, remove the new data directory "
-                + "before its node starts, and run Client restore with -inherit");
+                + $"{source}, so keep that folder. For the new cluster to serve it, {InheritAdvice}");
         }
         if (_hasCreatedHeir)
         {

@@ -25,7 +25,7 @@ internal sealed class RestoreCommands(CommandContext context)
     private readonly FlagOption<string?> _data = Flag.Path(
         "data", "DIR", "data directory to create; must be new or empty").AsRequired();
     private readonly FlagOption<string?> _id = Flag.Value<string?>(
-        "id", "NAME", "name of the node that will use it", ParseName, null, null).AsRequired();
+        "id", "NAME", "name of the node that will use it", text => ParseName("-id", text), null, null).AsRequired();
     private readonly FlagOption<HostEndpoint?> _port = Flag.Endpoint(
         "port", "client address that this node will be started with", ":11000");
     private readonly FlagOption<HostEndpoint?> _raft = Flag.Endpoint("raft", "its -raft address", ":12000");
@@ -37,7 +37,8 @@ internal sealed class RestoreCommands(CommandContext context)
         "dry-run", "read and verify everything and show the result, but write nothing");
     private readonly FlagOption<LogPoint?> _to = Flag.Value<LogPoint?>(
         "to", "INDEX|TIME", "last log index to restore, or the state just before a time such as 2030-01-31T12:00:00Z, "
-            + "or 10m for ten minutes ago (default: all)", text => LogPoint.Parse("-to", text), null, null);
+            + "or 10m for ten minutes ago; needed if later writes are known to be missing (default: all)",
+        text => LogPoint.Parse("-to", text), null, null);
     private readonly FlagOption<string?> _group = Flag.Text(
         "group", "NAME", "the group to restore from the backup of a sharded store").WithoutVariable();
     private readonly FlagOption<bool> _allowMissing = Flag.Switch(
@@ -52,6 +53,9 @@ internal sealed class RestoreCommands(CommandContext context)
     private readonly FlagOption<string?> _logFolder = Flag.Path(
         "logfolder", "DIR", "with -inherit from a folder: the new Logger's -logfolder, in which its folder is created "
             + "(default: the directory that contains -data)").WithoutVariable();
+    private readonly FlagOption<string?> _heirId = Flag.Value<string?>(
+        "logger", "NAME", "with -inherit from a folder: the new Logger's -id (default: that of the old one)",
+        text => ParseName("-logger", text), null, null).WithoutVariable();
     private readonly FlagOption<bool> _custom = BackupCommand.CustomFlag();
     private readonly EndpointFlags _endpoint = new();
     private readonly FlagOption<bool> _consent = Flag.Switch(
@@ -75,7 +79,7 @@ internal sealed class RestoreCommands(CommandContext context)
         {
             source,
         }
-            .WithFlags([.. Flags, _to, _group, _cluster, _inherit, _logFolder, .. _endpoint.Options])
+            .WithFlags([.. Flags, _to, _group, _cluster, _inherit, _logFolder, _heirId, .. _endpoint.Options])
             .WithExamples(
                 new("Client restore /backup/kv -data data/node0 -id node0 -dry-run", "verify it first"),
                 new("Client restore /backup/kv -data data/node0 -id node0", "create the data directory"),
@@ -87,8 +91,10 @@ internal sealed class RestoreCommands(CommandContext context)
             {
                 bool isBucket = BucketAddress.IsOne(parsed.GetRequiredValue(source));
                 FlagChecks.Require(
-                    parsed.GetValue(_logFolder) is null || (parsed.GetValue(_inherit) && !isBucket),
-                    "-logfolder is only for -inherit from the folder of a Logger", "Drop it, or add -inherit");
+                    (parsed.GetValue(_logFolder) ?? parsed.GetValue(_heirId)) is null
+                        || (parsed.GetValue(_inherit) && !isBucket),
+                    "-logfolder and -logger are only for -inherit from the folder of a Logger",
+                    "Drop them, or add -inherit");
                 return Task.FromResult(isBucket
                     ? RunFromBucket(parsed, parsed.GetRequiredValue(source), stop)
                     : RunFromFolder(parsed, FolderOf(parsed, source), stop));
@@ -109,10 +115,11 @@ internal sealed class RestoreCommands(CommandContext context)
             FlagChecks.Require(
                 logger is not null, $"-inherit: {folder} is a backup, which has no history to inherit",
                 "Name the folder of a Logger or s3://BUCKET/PREFIX, or drop it");
-            logger!.PlanHeir(parsed.GetValue(_logFolder), data, isDryRun: parsed.GetValue(_dryRun));
+            logger!.PlanHeir(
+                parsed.GetValue(_logFolder), parsed.GetValue(_heirId), data, isDryRun: parsed.GetValue(_dryRun));
         }
-        LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : end;
-        return Run(parsed, folder, data, to, isForced: false, stop, logger: logger);
+        LogIndex? to = parsed.GetValue(_to) is { } point ? point.Index ?? IndexAt(point, folder, end) : null;
+        return Run(parsed, folder, data, new End(to ?? end, to is not null), isForced: false, stop, logger: logger);
     }
 
     private int RunFromBucket(ParseResult parsed, string source, CancellationToken stop)
@@ -125,10 +132,10 @@ internal sealed class RestoreCommands(CommandContext context)
         string folder = bucket.Download(point, data, parsed.GetValue(_allowMissing));
         LogIndex? to = point is null ? null : point.Index ?? IndexAt(point, folder, null, bucket);
         context.Terminal.Error.WriteLine("rebuilding the state");
-        return Run(parsed, folder, data, to, isForced: false, stop, bucket);
+        return Run(parsed, folder, data, new End(to, to is not null), isForced: false, stop, bucket);
     }
 
-    // Unlike an index, a time may lie after the end, because the cluster was idle.
+    // Unlike an index, a time may lie after the end, because the cluster was idle. It returns null then.
     private LogIndex? IndexAt(LogPoint time, string source, LogIndex? end, BucketRestore? bucket = null)
     {
         LogFolder folder = LogFolder.Open(source);
@@ -140,7 +147,7 @@ internal sealed class RestoreCommands(CommandContext context)
         context.Terminal.Error.WriteLine(
             $"warning: {bucket?.Location ?? folder.Location} ends before {time.Text}, so all of it is restored. It "
                 + "may lack later writes");
-        return end;
+        return null;
     }
 
     private Command ForceRecovery()
@@ -174,7 +181,7 @@ internal sealed class RestoreCommands(CommandContext context)
                 string folder = FolderOf(parsed, survivor);
                 string data = DataOf(parsed);
                 using NodeDirectory? held = Lock(folder);
-                return Task.FromResult(Run(parsed, folder, data, null, isForced: true, stop));
+                return Task.FromResult(Run(parsed, folder, data, new End(null, IsChosen: true), isForced: true, stop));
             });
     }
 
@@ -193,12 +200,13 @@ internal sealed class RestoreCommands(CommandContext context)
     }
 
     private int Run(
-        ParseResult parsed, string source, string data, LogIndex? to, bool isForced, CancellationToken stop,
+        ParseResult parsed, string source, string data, End end, bool isForced, CancellationToken stop,
         BucketRestore? bucket = null, LoggerRestore? logger = null)
     {
         Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
-        ReplayedState state = StateReplay.Run(source, to, withUncommitted: isForced, parsed.GetValue(_custom), stop);
+        ReplayedState state =
+            StateReplay.Run(source, end.Index, withUncommitted: isForced, parsed.GetValue(_custom), stop);
         ShardPart? part = ShardPart.Of(state.Store);
         if (!isForced && parsed.GetValue(_group) is { } group && part?.Name is { Length: > 0 } found && found != group)
             throw ChorusException.Failed("other_group", $"{source} holds {part}", "Name the backup of that group");
@@ -208,10 +216,17 @@ internal sealed class RestoreCommands(CommandContext context)
         // Before the state becomes unbound, which changes it.
         ulong digest = state.Store.Digest;
         logger?.Compare(state);
-        // The Logger's folder is finished first. A node that started without it could never get the history.
-        Guid? clusterId = parsed.GetValue(_dryRun)
-            ? null
-            : RestoredDirectory.Create(data, founder, state, prepare: id => logger?.CreateHeir(state, id));
+        if (!end.IsChosen && (state.Warning ?? logger?.Shortfall(state)) is { } shortfall)
+            throw MissingWrites(shortfall, state.Last.Index);
+        // The history is finished first. A node that started without it could never get it.
+        void PrepareHistory(Guid id)
+        {
+            logger?.CreateHeir(state, id);
+            if (parsed.GetValue(_inherit))
+                bucket?.CompleteHistory(state, messages.AllowsMissing);
+        }
+        Guid? clusterId =
+            parsed.GetValue(_dryRun) ? null : RestoredDirectory.Create(data, founder, state, PrepareHistory);
         if (clusterId is { } made)
             bucket?.OfferHistory(state, made, parsed.GetValue(_inherit));
         logger?.Warn(state);
@@ -249,6 +264,11 @@ internal sealed class RestoreCommands(CommandContext context)
         });
         return ExitCodes.Ok;
     }
+
+    /// <summary>The refusal of a state that is known to lack committed writes.</summary>
+    public static ChorusException MissingWrites(string why, LogIndex last) => ChorusException.Failed(
+        "incomplete_backup", $"nothing was restored, because {why}",
+        $"Prefer a newer backup, or another Logger. To accept the loss of later writes, add -to {last}");
 
     private static IEnumerable<Topic> Expiring(ReplayedState state) =>
         state.Store.Topics.Topics.Where(topic => RestoreGrace.DeservesWarning(topic, state.RestoredAtMicros));
@@ -324,9 +344,9 @@ internal sealed class RestoreCommands(CommandContext context)
         $"{parsed.GetValue(_port)}", TransferAddress: $"{parsed.GetValue(_hrecov)}",
         FeedAddress: $"{parsed.GetValue(_feed)}");
 
-    private static string ParseName(string text) => NodeId.IsValidForNew(text)
+    private static string ParseName(string flag, string text) => NodeId.IsValidForNew(text)
         ? text
-        : throw ChorusException.Usage($"-id: '{text}' is not a valid node name", ReplicaHostOptions.NameRule);
+        : throw ChorusException.Usage($"{flag}: '{text}' is not a valid node name", ReplicaHostOptions.NameRule);
 
     private static Guid ParseCluster(string text) => Guid.TryParse(text, out Guid id)
         ? id
@@ -400,4 +420,9 @@ internal sealed class RestoreCommands(CommandContext context)
             ["member"] = founder.Id.Value,
             ["notes"] = new JsonArray([.. state.Notes.Select(note => JsonValue.Create(note))]),
         };
+
+    /// <summary>Where a restore ends.</summary>
+    /// <param name="Index">The last index; null: the newest.</param>
+    /// <param name="IsChosen">Whether the user has accepted that later writes are left out.</param>
+    private readonly record struct End(LogIndex? Index, bool IsChosen);
 }

@@ -82,6 +82,8 @@ internal sealed class BucketCopy : IRemoteCopy
 
     public bool HasRecord => _log is { IsCovered: true };
 
+    public bool KeepsUp => !(_source.View.Extent?.Segments.Count(segment => segment.First > FirstNeeded.Value) > 1);
+
     public long ShortageBytes
     {
         get
@@ -90,7 +92,7 @@ internal sealed class BucketCopy : IRemoteCopy
             if (_recorderLacksRoom || _baseLacksRoom)
                 return AllBytes;
             long wanted = ReserveBytes + _history.Cache.UnusedBytes + (2 * (_keeper?.Bases.Status.Newest?.Bytes ?? 0));
-            return Math.Max(0, wanted - _source.Directory.Storage.FreeBytes);
+            return Math.Max(0, wanted + _source.ReserveBytes - _source.Directory.Storage.FreeBytes);
         }
     }
 

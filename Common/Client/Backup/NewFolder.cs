@@ -30,7 +30,16 @@ internal static class NewFolder
         string unfinished = UnfinishedOf(full);
         if (isInPlace)
             NodeDirectory.CloseToOthers(full);
-        fill(unfinished);
+        try
+        {
+            fill(unfinished);
+        }
+        catch (Exception) when (Directory.Exists(unfinished))
+        {
+            // The same command must work again once the cause is removed.
+            TryDelete(unfinished);
+            throw;
+        }
         if (isInPlace)
         {
             MoveUp(unfinished, full);
@@ -42,6 +51,18 @@ internal static class NewFolder
 
     /// <summary>An absolute path without a separator at its end.</summary>
     public static string FullPathOf(string path) => Path.TrimEndingDirectorySeparator(Path.GetFullPath(path));
+
+    private static void TryDelete(string unfinished)
+    {
+        try
+        {
+            Directory.Delete(unfinished, recursive: true);
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            // The first failure says more, and the next restore names what is left.
+        }
+    }
 
     // An existing directory may be a mount point, which cannot be replaced, in a folder that is not writable.
     private static string UnfinishedOf(string full) =>

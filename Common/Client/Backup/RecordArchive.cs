@@ -8,13 +8,14 @@ namespace Chorus.Common.Backup;
 /// <summary>Keeps a record that ends at a gap in a subfolder, where the tools for log folders can read it.</summary>
 internal static class RecordArchive
 {
-    private const string ExpendableMark = "expendable";
+    // Not "expendable", which releases before 0.12.0 also put on records that no bucket has.
+    private const string ExpendableMark = "in-bucket";
 
     /// <summary>Moves the files of a record. Continues an attempt that a crash interrupted.</summary>
     /// <param name="storage">The folder of a logger or a backup.</param>
     /// <param name="next">First index of the new record; names the subfolder.</param>
     /// <param name="files">Segments and snapshots.</param>
-    /// <param name="isExpendable">Whether the record may be removed, as when a bucket has it.</param>
+    /// <param name="isExpendable">Whether the record may be removed, because a bucket has it.</param>
     /// <returns>The subfolder.</returns>
     public static string Move(
         PosixStorage storage, LogIndex next, IReadOnlyList<string> files, bool isExpendable = false)

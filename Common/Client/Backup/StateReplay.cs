@@ -53,6 +53,11 @@ internal sealed class StateReplay
                         : $", or accept the loss of later writes with Client restore -to {end}"));
             }
         }
+        else if (folder.Identity is { IsObserver: true } && folder.StoredCommit > end)
+        {
+            _warning = $"the log in {folder.Location} has lost its records after index {end}, up to "
+                + $"{folder.StoredCommit}";
+        }
     }
 
     /// <summary>Makes the state.</summary>
@@ -268,7 +273,7 @@ internal sealed record ReplayedState
     /// <summary>The wall clock when the replay ended.</summary>
     internal long RestoredAtMicros { get; } = new SystemClock().UnixMicros;
 
-    /// <summary>Says that the last run of a backup did not finish; null if it did.</summary>
+    /// <summary>Says that a backup has not finished, or that a log has lost its end; otherwise null.</summary>
     internal string? Warning { get; init; }
 
     /// <summary>The messages of its topics; null unless <see cref="StateReplay"/> has made it.</summary>

@@ -313,6 +313,14 @@ internal static class FindingCatalogue
         Alert = "ChorusLoggerDoesNotRecord",
     });
 
+    public static readonly FindingKind LoggerGap = Add(new(
+        "logger_gap", Severity.Warning, FindingSource.Server, "A Logger's log has a gap.",
+        "The replicas had removed records before a Logger got them, so it has begun a new log. No operator has "
+            + "accepted that yet.")
+    {
+        HoldsWait = false,
+    });
+
     public static readonly FindingKind LoggerBehind = Add(new(
         "logger_behind", Severity.Warning, FindingSource.Server, "A Logger is behind.",
         "A Logger is over 30 seconds behind the leader. To wait for it, use `wait -lag`.")
@@ -470,7 +478,7 @@ internal static class FindingCatalogue
 
     public static readonly FindingKind LoggerDeletedHistory = Add(new(
         "logger_deleted_history", Severity.Notice, FindingSource.Server, "A Logger has deleted history.",
-        "A Logger with `-unattended` has deleted old log or messages for lack of space."));
+        "Before 0.12.0, a Logger with `-unattended` has deleted old log or messages for lack of space."));
 
     public static readonly FindingKind BucketDamaged = Add(new(
         "bucket_damaged", Severity.Notice, FindingSource.Server, "A bucket has damaged objects.",

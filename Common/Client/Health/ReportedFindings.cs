@@ -34,6 +34,7 @@ internal static class ReportedFindings
         FindingCatalogue.StreamsRefused,
         FindingCatalogue.StreamsNearLimit,
         FindingCatalogue.ArchiveStalled,
+        FindingCatalogue.LoggerGap,
     ];
 
     public static ulong Encode(params FindingKind[] found)

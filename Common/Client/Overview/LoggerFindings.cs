@@ -57,6 +57,13 @@ internal static class LoggerFindings
         }
         if (logger.Following is { } following)
             findings.AddRange(OfArchive(id, following, isRecording: logger.Trouble is null));
+        if (logger.Counter(LoggerStatus.UnacceptedGap) > 0)
+        {
+            findings.Add(FindingCatalogue.LoggerGap.At(
+                id, $"{id} has a gap in its log, and keeps the writes before it in a subfolder record-before-INDEX",
+                "Raise the replicas' -keep if the Logger must bridge such an outage. Then run Client members "
+                    + $"accept-gap {id}"));
+        }
         if (hasDeleted)
         {
             findings.Add(FindingCatalogue.LoggerDeletedHistory.At(

@@ -49,11 +49,14 @@ internal sealed record LoggerStatus(string? Id, string Address, LogDescription? 
     /// <summary>The counter of the damaged objects in its bucket that are not replaced.</summary>
     internal const string DamagedObjects = "chorus_bucket_damaged_objects";
 
-    /// <summary>Part of its notice while its folder has the file <see cref="DeletionMark"/>.</summary>
+    /// <summary>The counter that is 1 while its log has a gap that no operator has accepted.</summary>
+    internal const string UnacceptedGap = "chorus_logger_unaccepted_gap";
+
+    /// <summary>What it reports while its folder has the file <see cref="DeletionMark"/>.</summary>
     internal const string DeletionNotice =
         "-unattended has deleted old log or messages for lack of disk space, so its folder may not restore a state";
 
-    /// <summary>The file that records such a deletion.</summary>
+    /// <summary>The file by which a release before 0.12.0 has recorded such a deletion.</summary>
     internal const string DeletionMark = "deleted-for-room";
 
     /// <summary>How it follows its cluster; null when it has not said.</summary>

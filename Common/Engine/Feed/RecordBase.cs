@@ -47,4 +47,8 @@ internal static class RecordBase
 /// <param name="Store">What <see cref="RecordBase.Open"/> found.</param>
 /// <param name="Executor">Writes a fetched snapshot.</param>
 /// <param name="View">Shows the snapshot to the transfer service while the log continues it.</param>
-internal sealed record RecordBasePorts(SnapshotStore Store, IDiskExecutor Executor, SnapshotView View);
+internal sealed record RecordBasePorts(SnapshotStore Store, IDiskExecutor Executor, SnapshotView View)
+{
+    /// <summary>Whether the disk counts as full for a snapshot, although it has room.</summary>
+    public Func<bool> IsAtReserve { get; init; } = () => false;
+}

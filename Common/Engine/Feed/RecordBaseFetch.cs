@@ -15,6 +15,7 @@ internal sealed class RecordBaseFetch(
     RecorderOptions options, RecordBasePorts ports, ITransferClientTransport transport, ILogger logger) : IDisposable
 {
     private const long RetryMicros = 1_000_000;
+    private const string NoRoom = "the disk of this logger has no room for it";
 
     private readonly SnapshotIntake _intake =
         new(transport, options.Follow.Fetch, ports.Executor, new SnapshotFetchJob(ports.Store.Storage));
@@ -109,6 +110,11 @@ internal sealed class RecordBaseFetch(
             Discard(_intake.Stream.Reason);
             return true;
         }
+        if (_intake.WaitingBytes > 0 && ports.IsAtReserve())
+        {
+            Discard(NoRoom);
+            return true;
+        }
         if (_intake.WaitingBytes > 0)
         {
             _intake.Write(nowMicros, restores: false);
@@ -141,7 +147,7 @@ internal sealed class RecordBaseFetch(
     // A failed rename may have taken effect, so only a restart can tell which record is the present one.
     private string Explain(Exception error) => error switch
     {
-        DiskFullException when _stage != Stage.Adopting => "the disk of this logger has no room for it",
+        DiskFullException when _stage != Stage.Adopting => NoRoom,
         LogCorruptionException or NodeDirectoryException => error.Message,
         _ => throw new IOException(error.Message, error),
     };
@@ -152,7 +158,7 @@ internal sealed class RecordBaseFetch(
         if (failure != Failure)
             logger.BaseFetchFailed(options.Id, failure);
         (_stage, Failure, _hasPosted) = (Stage.Discarding, failure, false);
-        _roomFailures = _intake.Job.Error is DiskFullException ? _roomFailures + 1 : 0;
+        _roomFailures = why == NoRoom ? _roomFailures + 1 : 0;
         _failed.Add(_intake.Stream.Address);
         _intake.Discard();
     }

@@ -60,8 +60,6 @@ internal sealed class Recorder : ILogSink
     private long _showMicros = long.MinValue;
     private long _gapSinceMicros;
 
-    // A new logger may take its first records from one that has a gap. It must not stop at that gap, too.
-    private bool _isNew;
     private long _emptyAtMicros;
     private LogIndex _reported;
     private bool _wasDiskFull;
@@ -149,6 +147,12 @@ internal sealed class Recorder : ILogSink
     /// </summary>
     internal bool NeedsReopening => _baseFetch is { IsDone: true };
 
+    /// <summary>
+    /// Whether it began empty and has not caught up yet. It may then meet a gap in what others have kept, which is no
+    /// loss of its own.
+    /// </summary>
+    internal bool IsNew { get; private set; }
+
     /// <summary>The members that it may follow.</summary>
     internal IReadOnlyList<FollowSource> Sources => IsRemoved ? [] : _membership.Sources;
 
@@ -170,14 +174,13 @@ internal sealed class Recorder : ILogSink
         ? Math.Max(_options.FlushPauseMicros, Math.Min(_flushTookMicros * FlushPauseFactor, FlushPauseMicrosMax))
         : _options.FlushPauseMicros;
 
-    // Nothing is lost with a record that is empty, or that a bucket has. One that cannot be uploaded is kept.
-    private bool MayBeginAnew => _baseFetch is not null && (_options.BeginsAnewAtGap || _isNew
-        || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded?.Invoke() > _log.LastIndex
+    // Only the present record is uploaded, so one that a bucket still lacks is not set aside.
+    private bool MayBeginAnew => _baseFetch is not null && (_ports.FirstNeeded is null || _options.SkipsUploadAtGap
+        || IsNew || _log.LastIndex == _log.Base.Index || _ports.FirstNeeded() > _log.LastIndex
         || _ports.IsCopyAhead?.Invoke() == true);
 
     private long GapPatienceMicros =>
-        _ports.ShortageBytes is not null && !_isNew
-        && Sources.Count(source => source.IsLogger) > _follower.Heard.Count(source => source.Who.IsLogger)
+        !IsNew && Sources.Count(source => source.IsLogger) > _follower.Heard.Count(source => source.Who.IsLogger)
             ? SilentLoggerMicros
             : SilentSourceMicros;
 
@@ -284,7 +287,8 @@ internal sealed class Recorder : ILogSink
     private void Show()
     {
         LogExtent extent = _log.ExtentUpTo(_log.DurableIndex);
-        if (ReferenceEquals(extent, _extent) && _ports.View?.Extent is not null)
+        // After a gap, the view still shows the record that was set aside.
+        if (ReferenceEquals(extent, _extent) && ReferenceEquals(extent, _ports.View?.Extent))
             return;
         _extent = extent;
         _ports.View?.Show(_membership.Latest);
@@ -354,7 +358,7 @@ internal sealed class Recorder : ILogSink
     private long? RoomBytes()
     {
         long bytes = _log.BytesBetween(_log.FirstIndex, _log.LastIndex.Next);
-        long shortage = _ports.ShortageBytes?.Invoke(bytes) ?? 0;
+        long shortage = _ports.ShortageBytes?.Invoke() ?? 0;
         return shortage == 0 ? null : Math.Max(1, bytes - shortage - _log.SegmentBytes);
     }
 
@@ -372,18 +376,18 @@ internal sealed class Recorder : ILogSink
         if (_baseFetch is { IsActive: true } fetch)
             return FetchBase(fetch, now);
         if (_log.LastIndex == LogIndex.Zero)
-            (_isNew, _emptyAtMicros) = (true, now);
+            (IsNew, _emptyAtMicros) = (true, now);
         bool worked = _follower.DoWork();
         if (_membership.Cycle.Watch(_follower, now))
             _follower.Use(_membership.Sources);
         JudgeMembership(now);
         // It is live at the end of that logger's record, too, and may not have heard the replicas by then.
-        if (_isNew && _follower.State == FollowerState.Live && now - _emptyAtMicros >= SilentSourceMicros
+        if (IsNew && _follower.State == FollowerState.Live && now - _emptyAtMicros >= SilentSourceMicros
             && _follower.Heard.All(source => source.FirstKept <= _log.LastIndex.Next))
-            _isNew = false;
+            IsNew = false;
         if (_follower.State != FollowerState.Gap)
             _gapSinceMicros = now;
-        else if (MayBeginAnew && _log.PendingBytes == 0
+        else if (MayBeginAnew && _log.PendingBytes == 0 && !_log.IsDiskFull
             && (_follower.HearsAll || now - _gapSinceMicros >= GapPatienceMicros)
             && _baseFetch!.Choose(_follower.Heard, _log.LastIndex, now) is { } source)
         {
@@ -411,7 +415,7 @@ internal sealed class Recorder : ILogSink
     private string? GapCure()
     {
         if (!MayBeginAnew)
-            return _ports.FirstNeeded is null ? RecorderStatus.GapCure : RecorderStatus.UploadedGapCure;
+            return _baseFetch is null ? RecorderStatus.GapCure : RecorderStatus.UploadedGapCure;
         return _follower.Heard.Any(source => source.Snapshot > _log.LastIndex)
             ? null
             : "Start a replica: recording begins with its snapshot";
@@ -451,7 +455,7 @@ internal sealed class Recorder : ILogSink
             TransferRequests.TrySendReport(
                 _ports.Transfer, address, _extent.ClusterId, _options.Id, _options.Incarnation, _extent.Limit,
                 _ports.ArchivedUntil?.Invoke() ?? default, Protocol.CommandVersions.Newest,
-                _ports.Findings?.Invoke() ?? 0);
+                _ports.Findings?.Invoke() ?? 0, _ports.History?.Invoke() ?? default);
     }
 
     private long Next(long now)

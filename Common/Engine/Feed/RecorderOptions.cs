@@ -62,8 +62,8 @@ internal sealed record RecorderOptions
     /// </summary>
     public long RemovalMicros { get; init; } = 3_000_000;
 
-    /// <summary>Whether a gap begins a new record. A record that is still empty always begins anew.</summary>
-    internal bool BeginsAnewAtGap { get; init; }
+    /// <summary>Whether a gap begins a new record even before a bucket has all of the present one.</summary>
+    internal bool SkipsUploadAtGap { get; init; }
 
     /// <summary>Stops at settings that cannot work.</summary>
     public void Validate()

@@ -35,14 +35,17 @@ internal sealed record RecorderPorts
     /// <summary>Whether a bucket's log ends after the record, so that waiting at a gap would upload nothing.</summary>
     internal Func<bool>? IsCopyAhead { get; init; }
 
-    /// <summary>How much of a log of some length to cut for disk space, before <see cref="FirstNeeded"/>.</summary>
-    internal Func<long, long>? ShortageBytes { get; init; }
+    /// <summary>How much of the log to cut for disk space, before <see cref="FirstNeeded"/>.</summary>
+    internal Func<long>? ShortageBytes { get; init; }
 
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>; null: it archives no messages.</summary>
     internal Func<LogIndex>? ArchivedUntil { get; init; }
 
     /// <summary>See <see cref="ObserverReport.Findings"/>. It must not block; null: none are reported.</summary>
     internal Func<ulong>? Findings { get; init; }
+
+    /// <summary>See <see cref="ObserverReport.History"/>. It must not block; null: none is reported.</summary>
+    internal Func<HistoryReport>? History { get; init; }
 
     /// <summary>What other observers that follow this one have reported; null when nobody takes reports.</summary>
     public ObserverReports? Reports { get; init; }

@@ -20,14 +20,17 @@ internal sealed class RecorderStatus(
         "Start it again with -join to rejoin: it resumes where it stopped. Or remove its folder, which deletes the "
             + "history that it has recorded";
 
-    /// <summary>The fix for a gap in a record.</summary>
-    public const string GapCure =
-        "Start a source that keeps more. Or start this logger with -newrecord: it keeps the current log in a subfolder "
-            + "and begins a new one with a snapshot";
+    /// <summary>The fix for a gap in a record that cannot begin with a snapshot.</summary>
+    public const string GapCure = "Start a source that keeps more";
 
-    /// <summary>The same for a logger with a bucket.</summary>
+    /// <summary>The fix for a gap in the record of a logger with a bucket.</summary>
     public const string UploadedGapCure =
-        "It begins a new log with a snapshot as soon as its bucket has the current one";
+        "It begins a new log with a snapshot as soon as its bucket has the current one. To begin one without that "
+            + "upload, start it with -newrecord";
+
+    private const string DiskFullCure =
+        "Make room; it resumes automatically. It leaves up to 512 MiB free for a replica on the same disk, and deletes "
+            + "old files only with -bucket or -keep";
 
     private const string IsolatedCure =
         "Check that a replica is running, and that this machine reaches its feed port; it resumes automatically. "
@@ -76,8 +79,7 @@ internal sealed class RecorderStatus(
         (string state, string why, string cure) = (isRemoved, fetch) switch
         {
             (true, _) => ("removed", RemovedWhy, RemovedCure),
-            _ when log.IsDiskFull =>
-                ("disk full", "its disk has no room for the next file", "Make room; it resumes automatically"),
+            _ when log.IsDiskFull => ("disk full", "its disk has no room for the next file", DiskFullCure),
             (_, { Failure.Length: > 0 }) when isFetching || follower.State == FollowerState.Gap =>
                 ("fetching snapshot", fetch.Failure, "It retries automatically, also with other sources"),
             _ when isFetching => ("fetching snapshot", "", ""),

@@ -36,6 +36,9 @@ public sealed record LogOptions
     /// <summary>Largest payload of a record. Default 2 MiB.</summary>
     public int PayloadBytesMax { get; init; } = 2 << 20;
 
+    /// <summary>The free space that a new segment must leave to others on the disk; null: none. Any thread.</summary>
+    internal Func<long>? FreeBytesMin { get; init; }
+
     /// <summary>Bytes that stay free of proposals when the disk is full: for entries that cannot be refused.</summary>
     internal long ReservedBytes => Math.Min(1 << 20, SegmentSizeBytes / 8);
 

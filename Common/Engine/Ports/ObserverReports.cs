@@ -60,4 +60,34 @@ internal readonly record struct ObserverReport(
 
     /// <summary>A bit for each kind of finding that it has (<c>ReportedFindings</c>).</summary>
     internal ulong Findings { get; init; }
+
+    /// <summary>Which messages it keeps beyond those of the replicas; unknown before 0.12.0.</summary>
+    internal HistoryReport History { get; init; }
+}
+
+/// <summary>Describes a Logger's history well enough for a leader to tell whether another Logger has it too.</summary>
+/// <param name="Traits">What the Logger can vouch for.</param>
+/// <param name="Lacking">A digest of the messages of existing topics that it will never have; 0 if it has all.</param>
+/// <param name="Deleted">A digest of its messages of deleted topics; 0 if it has none.</param>
+/// <remarks>Neither digest changes with a publish or a trim, so those of two Loggers agree under load too.</remarks>
+internal readonly record struct HistoryReport(HistoryTraits Traits, uint Lacking, uint Deleted)
+{
+    /// <summary>Whether it has all these traits.</summary>
+    public bool Is(HistoryTraits traits) => (Traits & traits) == traits;
+}
+
+/// <summary>What a Logger can vouch for in a <see cref="HistoryReport"/>.</summary>
+[Flags]
+internal enum HistoryTraits : uint
+{
+    None = 0,
+
+    /// <summary>It has heard of the cluster's topics, so the digests are valid.</summary>
+    Known = 1,
+
+    /// <summary>It has caught up, and knows of no damage.</summary>
+    Sound = 2,
+
+    /// <summary>Its bucket keeps up with it.</summary>
+    InBucket = 4,
 }

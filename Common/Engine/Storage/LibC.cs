@@ -257,23 +257,6 @@ internal static partial class LibC
         return HaveSameInode(open, named);
     }
 
-    /// <summary>Whether a file has further hard links; false where the system does not say.</summary>
-    public static bool HasOtherNames(string path)
-    {
-        // struct statx has the number of links at byte 16.
-        const uint WantsLinks = 0x4;
-        Span<byte> status = stackalloc byte[StatusBytes];
-        try
-        {
-            return OperatingSystem.IsLinux() && Status(CurrentDirectory, path, 0, WantsLinks, status) == 0
-                && BitConverter.ToUInt32(status[16..]) > 1;
-        }
-        catch (EntryPointNotFoundException)
-        {
-            return false;
-        }
-    }
-
     /// <summary>The device and the inode of a path, as stat(2) has them; null where the system does not say.</summary>
     public static (ulong Device, ulong Inode)? InodeOf(string path)
     {

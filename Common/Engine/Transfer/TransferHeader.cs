@@ -73,7 +73,8 @@ internal readonly record struct TransferHeader
 
     /// <summary>
     /// Last index that the source may send at the moment: committed and durable there. Chunk, End, Refused. End of
-    /// content Image: last index that must be applied to the copy before it is a state.
+    /// content Image: last index that must be applied to the copy before it is a state. Report: the two digests of the
+    /// observer's history.
     /// </summary>
     public LogIndex Limit { get; init; }
 
@@ -89,7 +90,7 @@ internal readonly record struct TransferHeader
     /// </summary>
     public long Length { get; init; }
 
-    /// <summary>Chunks that the source may send from now on. Open, Credit.</summary>
+    /// <summary>Chunks that the source may send from now on. Open, Credit. Report: the traits of the history.</summary>
     public uint Credit { get; init; }
 
     /// <summary>Whether <see cref="Chain"/> means something. Open.</summary>

@@ -47,11 +47,13 @@ internal static class TransferRequests
 
     /// <summary>
     /// The same with <see cref="Replica.ObserverReport.ArchivedUntil"/>,
-    /// <see cref="Replica.ObserverReport.CommandVersion"/> and <see cref="Replica.ObserverReport.Findings"/>.
+    /// <see cref="Replica.ObserverReport.CommandVersion"/>, <see cref="Replica.ObserverReport.Findings"/> and
+    /// <see cref="Replica.ObserverReport.History"/>.
     /// </summary>
     internal static bool TrySendReport(
         ITransferClientTransport transport, string address, Guid clusterId, NodeId id, ulong incarnation,
-        in RecordHeader durable, LogIndex archivedUntil, byte commandVersion, ulong findings = 0)
+        in RecordHeader durable, LogIndex archivedUntil, byte commandVersion, ulong findings = 0,
+        Replica.HistoryReport history = default)
     {
         Span<byte> frame = stackalloc byte[TransferHeader.SizeBytes];
         Span<byte> name = stackalloc byte[NodeId.LengthMax];
@@ -66,6 +68,8 @@ internal static class TransferRequests
             Chain = durable.Chain,
             Position = durable.TimeMicros,
             Length = (long)findings,
+            Limit = new LogIndex(((ulong)history.Lacking << 32) | history.Deleted),
+            Credit = (uint)history.Traits,
         }.Encode(frame);
         return transport.TrySend(address, frame, name[..Encoding.ASCII.GetBytes(id.Value, name)]);
     }

@@ -290,6 +290,9 @@ internal static class MetricCatalogue
         new(
             "chorus_follower_failovers_total", MetricKind.Counter, "observer",
             "Times that a source was abandoned because it was silent, behind or wrong."),
+        new(
+            "chorus_logger_unaccepted_gap", MetricKind.Gauge, "observer",
+            "1 while its log has a gap that no operator has accepted."),
         new("chorus_archive_bytes", MetricKind.Gauge, "observer", "Bytes of the messages that a Logger has archived."),
         new("chorus_archive_lag_messages", MetricKind.Gauge, "observer", "Messages that it has yet to copy."),
         new(

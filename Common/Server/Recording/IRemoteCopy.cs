@@ -21,6 +21,9 @@ internal interface IRemoteCopy : IDisposable
     /// <summary>Whether the copy is known to cover the present record.</summary>
     bool HasRecord { get; }
 
+    /// <summary>Whether it lacks no more than the last two files of the log.</summary>
+    bool KeepsUp { get; }
+
     /// <summary>How much space the Logger should free by removing what was copied.</summary>
     long ShortageBytes { get; }
 
@@ -55,4 +58,8 @@ internal interface IRemoteCopy : IDisposable
 /// <param name="Directory">Its folder, which belongs to a cluster once the view has an extent.</param>
 /// <param name="View">Its log.</param>
 /// <param name="Context">For sockets; outlives the copy.</param>
-internal sealed record RemoteCopySource(string Name, NodeDirectory Directory, LogView View, ZmqContext Context);
+internal sealed record RemoteCopySource(string Name, NodeDirectory Directory, LogView View, ZmqContext Context)
+{
+    /// <summary>The free space at which the Logger stops recording; see <see cref="DiskReserve"/>.</summary>
+    public long ReserveBytes { get; init; }
+}

@@ -39,14 +39,4 @@ internal static partial class LoggerHostLog
         "{Name} records only group {Group} of a sharded store, and misses the keys of the other groups. To record them "
             + "all, start it with -shards")]
     public static partial void RecordsOneGroup(this ILogger logger, string name, string group);
-
-    [LoggerMessage(4243, LogLevel.Warning,
-        "{Name} is short of disk space, and deletes its oldest log and messages because of -unattended. To keep them, "
-            + "enlarge the disk or add -bucket")]
-    public static partial void DeletesForRoom(this ILogger logger, string name);
-
-    [LoggerMessage(4249, LogLevel.Warning,
-        "{Name} is short of disk space, but shares its message files with another folder, as after restore -inherit, "
-            + "so deleting them would free nothing. Move that folder to another disk, or enlarge this one")]
-    public static partial void CannotMakeRoom(this ILogger logger, string name);
 }

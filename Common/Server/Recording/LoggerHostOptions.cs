@@ -32,11 +32,11 @@ internal sealed record LoggerHostOptions
     /// <summary>How much of each record is kept, in bytes, counted in whole segment files; null: all of it.</summary>
     public long? KeepBytes { get; init; }
 
-    /// <summary>Whether a record that has a gap is moved to a subfolder, and a new one begins.</summary>
-    internal bool BeginsAnewAtGap { get; init; }
+    /// <summary>Whether the operator accepts each gap in advance, and a new record waits for no upload.</summary>
+    internal bool AcceptsGaps { get; init; }
 
-    /// <summary>Whether a Logger without a bucket gives up old data rather than stop at a gap or a full disk.</summary>
-    internal bool IsUnattended { get; init; }
+    /// <summary>The size of the <see cref="DiskReserve"/>; null: it follows from the size of the disk.</summary>
+    internal long? ReserveBytes { get; init; }
 
     /// <summary>The least time from one flush of a record to the next; null: it follows the disk's speed.</summary>
     internal long? FlushPauseMicros { get; init; }

@@ -60,12 +60,13 @@ internal sealed class OpenedObserver : IDisposable
     /// <param name="context">For the join socket.</param>
     /// <param name="logger">Hears what it waits for.</param>
     /// <param name="following">Shows what it waits for.</param>
+    /// <param name="switching">What to do with a record that ends at a gap.</param>
     /// <param name="wake">Called when the disk has done something.</param>
     /// <param name="stop">Ends the attempt.</param>
     /// <returns>Null when stopped.</returns>
     public static OpenedObserver? Make(
         LoggerCluster options, LoggerHostOptions host, NodeDirectory directory, ZmqContext context, ILogger logger,
-        FollowingView following, Action wake, CancellationToken stop)
+        FollowingView following, RecordSwitch switching, Action wake, CancellationToken stop)
     {
         JoinReply? welcome = null;
         JoinRequest request = RequestFor(options, host, directory);
@@ -99,7 +100,7 @@ internal sealed class OpenedObserver : IDisposable
         }
         OpenedObserver? opened = Open(
             directory, options, host, context, logger, following, wake,
-            welcome is null ? [] : [.. welcome.Members.Select(ToMember)], isCopied: false, stop);
+            welcome is null ? [] : [.. welcome.Members.Select(ToMember)], switching, stop);
         opened?.HasMetOtherCluster = client.HasMetOtherCluster;
         return opened;
     }
@@ -131,15 +132,16 @@ internal sealed class OpenedObserver : IDisposable
     /// <summary>Opens the record of an observer that has joined. Null when stopped.</summary>
     public static OpenedObserver? Open(
         NodeDirectory directory, LoggerCluster options, LoggerHostOptions host, ZmqContext context, ILogger logger,
-        FollowingView following, Action wake, IReadOnlyList<Member> members, bool isCopied, CancellationToken stop)
+        FollowingView following, Action wake, IReadOnlyList<Member> members, RecordSwitch switching,
+        CancellationToken stop)
     {
         following.Show(Starting);
-        // With a bucket, the previous record stays unless the bucket is known to have it.
-        bool isExpendable = (host.RemoteCopy is null ? host.IsUnattended : isCopied) && !host.BeginsAnewAtGap;
-        SnapshotStore snapshots = RecordBase.Open(
-            directory.Storage, directory.ClusterId,
-            (next, files) => logger.RecordArchived(
-                options.Id, next.Value, RecordArchive.Move(directory.Files, next, files, isExpendable)));
+        SnapshotStore snapshots = RecordBase.Open(directory.Storage, directory.ClusterId, (next, files) =>
+        {
+            switching.Gap?.Note();
+            string folder = RecordArchive.Move(directory.Files, next, files, switching.IsInBucket);
+            logger.RecordArchived(options.Id, next.Value, folder);
+        });
         var disk = new DiskThread($"disk {options.Id}", wake);
         try
         {
@@ -205,8 +207,13 @@ internal sealed class OpenedObserver : IDisposable
     {
         State = "repairing",
         Why = "its log is damaged, and it is fetching the missing part from other members",
-        Cure = "Its server log names the file. If no member keeps that part, remove it with Client members remove, "
-            + $"stop it, move {folder} out of its -logfolder, and start it again. Keep that folder: the new one "
-            + "lacks its history",
+        Cure = "Its server log names the file. If no member keeps that part, remove it with Client members remove "
+            + $"-i-accept-data-loss, stop it, move {folder} out of its -logfolder, and start it again. Keep that "
+            + "folder: the new one lacks its history",
     };
 }
+
+/// <summary>What happens when a record that ends at a gap is set aside.</summary>
+/// <param name="Gap">Where the gap is noted; null if no operator needs to accept it.</param>
+/// <param name="IsInBucket">Whether a bucket is known to have the record, so that it may be deleted for room.</param>
+internal sealed record RecordSwitch(UnacceptedGap? Gap, bool IsInBucket = false);

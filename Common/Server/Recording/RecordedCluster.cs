@@ -23,6 +23,8 @@ namespace Chorus.Common.Hosting;
 /// </summary>
 internal sealed class RecordedCluster : IDisposable
 {
+    private const long StoreRetryMicros = 1_000_000;
+
     private readonly LoggerCluster _options;
     private readonly LoggerHostOptions _host;
     private readonly ZmqContext _context;
@@ -51,7 +53,7 @@ internal sealed class RecordedCluster : IDisposable
     private RecordedTopics? _topics;
     private IRemoteCopy? _remote;
     private MemberSearch? _search;
-    private DiskShortage? _shortage;
+    private DiskReserve? _reserve;
     private GapMark? _gap;
     private Member[] _announced = [];
     private FollowingReport? _sourcesOf;
@@ -64,6 +66,8 @@ internal sealed class RecordedCluster : IDisposable
     private Configuration? _stored;
     private long _earlierCommands;
     private bool _hasStoredKeys;
+    private bool _hasStoredLimit;
+    private long _storeAtMicros = long.MinValue;
 
     /// <summary>Makes one that is not open.</summary>
     /// <param name="options">The cluster.</param>
@@ -147,11 +151,15 @@ internal sealed class RecordedCluster : IDisposable
         string feedFlag = _options.IsFeedDerived ? RaftFlagFor(_options.FeedEndpoint) : "-feed";
         string transferFlag = _options.IsTransferDerived ? RaftFlagFor(_options.TransferEndpoint) : "-hrecov";
         _outlet = new ZmqFeedOutlet(_context, At(_options.FeedEndpoint), feedFlag, _logger);
-        _remote = _host.RemoteCopy?.Invoke(new RemoteCopySource(_options.Id, _directory, _view, _context));
-        if (_remote is null && _host.IsUnattended)
-            _shortage = new DiskShortage(_options.Id, _directory.Storage, _logger);
+        long reserveBytes = _host.ReserveBytes ?? DiskReserve.BytesFor(_options.Folder);
+        _reserve = new DiskReserve(_directory.Storage, reserveBytes, _clock)
+        {
+            IsWaived = () => _remote is { KeepsUp: true },
+        };
+        _remote = _host.RemoteCopy?.Invoke(
+            new RemoteCopySource(_options.Id, _directory, _view, _context) { ReserveBytes = reserveBytes });
         _topics = new RecordedTopics(
-            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _shortage);
+            _options.Id, _directory.Storage, _view, _host.KeepBytes, _context, _clock, _logger, _remote, _reserve);
         var socket = new ZmqTransferServer(_context, At(_options.TransferEndpoint), transferFlag, null, _logger)
         {
             Clients = new ArchiveRequests(_topics.Reads, new AccessLog(_logger, _clock), _topics.Actions).TryAnswer,
@@ -191,8 +199,9 @@ internal sealed class RecordedCluster : IDisposable
     public void Enter(CancellationToken stop)
     {
         _stop = stop;
+        var switching = new RecordSwitch(_host.AcceptsGaps ? null : _topics!.Gap);
         BeginOpening(() => OpenedObserver.Make(
-            _options, _host, _directory!, _context, _logger, _following, DiskHasNews, stop));
+            _options, HostWithReserve(), _directory!, _context, _logger, _following, switching, DiskHasNews, stop));
     }
 
     /// <summary>Whether there is something to do, beside what sockets and time say.</summary>
@@ -216,8 +225,7 @@ internal sealed class RecordedCluster : IDisposable
             _recorder!.DoWork();
             _faults?.DoWork(_recorder.Members.Members.Select(MemberAddresses.TransferOf));
             _recorded!.Commands = _earlierCommands + _recorder.DurableCommands;
-            StoreMembers();
-            StoreServerKeys();
+            StoreSmallFiles();
             ShowSources();
             MarkGap();
             SearchMembers();
@@ -328,7 +336,7 @@ internal sealed class RecordedCluster : IDisposable
         details.Ports.Add(process.Ports);
         following.Details = details.ToByteString();
         following.Findings = LoggerFindings.Encode(
-            description, report, process, _topics?.Disks.Oldest, _shortage is { HasDeleted: true });
+            description, report, process, _topics?.Disks.Oldest, _directory!.Storage.Exists(LoggerStatus.DeletionMark));
     }
 
     // For the error about a port in use. The ports of all groups of a sharded store follow from the one -raft.
@@ -362,12 +370,19 @@ internal sealed class RecordedCluster : IDisposable
         Member[] members =
             [.. _announced.Concat(_opened!.Members).Concat(_recorder!.Members.All).DistinctBy(member => member.Id)];
         _earlierCommands = _recorded!.Commands;
-        bool isCopied = _remote is { HasRecord: true };
+        // A bucket that is ahead has the missing records from another Logger.
+        bool isLoss = !_host.AcceptsGaps && !_recorder.IsNew && _remote is not { IsAhead: true };
+        var switching = new RecordSwitch(
+            isLoss ? _topics!.Gap : null, IsInBucket: _remote is { HasRecord: true } && !_host.AcceptsGaps);
         _snapshots.Show(null);
         CloseRecord();
         BeginOpening(() => OpenedObserver.Open(
-            _directory!, _options, _host, _context, _logger, _following, DiskHasNews, members, isCopied, _stop));
+            _directory!, _options, HostWithReserve(), _context, _logger, _following, DiskHasNews, members, switching,
+            _stop));
     }
+
+    private LoggerHostOptions HostWithReserve() =>
+        _host with { Log = _host.Log with { FreeBytesMin = _reserve!.BytesToLeave } };
 
     private void BeginOpening(Func<OpenedObserver?> open)
     {
@@ -416,6 +431,10 @@ internal sealed class RecordedCluster : IDisposable
             _asking = new ZmqTransferClient(_context, _poller, null, _logger);
             _faults = new FaultFollower(_asking, faults, _clock, _directory!.ClusterId);
         }
+        RecordedTopics topics = _topics!;
+        var reporter = new FindingReporter(
+            () => LoggerFindings.Of(Status()), _clock,
+            () => Status() is { IsEmpty: true } or { MessageLagSeconds: > 0 }, () => topics.ReportHistory(Status()));
         _recorder = new Recorder(
             new RecorderOptions
             {
@@ -424,7 +443,7 @@ internal sealed class RecordedCluster : IDisposable
                 Members = opened.Members,
                 KnownMembers = MembersFile.Load(_directory.Storage),
                 KeepBytes = _host.KeepBytes,
-                BeginsAnewAtGap = _host.BeginsAnewAtGap || _shortage is not null,
+                SkipsUploadAtGap = _host.AcceptsGaps,
                 FlushPauseMicros = _host.FlushPauseMicros ?? RecorderOptions.DefaultFlushPauseMicros,
                 AdaptsFlushPause = _host.FlushPauseMicros is null,
                 Upstream = _options.Upstream,
@@ -447,13 +466,15 @@ internal sealed class RecordedCluster : IDisposable
                 LowestPinned = () => _server!.LowestPinned,
                 FirstNeeded = _remote is { } remote ? () => remote.FirstNeeded : null,
                 IsCopyAhead = () => _remote is { IsAhead: true },
-                ShortageBytes = _topics!.ShortageBytes,
+                ShortageBytes = _remote is { } copy ? () => copy.ShortageBytes : null,
                 ArchivedUntil = () => _topics!.ArchivedUntil,
-                Findings = new FindingReporter(
-                    () => LoggerFindings.Of(Status()), _clock,
-                    () => Status() is { IsEmpty: true } or { MessageLagSeconds: > 0 }).Current,
+                Findings = reporter.Current,
+                History = () => reporter.History,
                 Reports = _reports,
-                Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots),
+                Base = new RecordBasePorts(opened.Snapshots, opened.Disk, _snapshots)
+                {
+                    IsAtReserve = _reserve!.IsReached,
+                },
                 Clock = _clock,
             },
             _logger);
@@ -485,12 +506,41 @@ internal sealed class RecordedCluster : IDisposable
             throw ReplacementWatch.ErrorFor(_options);
     }
 
+    // A Logger with a full disk must go on serving its history, and none of these files is needed before a restart.
+    private void StoreSmallFiles()
+    {
+        if (_clock.MonotonicMicros < _storeAtMicros)
+            return;
+        try
+        {
+            StoreLimit();
+            StoreMembers();
+            StoreServerKeys();
+        }
+        catch (DiskFullException)
+        {
+            _storeAtMicros = _clock.MonotonicMicros + StoreRetryMicros;
+        }
+    }
+
+    private void StoreLimit()
+    {
+        if (_hasStoredLimit)
+            return;
+        LogIndex baseIndex = _opened!.Snapshots.Newest?.Index ?? LogIndex.Zero;
+        if (_host.KeepBytes is not null || _remote is not null)
+            WholeLogMark.Clear(_directory!.Storage);
+        else if (_recorder!.FirstIndex <= baseIndex.Next)
+            WholeLogMark.Set(_directory!.Storage);
+        _hasStoredLimit = true;
+    }
+
     private void StoreMembers()
     {
         if (_recorder!.Members == _stored || _recorder.Members.Members.Count == 0)
             return;
+        MembersFile.Store(_directory!.Storage, _recorder.Members);
         _stored = _recorder.Members;
-        MembersFile.Store(_directory!.Storage, _stored);
     }
 
     // Only a source that has confirmed the log proves that the keyring is this cluster's.
@@ -498,8 +548,8 @@ internal sealed class RecordedCluster : IDisposable
     {
         if (_hasStoredKeys || _options.Keys is not { } keys || !_recorder!.Follower.IsLogConfirmed)
             return;
-        _hasStoredKeys = true;
         RecordedServerKeys.Store(_directory!.Storage, keys);
+        _hasStoredKeys = true;
     }
 
     private void MarkGap()
@@ -518,7 +568,6 @@ internal sealed class RecordedCluster : IDisposable
             return;
         _sourcesOf = report;
         _remote?.Observe(report.Commit, lacksRoom: _recorder!.BaseRoomFailures > 0);
-        _shortage?.Observe(_recorder!.BaseRoomFailures);
         _topics!.Reads.Shards = KnownShards.Of(ClusterId, Groups?.Invoke() ?? _heardGroups?.Bytes);
         _topics.Observe(_recorder!, report, AwaitsGroups);
     }

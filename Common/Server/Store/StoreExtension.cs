@@ -68,7 +68,9 @@ internal sealed class StoreExtension : IReplicaExtension
         Topics.Timers.AwaitsPass = _topicAdmission.AwaitsPass;
         _compressor = new PublishCompressor(topics, topicPort.Compressor ?? topicPort.Executor, replica.Responder);
         var backlog = new BacklogGuard(replica.Node, Topics, replica.Ports.Reports, replica.Clock);
-        Removals = new RemovalGuard(replica.Options, replica.Node, Topics, backlog, replica.Clock, replica.Logger);
+        var history = new HistoryGuard(Topics, replica.Ports.Reports, replica.Clock);
+        Removals = new RemovalGuard(
+            replica.Options, replica.Node, Topics, backlog, history, replica.Clock, replica.Logger);
     }
 
     /// <summary>Which slots this replica serves; null unless the store is sharded.</summary>

@@ -60,8 +60,6 @@ spec:
             - {name: CHORUS_JOIN, value: chorus.$(POD_NAMESPACE).svc:13000}
             - {name: CHORUS_HTTP, value: "0.0.0.0:18000"}
             - {name: CHORUS_LOGFOLDER, value: /data}
-            # Without a bucket, this deletes the oldest files rather than stop at a full disk; see docs/logger.md.
-            # - {name: CHORUS_UNATTENDED, value: "true"}
           envFrom:
             # CHORUS_BUCKET and the key for it; see docs/bucket.md.
             - secretRef: {name: chorus-bucket, optional: true}

@@ -3,6 +3,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 using Google.Protobuf;
 using Member = Chorus.Common.Protocol.Member;
 
@@ -124,27 +125,24 @@ public sealed class ArchiveLagTests : IDisposable
     }
 
     [Fact]
-    public void A_logger_that_leaves_is_named_unless_another_has_the_same_history()
+    public void The_report_of_its_history_changes_with_what_it_lacks_and_not_with_a_trim()
     {
-        Hear(end: 9);
-        LoggerStatus empty = Report();
+        Assert.Equal(default, _report.ReportHistory(Report()));
         Hear(end: 9, first: 6);
+        Assert.Equal(HistoryTraits.Known, _report.ReportHistory(Report()).Traits);
         Reach(9);
-        LoggerStatus full = Report();
-        Hear(end: 9, first: 7);
-        LoggerStatus other = Report() with { Id = "log1" };
-        var silent = new LoggerStatus("log0", "", null);
+        _archive.Find(Files, 0)!.KeptFrom = 0;
+        var whole = new HistoryReport(HistoryTraits.Known | HistoryTraits.Sound, Lacking: 0, Deleted: 0);
+        Assert.Equal(whole, _report.ReportHistory(Report()));
 
-        Assert.Single(Warnings(full, other));
-        Assert.Empty(Warnings(empty));
-        Assert.Contains("log0 keeps 6 trimmed messages", Assert.Single(Warnings(full)));
-        Assert.Single(Warnings(full, empty with { Id = "log1" }));
-        Assert.Empty(Warnings(full, full with { Id = "log1" }));
-        Assert.Contains("only copy", Assert.Single(Warnings(silent, full with { Id = "log1" })));
-        Assert.Equal(2, LastCopies.Warnings(ClusterWith(full, full with { Id = "log1" }), ["log0", "log1"]).Count());
+        _archive.Find(Files, 0)!.KeptFrom = 3;
+        HistoryReport late = _report.ReportHistory(Report());
+        Hear(end: 9, first: 8);
+        Assert.NotEqual(0u, late.Lacking);
+        Assert.Equal(late, _report.ReportHistory(Report()));
 
-        static IEnumerable<string> Warnings(params LoggerStatus[] all) =>
-            LastCopies.Warnings(ClusterWith(all), ["log0"]);
+        _archive.Take(new TopicCatalog { LastId = Files });
+        Assert.True(_report.ReportHistory(Report()) is { Lacking: 0, Deleted: not 0 });
     }
 
     private static ClusterStatus ClusterWith(params LoggerStatus[] loggers)

@@ -252,7 +252,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
-    public void A_new_logger_copies_the_history_as_soon_as_the_one_that_has_it_returns(bool sendsLists)
+    public void A_new_logger_lags_until_the_one_with_the_history_returns(bool sendsLists)
     {
         Archive first = Open("a");
         Publish(12);
@@ -261,7 +261,7 @@ public sealed class ArchiveTests : IMessageSink, IClock
         Archive second = Open("b");
         _isSilent = _ => true;
         second.CatchUp("a");
-        Assert.Equal(["gap to 9", .. Numbers(9, 12)], Read(second));
+        Assert.Equal((12, "a"), (second.Mirror.Lag, second.Mirror.AwaitedLogger));
         _isSilent = request => !sendsLists || request.Read is not null;
         second.CatchUp("a");
 
@@ -269,6 +269,43 @@ public sealed class ArchiveTests : IMessageSink, IClock
         second.CatchUp("a");
 
         Assert.Equal(Numbers(0, 12), Read(second));
+    }
+
+    [Fact]
+    public void A_new_logger_stops_waiting_for_a_silent_one_that_is_removed()
+    {
+        Publish(12);
+        Trim(9);
+        MonotonicMicros += 60_000_000;
+        Archive logger = Open("a");
+        for (int minute = 0; minute < 30; minute++)
+            logger.CatchUp("unreachable");
+        Assert.Equal(12, logger.Mirror.Lag);
+
+        logger.CatchUp();
+
+        Assert.Equal(["gap to 9", .. Numbers(9, 12)], Read(logger));
+        Assert.Null(logger.Mirror.AwaitedLogger);
+    }
+
+    [Fact]
+    public void At_the_reserve_of_its_disk_it_keeps_and_serves_all_and_resumes_by_itself()
+    {
+        Archive logger = Open("a");
+        Publish(12);
+        logger.CatchUp();
+        Trim(9);
+        logger.State.IsAtReserve = () => true;
+        Publish(6);
+
+        logger.CatchUp();
+        Assert.Contains("the disk is full", logger.Worker.Trouble);
+        Assert.Equal(Numbers(0, 12), Read(logger).Take(12));
+        Assert.Equal(6, logger.Mirror.Lag);
+
+        logger.State.IsAtReserve = () => false;
+        logger.CatchUp();
+        Assert.Equal(Numbers(0, 18), Read(logger));
     }
 
     [Fact]

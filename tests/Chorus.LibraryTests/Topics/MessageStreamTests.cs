@@ -467,6 +467,23 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void The_stream_writes_nothing_into_the_reserve_of_the_disk()
+    {
+        Partition bulk = _world.Create("bulk").Partitions[0];
+        StreamWorld.Logger logger = Start();
+        long roomBytes = 4 << 20;
+        logger.Archive.IsAtReserve = () => logger.Archive.Bytes >= roomBytes;
+
+        _world.Publish(bulk, 16, 1 << 20);
+        _world.Run(10_000);
+        Assert.InRange(logger.Archive.Bytes, 4 << 20, 6 << 20);
+        Assert.Contains("the disk is full", logger.Worker.Trouble);
+
+        roomBytes = long.MaxValue;
+        _world.RunUntil(logger.HasAll);
+    }
+
+    [Fact]
     public void A_Logger_is_not_current_while_its_source_withholds_a_catalog()
     {
         Partition bulk = _world.Create("bulk").Partitions[0];

@@ -111,7 +111,6 @@ internal sealed class LoggerProcess : IMachineProcess
             KnownMembers = _machine.KnownMembers,
             KeepBytes = _machine.KeepBytes,
             Upstream = _machine.Upstream,
-            BeginsAnewAtGap = true,
             Follow = new LogFollowerOptions
             {
                 ClusterId = _context.ClusterId,

@@ -221,7 +221,7 @@ internal sealed class LargeBatchScenario(
         await PublishUntilLinkedAsync();
         await BucketPrefix.UploadedAsync(run, programs, bucket, cluster, logger);
         await logger.StopAsync();
-        await cluster.ClientAsync("members", "remove", "log");
+        await cluster.ClientAsync("members", "remove", "log", "-i-accept-data-loss");
     }
 
     private async Task ReclaimAsync()

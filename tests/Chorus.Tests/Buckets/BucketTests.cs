@@ -208,11 +208,11 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         string lastKey = Listing()!.Log[^1].Key;
         byte[] whole = folder.Get(lastKey)!;
         folder.Put(lastKey, whole.AsMemory(..^1));
-        ProgramRun shortened = Restore(ExitCodes.Ok, ["-dry-run", "-o", "json"]);
+        ProgramRun shortened = Restore(ExitCodes.Failed, []);
         Assert.Contains("has the wrong length", shortened.Error);
-        Assert.False(JsonElement.Parse(shortened.Out).GetProperty("complete").GetBoolean());
+        Restore(ExitCodes.Ok, ["-dry-run", "-to", shortened.Error.Split("add -to ")[1].Trim().TrimEnd('.')]);
         string now = $"{DateTimeOffset.UtcNow:O}";
-        Assert.Contains("has the wrong length", Restore(ExitCodes.Ok, ["-dry-run", "-to", now]).Error);
+        Assert.Contains("has the wrong length", Restore(ExitCodes.Failed, ["-dry-run", "-to", now]).Error);
         folder.Put(lastKey, whole);
 
         folder.Delete(Listing()!.Log.First(records => records.First > early.AppliedIndex).Key);

@@ -115,6 +115,8 @@ public sealed class AppliedLogHistoryTests : IDisposable
         Assert.Contains(Sentence, ToolRun.Of("verify", FirstFile).Output, StringComparison.Ordinal);
         Assert.Contains(Sentence, ToolRun.Of("stat", FirstFile).Output, StringComparison.Ordinal);
         Assert.Contains(Sentence, ToolRun.Of("dump", FirstFile).Error, StringComparison.Ordinal);
+        Assert.Equal(ExitCodes.CheckFailed, ToolRun.Of("stat", FirstFile).Code);
+        Assert.Equal(ExitCodes.CheckFailed, ToolRun.Of("dump", FirstFile).Code);
         Assert.Empty(ToolRun.Of("dump", FirstFile, "-from", "4").Error);
 
         // A copy of the file alone still has its holes.

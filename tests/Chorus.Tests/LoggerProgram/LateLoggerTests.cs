@@ -1,5 +1,6 @@
 using Chorus.Client.Commands;
 using Chorus.Common.Backup;
+using Chorus.Common.Health;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 using Chorus.Common.Messaging;
@@ -8,6 +9,7 @@ using Chorus.Common.Overview;
 using Chorus.Logger;
 using Chorus.Logger.Recording;
 using Chorus.Recovery;
+using Chorus.Tests.ClientProgram;
 using Chorus.Tests.Log;
 using Chorus.Web;
 
@@ -50,33 +52,34 @@ public sealed class LateLoggerTests : IDisposable
     }
 
     [Fact]
-    [Trait("Run", "long")]
-    public async Task A_gap_names_the_flag_that_keeps_the_old_record_and_begins_a_new_one()
+    public async Task At_a_gap_a_logger_keeps_its_record_begins_a_new_one_and_fails_the_check_until_that_is_accepted()
     {
         using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
+        using var program = new ProgramRun { Connect = ClusterAccess.Connect };
+        int Client(params string[] words) => program.Run([.. words, "-servers", cluster.ClientAddress]);
         LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         using (var first = new RunningLogger(log0))
             await CatchUpAsync(cluster, first, "log0");
         ulong last = LogFolder.Open(Folder("log0")).Extent.Limit.Index.Value;
         await CutAsync(cluster, beyond: last + 1);
-        using (var stuck = new RunningLogger(log0))
-        {
-            Waiting.Until(
-                () => stuck.View.Statuses is [{ State: "gap", Following.Why.Length: > 0 }], "the gap is reported");
-            Assert.Contains("-newrecord", stuck.View.Statuses[0].Following!.Cure);
-            AssertNotRecording(stuck, "log0", "are lost");
-            using var context = new ZmqContext();
-            var backup = new BackupOptions { Sources = [log0.TransferEndpoint], Directory = Folder("backup") };
-            ChorusException refused = Assert.Throws<ChorusException>(() => new BackupRun(backup, default).Run(context));
-            Assert.Equal(("not_recording", true), (refused.Code, refused.Message.Contains("are lost")));
+        using (var second = new RunningLogger(log0))
+            await CatchUpAsync(cluster, second, "log0");
 
-            // A new logger gets the old records from it, and must not stop at the same gap.
-            using var other = new RunningLogger(RunningLogger.Cluster("log1", Folder("log1"), cluster.Join));
-            await CatchUpAsync(cluster, other, "log1");
+        using (var third = new RunningLogger(log0))
+        {
+            await CatchUpAsync(cluster, third, "log0");
+            Assert.Contains("Client members accept-gap log0", third.FindingOf(FindingCatalogue.LoggerGap)!.Cure);
+            Assert.Equal(ExitCodes.CheckFailed, Client("status", "-check"));
+            Assert.Equal(ExitCodes.Failed, Client("members", "accept-gap", "a"));
+            Assert.Equal(ExitCodes.Ok, Client("members", "accept-gap", "log0"));
+            Assert.Null(third.FindingOf(FindingCatalogue.LoggerGap));
         }
 
-        using (var logger = new RunningLogger(new LoggerHostOptions { Clusters = [log0], BeginsAnewAtGap = true }))
-            await CatchUpAsync(cluster, logger, "log0");
+        using (var fourth = new RunningLogger(log0))
+        {
+            await CatchUpAsync(cluster, fourth, "log0");
+            Assert.Null(fourth.FindingOf(FindingCatalogue.LoggerGap));
+        }
         string old = Assert.Single(Directory.GetDirectories(Folder("log0"), "record-before-*"));
         Assert.Equal(last, Verify(old).Json[0].GetProperty("last").GetUInt64());
         Assert.Equal(_keys, StateReplay.Run(Folder("log0"), null, false, default).Store.Count);
@@ -85,6 +88,48 @@ public sealed class LateLoggerTests : IDisposable
         using (FileStream file = File.OpenWrite(Assert.Single(Directory.GetFiles(Folder("log0"), "snapshot-*"))))
             file.SetLength(file.Length - 1);
         Assert.Equal(ExitCodes.Corruption, ToolRun.Of("verify", Folder("log0")).Code);
+    }
+
+    [Fact]
+    public async Task Verify_fails_for_a_log_that_has_lost_its_beginning_unless_the_logger_has_a_limit()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
+        await CutAsync(cluster, beyond: 1);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+        var options = new LoggerHostOptions { Clusters = [log0] };
+        using (var first = new RunningLogger(options))
+        {
+            await CatchUpAsync(cluster, first, "log0");
+            Assert.Null(first.FindingOf(FindingCatalogue.LoggerGap));
+        }
+        File.Delete(Assert.Single(Directory.GetFiles(Folder("log0"), "snapshot-*")));
+
+        ToolRun lost = ToolRun.Of("verify", Folder("log0"));
+        Assert.Equal(ExitCodes.CheckFailed, lost.Code);
+        Assert.Contains("INCOMPLETE", lost.Output);
+
+        using (var limited = new RunningLogger(options with { KeepBytes = 1 << 20 }))
+            await CatchUpAsync(cluster, limited, "log0");
+        Assert.False(Verify("log0").Json[0].GetProperty("restorable").GetBoolean());
+    }
+
+    [Fact]
+    public async Task A_logger_that_starts_at_the_reserve_of_its_disk_serves_its_record_and_says_why_it_stops()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+        var options = new LoggerHostOptions { Clusters = [log0] };
+        using (var first = new RunningLogger(options))
+            await CatchUpAsync(cluster, first, "log0");
+        File.Delete(Folder($"log0/{SegmentHeader.SpareName}"));
+
+        using var logger = new RunningLogger(options with { ReserveBytes = long.MaxValue / 2 });
+        Waiting.Until(() => logger.View.Statuses is [{ State: "disk full", IsEmpty: false }], "it reports its disk");
+
+        AssertNotRecording(logger, "log0", "no room for the next file");
+        using var context = new ZmqContext();
+        var recovery = new RecoveryOptions { Sources = [log0.TransferEndpoint], To = 3 };
+        Assert.Equal(3, new RecoveryRun(recovery, new(TextWriter.Null, false), default).Run(context).Records);
     }
 
     [Fact]

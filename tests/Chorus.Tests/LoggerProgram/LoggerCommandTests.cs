@@ -13,14 +13,11 @@ public sealed class LoggerCommandTests
     public void The_default_pause_between_flushes_can_be_named() =>
         Assert.Null(Accept("-id", "a", "-raft", ":1", "-join", ":2", "-flushpause", "auto").Host.FlushPauseMicros);
 
-    [Theory]
-    [InlineData(true)]
-    [InlineData(false, "-keep", "all")]
-    public void An_explicit_keep_all_turns_unattended_off(bool isUnattended, params string[] flags)
+    [Fact]
+    public void Unattended_is_accepted_and_allows_no_loss()
     {
-        LoggerHostOptions host = Accept(["-id", "a", "-raft", ":1", "-unattended", .. flags]).Host;
-        Assert.Equal(isUnattended, host.IsUnattended);
-        Assert.Null(host.KeepBytes);
+        LoggerHostOptions host = Accept("-id", "a", "-raft", ":1", "-unattended").Host;
+        Assert.Equal(Accept("-id", "a", "-raft", ":1").Host with { Clusters = host.Clusters }, host);
     }
 
     [Fact]

@@ -1,7 +1,9 @@
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.Json.Nodes;
+using Chorus.Client.Cluster;
 using Chorus.Client.Commands;
+using Chorus.Common.Backup;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
@@ -21,7 +23,7 @@ public sealed class LoggerRestoreTests : IDisposable
     public void Dispose() => _program.Dispose();
 
     [Fact]
-    public async Task A_restore_names_a_gap_and_the_messages_after_it_and_salvage_prints_those()
+    public async Task A_restore_refuses_a_gap_until_that_is_accepted_and_salvage_prints_the_later_messages()
     {
         using var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog);
         await using var store = Connect(cluster);
@@ -34,21 +36,29 @@ public sealed class LoggerRestoreTests : IDisposable
         await store.Topic("orders").PublishAsync("after 1");
         await store.Topic("orders").PublishAsync("after 2");
         await store.Topic("young").PublishAsync("after 3");
-        using (var stuck = new RunningLogger(log0))
+        // This is the folder of a Logger that has found no snapshot to go on with.
+        new GapMark(new PosixStorage(Folder("log0"))).Set(new(last));
+        Assert.True(Verify("log0", ExitCodes.CheckFailed).GetProperty("ends_at_gap").GetBoolean());
+        Assert.Equal(ExitCodes.Failed, _program.Run("restore", "log0", "-data", "new/n0", "-id", "n0", "-to", "0s"));
+        using (var second = new RunningLogger(log0))
         {
-            Waiting.Until(() => stuck.View.Statuses is [{ State: "gap" }], "the log stops");
-            Waiting.Until(() => EndAt(stuck, "orders") == 3 && EndAt(stuck, "young") == 1, "the messages are copied");
+            AwaitCopy(second, "a", "orders", 3);
+            AwaitCopy(second, "a", "young", 1);
         }
+        string old = Assert.Single(Directory.GetDirectories(Folder("log0"), "record-before-*"));
 
-        JsonNode result = Restore("log0", "-data", "new/n0", "-id", "n0", "-dry-run");
+        Assert.Equal(ExitCodes.Failed, _program.Run("restore", old, "-data", "new/n0", "-id", "n0"));
+        Assert.Contains($"add -to {last}", _program.Error);
+        Assert.False(Directory.Exists(Folder("new")));
+        JsonNode result = Restore(old, "-data", "new/n0", "-id", "n0", "-to", $"{last}");
         Assert.Contains($"stops at a gap after index {last}", _program.Error);
         Assert.Contains("3 newer messages (orders: 2, young: 1)", _program.Error);
-        Assert.Contains($"Client salvage {Folder("log0")} -to {last}", _program.Error);
+        Assert.Contains($"Client salvage {old} -to {last}", _program.Error);
         Assert.Equal(
             """[{"topic":"orders","messages":2},{"topic":"young","messages":1}]""",
             result["newer_messages"]!.ToJsonString());
         Assert.Equal((true, false), ((bool)result["ends_at_gap"]!, (bool)result["complete"]!));
-        JsonElement verdict = Verify("log0");
+        JsonElement verdict = Verify(old);
         Assert.True(verdict.GetProperty("ends_at_gap").GetBoolean());
         Assert.StartsWith($"{result["time"]}"[..^1], verdict.GetProperty("restorable_time").GetString());
 
@@ -57,7 +67,7 @@ public sealed class LoggerRestoreTests : IDisposable
             ["orders 1 after 1", "orders 2 after 2", "young 0 after 3"],
             _program.Out.TrimEnd().Split('\n').Select(line => JsonNode.Parse(line)!)
                 .Select(line => $"{line["topic"]} {line["offset"]} {line["value"]}"));
-        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", "log0", "orders"));
+        Assert.Equal(ExitCodes.Ok, _program.Run("salvage", old, "orders"));
         Assert.Equal(
             ExitCodes.Ok,
             _program.RunWithInput(_program.Out, "publish", "again", "-json", "-servers", cluster.ClientAddress));
@@ -108,8 +118,114 @@ public sealed class LoggerRestoreTests : IDisposable
         Assert.Equal("abandoned", (string?)JsonNode.Parse(_program.Out)!["value"]);
         Assert.True(Verify("log0").GetProperty("restorable").GetBoolean());
 
-        Assert.Equal(ExitCodes.Ok, _program.Run("members", "remove", "log0", "-servers", cluster.ClientAddress));
-        Assert.Contains("warning: log0 keeps 3 trimmed messages, and may hold the only copy", _program.Error);
+        string[] removal = ["members", "remove", "log0", "-servers", cluster.ClientAddress];
+        Assert.Equal(ExitCodes.Failed, _program.Run(removal));
+        Assert.Contains("log0 may hold the only copy", _program.Error);
+        Assert.Equal(ExitCodes.Ok, _program.Run([.. removal, "-i-accept-data-loss"]));
+    }
+
+    [Fact]
+    public async Task A_logger_leaves_without_consent_once_a_new_one_has_copied_its_history()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        using var old = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+        await store.Topic("events").PublishAsync("oldest");
+        AwaitCopy(old, "a", "events", 1);
+        await store.Topic("events").TrimAsync(TopicPosition.End);
+        string[] removal = ["members", "remove", "log0", "-servers", cluster.ClientAddress];
+        Assert.Equal(ExitCodes.Failed, _program.Run(removal));
+
+        using var next = new RunningLogger(
+            RunningLogger.Cluster("log1", Folder("log1"), cluster.Join) with { Upstream = "log0" });
+        Waiting.Poll(() => _program.Run(removal) == ExitCodes.Ok, "the old Logger may leave");
+
+        Assert.Equal(["oldest"], await ReadAsync(store, "events", 1));
+    }
+
+    [Fact]
+    public async Task A_restore_refuses_a_log_that_has_lost_its_end_and_verify_calls_that_damage()
+    {
+        using (var cluster = new RunningReplica("a", Folder("a")))
+        {
+            await cluster.SetAsync(0, 5);
+            using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+            Waiting.Until(() => logger.View.Statuses is [{ State: "live" }], "the logger is live");
+            Assert.Equal(ExitCodes.Ok, _program.Run("backup", "-out", "backup", "-servers", cluster.ClientAddress));
+        }
+        foreach (string name in (string[])["log0", "backup"])
+        {
+            string file = SampleLog.Segments(Folder(name))[^1];
+            SampleLog.Damage(file, Array.FindLastIndex(File.ReadAllBytes(file), one => one != 0));
+
+            JsonElement verdict = Verify(name, ExitCodes.Corruption);
+            Assert.Contains("damaged or missing", verdict.GetProperty("message").GetString());
+            Assert.Equal(ExitCodes.Corruption, ToolRun.Of("dump", Folder(name)).Code);
+            Assert.Equal(ExitCodes.Failed, _program.Run("restore", name, "-data", $"{name}-n0", "-id", "n0"));
+            Assert.False(Directory.Exists(Folder($"{name}-n0")));
+            Restore(name, "-data", $"{name}-n0", "-id", "n0", "-to", $"{LastIndexOf(name)}");
+        }
+    }
+
+    [Fact]
+    public async Task A_backup_keeps_its_copy_but_fails_while_no_leader_confirms_its_end()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await cluster.SetAsync(0, 5);
+        using (var second = new RunningReplica("b", Folder("b"), cluster))
+        {
+            await cluster.UntilAsync(
+                status => status.Members.Count(one => one.Member.Kind == Member.Types.Kind.Voter) == 2, "b votes");
+        }
+        await cluster.UntilAsync(status => status.Role != "leader", "it has lost its majority");
+
+        int code = _program.Run("backup", "-out", "backup", "-servers", cluster.ClientAddress);
+
+        Assert.Equal(ExitCodes.CheckFailed, code);
+        Assert.Contains("no leader has confirmed", _program.Error);
+        Assert.DoesNotContain("verified", _program.Out);
+        Assert.Equal(5, (int)Restore("backup", "-data", "n0", "-id", "n0")["keys"]!);
+    }
+
+    [Fact]
+    public async Task A_backup_whose_last_run_broke_off_needs_the_index_and_fails_verify()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await cluster.SetAsync(0, 5);
+        Assert.Equal(ExitCodes.Ok, _program.Run("backup", "-out", "backup", "-servers", cluster.ClientAddress));
+        ulong last = LastIndexOf("backup");
+        new UnfinishedBackup(new(last + 9), HasCompleteRun: true).Write(new PosixStorage(Folder("backup")));
+
+        Assert.Equal("incomplete", Verify("backup", ExitCodes.CheckFailed).GetProperty("verdict").GetString());
+        Assert.Equal(ExitCodes.Failed, _program.Run("restore", "backup", "-data", "n0", "-id", "n0"));
+        Assert.Contains($"add -to {last}", _program.Error);
+        Restore("backup", "-data", "n0", "-id", "n0", "-to", $"{last}");
+    }
+
+    [Fact]
+    public async Task A_history_that_has_lost_messages_is_inherited_only_by_consent()
+    {
+        using (var cluster = new RunningReplica("a", Folder("a"), change: RunningReplica.CutsLog))
+        {
+            await using var store = Connect(cluster);
+            LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+            await store.Topic("events").PublishAsync("oldest");
+            using (var first = new RunningLogger(log0))
+                AwaitCopy(first, "a", "events", 1);
+            await store.Topic("events").TrimAsync(TopicPosition.End);
+            await CutLogAsync(cluster, beyond: LastIndexOf("a") + 1);
+            using var second = new RunningLogger(log0);
+            AwaitCopy(second, "a", "events", 1);
+        }
+        File.Delete(Assert.Single(MessageFilesOf("log0")));
+        string[] words = ["log0", "-data", "new/n0", "-id", "n0", "-inherit", "-logger", "log7"];
+
+        Assert.Equal(ExitCodes.Corruption, _program.Run(["restore", .. words]));
+        Assert.Contains("add -allow-missing", _program.Error);
+        Assert.Empty(Directory.GetFileSystemEntries(Folder("new")));
+
+        Assert.False((bool)Restore([.. words, "-allow-missing"])["complete"]!);
+        Assert.Equal("log7", LogFolder.Open(Folder("new/log7")).Identity!.NodeId);
     }
 
     [Fact]
@@ -124,12 +240,27 @@ public sealed class LoggerRestoreTests : IDisposable
 
         Assert.Equal(before, HashesOf("log0"));
         Assert.True((bool)result["complete"]!);
-        Assert.Equal(5, Verify("new/log0").GetProperty("messages").GetInt32());
+        Assert.Equal(5, Verify("new/log0", ExitCodes.CheckFailed).GetProperty("messages").GetInt32());
         string[] inherited = MessageFilesOf("new/log0");
         // A link onto a name that exists tells whether both are the same file.
         LinkOutcome shared = OperatingSystem.IsLinux() ? LinkOutcome.Existed : LinkOutcome.Failed;
         Assert.Equal(shared, LibC.Link(old[2], inherited[2]));
         Assert.NotEqual(LinkOutcome.Existed, LibC.Link(old[4], inherited[4]));
+    }
+
+    [Fact]
+    public async Task Boot_from_a_loggers_folder_gives_the_history_to_the_first_logger_and_lets_the_nodes_serve_it()
+    {
+        await RecordFilesAsync(1);
+        BootRestore restore = new BootRestore("log0", Cluster: null, To: null).Locate(_program.Folder);
+        ClusterPlan plan = new BootRequest(1) { Loggers = 2, Restore = restore }.NewPlan();
+        ClusterPlan withoutLogger = new BootRequest(1) { Restore = restore }.NewPlan();
+
+        Assert.Equal(["-history"], plan.Flags);
+        Assert.Equal(ServerProcess.Logger(0), restore.HeirIn(plan));
+        Assert.Equal(["restore", Folder("log0"), "-inherit"], restore.Arguments(plan));
+        Assert.Equal("-logger=log0", (restore with { OldLogger = "log7" }).Arguments(plan)[^1]);
+        Assert.Equal(["restore", Folder("log0")], restore.Arguments(withoutLogger));
     }
 
     [Fact]
@@ -182,7 +313,7 @@ public sealed class LoggerRestoreTests : IDisposable
         // This is the folder before the first message has come.
         Directory.Delete(Folder("log0/topics"), recursive: true);
         File.Delete(Folder("log0/archive"));
-        JsonElement verdict = Verify("log0");
+        JsonElement verdict = Verify("log0", ExitCodes.CheckFailed);
         Assert.False(verdict.GetProperty("restorable").GetBoolean());
         Assert.Contains("of topic orders", verdict.GetProperty("why_not_restorable").GetString());
         Assert.Equal(ExitCodes.Corruption, _program.Run("restore", "log0", "-data", "n0", "-id", "n0"));
@@ -256,10 +387,10 @@ public sealed class LoggerRestoreTests : IDisposable
         return JsonNode.Parse(_program.Out)!;
     }
 
-    private JsonElement Verify(string name)
+    private JsonElement Verify(string name, int code = ExitCodes.Ok)
     {
         ToolRun run = ToolRun.Of("verify", Folder(name), "-o", "json");
-        Assert.True(run.Code == ExitCodes.Ok, run.Output);
+        Assert.True(run.Code == code, run.Output);
         return run.Json[0];
     }
 

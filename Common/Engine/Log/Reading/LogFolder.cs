@@ -47,6 +47,9 @@ internal sealed class LogFolder
     /// </summary>
     public LogIndex? Commit { get; private set; }
 
+    /// <summary>The commit index in its hard state, read before the segments. The log has once reached it.</summary>
+    internal LogIndex StoredCommit { get; private set; }
+
     /// <summary>Length of the segments of <see cref="Extent"/> on disk, with what is allocated ahead.</summary>
     public long FileBytes { get; private set; }
 
@@ -100,7 +103,7 @@ internal sealed class LogFolder
         if (!Storage.Exists(HardStateFile.Name))
             return;
         if (HardStateFile.TryRead(Storage, out HardState state))
-            Commit = state.Commit;
+            Commit = StoredCommit = state.Commit;
         else
             _damages.Add(LogDamage.ReadFile(
                 Storage, HardStateFile.Name, "both copies of term and vote are damaged"));
@@ -186,7 +189,8 @@ internal sealed class LogFolder
                 _damages.Add(file.Damage(
                     position, cursor.Next, $"{error}, but valid records follow it, from {behind} on"));
         }
-        else if (error is not (RecordCursor.FileEnds or RecordCursor.NothingThere))
+        else if (error is not (RecordCursor.FileEnds or RecordCursor.NothingThere)
+            && !(Identity is { IsObserver: true } && cursor.Previous!.Value.Index < StoredCommit))
         {
             TailNote = $"{Path.Combine(Location, header.Name)}, offset {cursor.Position}: an incomplete write follows "
                 + $"record {cursor.Previous!.Value.Index} ({error}); it was never acknowledged, or its process is "

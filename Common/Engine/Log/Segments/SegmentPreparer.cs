@@ -18,7 +18,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
     // Each step costs a flush. On a disk as slow as this, that is more than the zeros save.
     private const long SlowFlushMicros = 50_000;
 
-    private readonly PrepareJob _job = new(storage);
+    private readonly PrepareJob _job = new(storage, options.FreeBytesMin);
     private readonly FreeSpaceProbe _freeSpace = new(storage);
     private bool _working;
     private bool _started;
@@ -39,6 +39,8 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
 
     /// <summary>A failure that is not for want of room.</summary>
     public Exception? Error { get; private set; }
+
+    private long FreeBytesMin => options.FreeBytesMin?.Invoke() ?? 0;
 
     /// <summary>Smallest file that holds the largest record.</summary>
     public static long SmallestBytes(LogOptions options) =>
@@ -121,7 +123,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
         if (!IsFull)
         {
             if (!storage.KeepsRoom && _freeSpace.TryMeasure(reader, out long leftBytes))
-                IsFull = leftBytes < options.SegmentSizeBytes;
+                IsFull = leftBytes - FreeBytesMin < options.SegmentSizeBytes;
             return;
         }
         if (_retryAtMicros == 0)
@@ -129,7 +131,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
         if (nowMicros < _retryAtMicros || !_freeSpace.TryMeasure(reader, out long freeBytes))
             return;
         _retryAtMicros = 0;
-        if (freeBytes >= options.SegmentSizeBytes)
+        if (freeBytes - FreeBytesMin >= options.SegmentSizeBytes)
             IsFull = false;
     }
 
@@ -162,7 +164,7 @@ internal sealed class SegmentPreparer(IStorage storage, IDiskExecutor executor, 
 }
 
 /// <summary>A step in making a file for the next segment. Reused for all steps and files.</summary>
-internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
+internal sealed class PrepareJob(IStorage storage, Func<long>? freeBytesMin) : IDiskJob, IDisposable
 {
     private const int WriteBytes = 256 << 10;
     private static readonly byte[] Zeros = UncachedFile.Allocate(WriteBytes, out ZerosStart);
@@ -209,7 +211,7 @@ internal sealed class PrepareJob(IStorage storage) : IDiskJob, IDisposable
     {
         if (_written == 0)
         {
-            if (storage.FreeBytes < Bytes)
+            if (storage.FreeBytes - (freeBytesMin?.Invoke() ?? 0) < Bytes)
                 throw new DiskFullException($"{storage.Location} has no room for another segment of {Bytes} bytes");
             storage.DeleteIfExists(SegmentHeader.SpareTempName);
             _file = Create();

@@ -334,6 +334,8 @@ internal sealed class TransferServer : IDisposable
                 ArchivedUntil = report.Until,
                 CommandVersion = report.Count,
                 Findings = (ulong)report.Length,
+                History = new HistoryReport(
+                    (HistoryTraits)report.Credit, (uint)(report.Limit.Value >> 32), (uint)report.Limit.Value),
             });
         }
         return true;

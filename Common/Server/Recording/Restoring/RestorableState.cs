@@ -13,6 +13,15 @@ namespace Chorus.Common.Hosting;
 /// <param name="Obstacle">Why there is no such state; null if there is one.</param>
 internal sealed record RestorableState(RecordHeader Last, string? Obstacle = null)
 {
+    /// <summary>Whether the obstacle follows from a limit that the Logger's operator has chosen.</summary>
+    public bool IsCutOnPurpose { get; init; }
+
+    /// <summary>Why later writes are known to be missing, so that a restore needs <c>-to</c>; null: none are.</summary>
+    public string? Shortfall { get; init; }
+
+    /// <summary>Whether the folder is as it should be.</summary>
+    public bool IsSound => Shortfall is null && (Obstacle is null || IsCutOnPurpose);
+
     /// <summary>Examines a folder whose log and snapshot are verified.</summary>
     /// <remarks>The state may not fit into the memory of a Logger's machine, so it is rebuilt only in doubt.</remarks>
     /// <param name="folder">The folder.</param>
@@ -24,23 +33,36 @@ internal sealed record RestorableState(RecordHeader Last, string? Obstacle = nul
         RecordHeader last = snapshot is not null && snapshot.Index > log.Limit.Index ? snapshot.Header.Last : log.Limit;
         if (last.Index == LogIndex.Zero)
             return new(last, "it has recorded nothing yet");
+        bool isBackup = folder.Identity?.NodeId == BackupRun.NodeName;
+        bool allowsCut = !isBackup && WholeLogMark.AllowsCut(RecordArchive.OwnerOf(folder.Storage));
         if (snapshot is null && log.First.Value > 1)
-            return new(last, $"its log was cut before record {log.First}");
-        if (folder.Identity?.NodeId == BackupRun.NodeName
-            && UnfinishedBackup.Find(folder.Storage, last.Index) is { HasCompleteRun: false })
+            return new(last, $"its log was cut before record {log.First}") { IsCutOnPurpose = allowsCut };
+        UnfinishedBackup? unfinished = isBackup ? UnfinishedBackup.Find(folder.Storage, last.Index) : null;
+        if (unfinished is { HasCompleteRun: false })
             return new(last, "the backup is incomplete");
+        var state = new RestorableState(last) { Shortfall = ShortfallOf(folder, last, unfinished) };
         if (snapshot is null || HasMessagesOf(folder, snapshot, stop))
-            return new(last);
+            return state;
         try
         {
             // Only the replay tells whether the log has trimmed the missing messages.
-            return new(last, StateReplay.Run(folder.Location, last.Index, false, stop).Messages!.Lack);
+            string? lack = StateReplay.Run(folder.Location, last.Index, false, stop).Messages!.Lack;
+            return state with { Obstacle = lack, IsCutOnPurpose = allowsCut };
         }
         catch (Exception error) when (error is ChorusException or NodeDirectoryException or ReplicaStoppedException)
         {
             // A restore would fail in the same way, but the folder is not damaged.
             return new(last, error.Message);
         }
+    }
+
+    private static string? ShortfallOf(LogFolder folder, RecordHeader last, UnfinishedBackup? unfinished)
+    {
+        if (unfinished is not null)
+            return $"Its last run has not reached index {unfinished.Target}";
+        // An earlier record is meant to end there, and the folder above it has the later writes.
+        bool hasStopped = !RecordArchive.IsEarlierRecord(folder.Location) && GapMark.EndsAtGap(folder, last.Index);
+        return hasStopped ? "Its log stops there at a gap" : null;
     }
 
     private static bool HasMessagesOf(LogFolder folder, SnapshotInfo snapshot, CancellationToken stop)

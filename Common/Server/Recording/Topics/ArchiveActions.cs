@@ -9,10 +9,22 @@ namespace Chorus.Common.Hosting;
 /// <param name="keys">Keeps the index of keys; null if there is none.</param>
 internal sealed class ArchiveActions(TopicArchive archive, IRemoteCopy? remote, IndexKeeper? keys = null)
 {
+    /// <summary>The gap in the Logger's log; null if it has no log.</summary>
+    public UnacceptedGap? Gap { get; init; }
+
     /// <summary>Begins an action, or says how far it is.</summary>
     public ArchiveActionResult Run(string name, TopicFetch request)
     {
         var result = new ArchiveActionResult { Understood = Enum.IsDefined(request.Action) };
+        if (request.Action == ArchiveAction.AcceptGap)
+        {
+            if (Gap is not { Exists: true })
+                return result;
+            Gap.Accept();
+            result.Count = 1;
+            result.Pending = "it has not stored that yet";
+            return result;
+        }
         lock (archive.Lock)
         {
             if (!archive.IsLoaded || remote is { OldMessages.IsListed: false })

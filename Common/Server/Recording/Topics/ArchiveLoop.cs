@@ -74,6 +74,9 @@ internal sealed class ArchiveLoop(
     /// <summary>Names the source of the messages if the log has another one; otherwise empty. Any thread.</summary>
     public string Notice => _notice;
 
+    /// <summary>Names a silent Logger whose history it waits for; otherwise empty. Any thread.</summary>
+    public string WaitNotice { get; private set; } = "";
+
     /// <summary>See <see cref="ObserverReport.ArchivedUntil"/>. Any thread.</summary>
     public LogIndex ArchivedUntil => new((_worker?.DurableIndex ?? 0) + 1);
 
@@ -110,6 +113,10 @@ internal sealed class ArchiveLoop(
             IsOnlySilent = follower.State == FollowerState.Searching && recorder.Sources.Count > 0,
         };
         CompareSources(members, followed);
+        string? awaited = _worker?.Mirror.AwaitedLogger;
+        WaitNotice = members.FirstOrDefault(member => member.TransferAddress == awaited) is { } silent
+            ? $"it waits for {silent.Id}, which may have older messages. Start that Logger, or remove it if it is gone"
+            : "";
         return members;
     }
 

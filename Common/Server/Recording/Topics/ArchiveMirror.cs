@@ -40,6 +40,9 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
     /// <summary>The error of a file that keeps a partition from advancing; null if there is none.</summary>
     public Exception? Error { get; private set; }
 
+    /// <summary>See <see cref="PartitionBacklog.AwaitedLogger"/>, of any partition. Any thread.</summary>
+    public string? AwaitedLogger { get; private set; }
+
     /// <summary>Takes the outcomes of the attempts that have ended, and notes how far the archive is.</summary>
     public void Review()
     {
@@ -55,6 +58,7 @@ internal sealed class ArchiveMirror(ArchiveParts parts, ArchiveCatalogs catalogs
             if (!stream.Carries(partition))
                 Error ??= partition.Backlog?.Last?.Error;
         }
+        AwaitedLogger = _archive.Partitions.Select(one => one.Backlog?.AwaitedLogger).OfType<string>().FirstOrDefault();
         stream.LeaveStuckPartitions();
         Lag = _archive.Partitions.Sum(partition => (long)partition.Lag);
         Copied = _archive.Partitions.Aggregate(0ul, (sum, partition) => sum + partition.Next);

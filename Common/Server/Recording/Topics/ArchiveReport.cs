@@ -1,5 +1,8 @@
+using System.Runtime.InteropServices;
+using Chorus.Common.Log;
 using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
+using Chorus.Common.Replica;
 
 namespace Chorus.Common.Hosting;
 
@@ -34,6 +37,44 @@ internal sealed class ArchiveReport(TopicArchive archive)
         return hasLog ? "it has not heard from a source which messages it lacks" : "";
     }
 
+    /// <summary>What the Logger tells the leader of its history, given its own status.</summary>
+    public HistoryReport ReportHistory(LoggerStatus status)
+    {
+        if (status.Counter(LoggerStatus.HistoryMessages) is null)
+            return default;
+        HistoryTraits traits = HistoryTraits.Known;
+        string[] troubles = [LoggerStatus.DamagedFiles, LoggerStatus.ArchiveStopped, LoggerStatus.BucketImpaired];
+        if (status.State == "live" && !troubles.Any(counter => status.Counter(counter) > 0))
+            traits |= HistoryTraits.Sound;
+        if (traits.HasFlag(HistoryTraits.Sound) && status.Counter(LoggerStatus.RestorableIndex) > 0)
+            traits |= HistoryTraits.InBucket;
+        lock (archive.Lock)
+        {
+            ArchivedPartition[] all = [.. archive.Partitions.Where(one => !archive.IsCompanion(one.Files))];
+            return new HistoryReport(
+                traits,
+                Lacking: DigestOf(all.Where(one => !one.IsDeleted && CountLacking(one) > 0)),
+                Deleted: DigestOf(all.Where(one => one.IsDeleted && CountLacking(one) < one.Next)));
+        }
+    }
+
+    // The messages from offset 0 on that neither the archive nor its bucket has.
+    private static ulong CountLacking(ArchivedPartition partition) =>
+        partition.KeptFrom is { } kept ? kept + partition.Missing : partition.First;
+
+    // Independent of their order, and 0 only if there are none.
+    private static uint DigestOf(IEnumerable<ArchivedPartition> partitions)
+    {
+        uint? sum = null;
+        foreach (ArchivedPartition partition in partitions)
+        {
+            ulong end = partition.IsDeleted ? partition.Next : 0;
+            ReadOnlySpan<ulong> fields = [partition.Files, (ulong)partition.Number, CountLacking(partition), end];
+            sum = unchecked((sum ?? 0) + Crc32C.Compute(MemoryMarshal.AsBytes(fields)));
+        }
+        return sum is { } digest ? Math.Max(1, digest) : 0;
+    }
+
     private ulong CountHistory()
     {
         ulong count = 0;
@@ -41,7 +82,7 @@ internal sealed class ArchiveReport(TopicArchive archive)
         {
             foreach (ArchivedPartition partition in archive.Partitions.Where(one => !archive.IsCompanion(one.Files)))
             {
-                ulong from = partition.KeptFrom is { } kept ? kept + partition.Missing : partition.First;
+                ulong from = CountLacking(partition);
                 ulong until = Math.Min(partition.TrimmedUntil, partition.Next);
                 count += until - Math.Min(from, until);
             }

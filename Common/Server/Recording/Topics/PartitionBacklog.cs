@@ -42,8 +42,11 @@ internal sealed class BacklogCopy(TopicArchive archive, ArchivedPartition partit
 /// A replica that has just restarted lists only what it has applied again, and omits the files that are on its disk for
 /// later records. Its list therefore counts only if it has applied all messages up to the trim, and until then it is as
 /// good as silent. Silent sources are waited for only for a time, because a member may be gone for good. That time must
-/// not pass while the link to all replicas is down, and the only list is that of a Logger on this side of it. See "Gaps
-/// and damage" in docs/design/copying.md.
+/// not pass while the link to all replicas is down, and the only list is that of a Logger on this side of it.
+///
+/// A new Logger waits for a silent Logger until that responds or is removed. Going on without the history would count
+/// as no loss, so the new Logger would look caught up, and an operator would erase the only copy. See "Gaps and damage"
+/// in docs/design/copying.md.
 /// </remarks>
 internal sealed class PartitionBacklog(IClock clock)
 {
@@ -71,6 +74,9 @@ internal sealed class PartitionBacklog(IClock clock)
 
     public long RetryAtMicros { get; set; }
 
+    /// <summary>The address of a silent Logger for whose history the last attempt has waited; null if none.</summary>
+    public string? AwaitedLogger { get; private set; }
+
     /// <summary>For how long copying has been held up by a file that is listed, and that no source sends.</summary>
     public long StalledMicros => _triedMicros - _stalledSinceMicros ?? 0;
 
@@ -81,6 +87,7 @@ internal sealed class PartitionBacklog(IClock clock)
     {
         BacklogCopy attempt = Last = Attempt!;
         Attempt = null;
+        AwaitedLogger = null;
         long attemptMicros = Math.Min(clock.MonotonicMicros - _concludedAtMicros, AttemptMicrosMax);
         _triedMicros += attemptMicros;
         _concludedAtMicros = clock.MonotonicMicros;
@@ -131,6 +138,11 @@ internal sealed class PartitionBacklog(IClock clock)
             bool wasAskedForList = rank < attempt.Lists.Count;
             if (wasAskedForList ? attempt.IsCoveredBy(attempt.Lists[rank]) : !attempt.Silent.Contains(source))
                 continue;
+            if (owesNothing && wasAskedForList && attempt.Lists[rank] is null)
+            {
+                AwaitedLogger = source;
+                return false;
+            }
             _silentSinceMicros.TryAdd(source, _triedMicros);
             isProven &= _triedMicros - _silentSinceMicros[source] >= PatienceMicros;
         }

@@ -29,7 +29,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     private readonly IClock _clock;
     private readonly ILogger _logger;
     private readonly IRemoteCopy? _remote;
-    private readonly DiskShortage? _shortage;
+    private readonly long _reserveBytes;
     private readonly CancellationTokenSource _stop = new();
     private readonly Thread _thread;
     private readonly DiskThread _indexer;
@@ -42,21 +42,19 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Starts the thread, which opens the archive, and copies once the record is open.</summary>
     public RecordedTopics(
         string name, IStorage directory, LogView view, long? keepBytes, ZmqContext context, IClock clock,
-        ILogger logger, IRemoteCopy? remote = null, DiskShortage? shortage = null)
+        ILogger logger, IRemoteCopy? remote = null, DiskReserve? reserve = null)
     {
         (_name, _view, _clock, _logger) = (name, view, clock, logger);
         Disks = new DiskMonitor(() => clock.MonotonicMicros);
         _remote = remote;
-        _shortage = shortage;
-        if (remote is not null)
-            ShortageBytes = _ => remote.ShortageBytes;
-        else if (shortage is not null)
-            ShortageBytes = shortage.Of;
+        _reserveBytes = reserve?.Bytes ?? 0;
         _archive = new TopicArchive(directory, new TopicFolder(directory), keepBytes)
         {
             WaitsForUpload = remote is not null,
+            IsAtReserve = () => reserve?.IsReached() ?? false,
         };
         _report = new ArchiveReport(_archive);
+        Gap = new UnacceptedGap(directory);
         _divergence = new ArchiveDivergence(directory);
         var contact = new ArchiveContact(_archive, _divergence, clock);
         var index = new KeyIndex(KeyIndex.FolderIn(directory));
@@ -67,7 +65,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
             MarginBytes = IndexMarginBytes,
             Failed = error => logger.ArchiveKeyIndexFails(name, error.Message.TrimEnd('.')),
         };
-        shortage?.ReclaimableBytes = () => _indexKeeper.ReclaimableBytes;
         Reads = new ArchiveReads(_archive, remote?.OldMessages)
         {
             Freshness = () => contact.Judge(_loop!.Worker),
@@ -75,10 +72,14 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         };
         _loop = new ArchiveLoop(name, _archive, Reads, _divergence, contact, view, clock, logger)
         {
-            ShortageBytes = MakeRoom,
-            BeforeRound = () => _indexKeeper.Work(),
+            ShortageBytes = () => remote?.ShortageBytes ?? 0,
+            BeforeRound = () =>
+            {
+                _indexKeeper.Work();
+                Gap.Work();
+            },
         };
-        Actions = new ArchiveActions(_archive, remote, _indexKeeper);
+        Actions = new ArchiveActions(_archive, remote, _indexKeeper) { Gap = Gap };
         remote?.Start(_archive);
         _thread = new Thread(() => Run(context)) { Name = $"archive {name}", IsBackground = true };
         _thread.Start();
@@ -90,8 +91,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
     /// <summary>Sees the calls that the thread of the archive makes to files.</summary>
     public DiskMonitor Disks { get; }
 
-    /// <summary>See <see cref="RecorderPorts.ShortageBytes"/>; it applies to the messages too.</summary>
-    public Func<long, long>? ShortageBytes { get; }
+    /// <summary>A gap in the log. Operators accept it through <see cref="Actions"/>.</summary>
+    public UnacceptedGap Gap { get; }
 
     /// <summary>Changes it for operators.</summary>
     public ArchiveActions Actions { get; }
@@ -108,6 +109,9 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         IReadOnlyList<FollowSource> members = _loop.Observe(recorder, report, awaitsGroups);
         _remote?.Use(members, report.Source);
     }
+
+    /// <summary>What it tells the leader of its history, given its own status.</summary>
+    public HistoryReport ReportHistory(LoggerStatus status) => _report.ReportHistory(status);
 
     /// <summary>Nothing is copied any more, because the recorder has ended.</summary>
     public void DropSources()
@@ -143,9 +147,8 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         following.Counters[LoggerStatus.DamagedFiles] = (ulong)(worker?.Repair.DamagedCount ?? 0);
         following.Counters[LoggerStatus.ArchiveStopped] = trouble.Length > 0 || _failure is not null ? 1ul : 0;
         string[] notices = [following.Notice, trouble.Length > 0 ? $"it {trouble}" : "", .. worker?.Notices() ?? []];
-        notices = [.. notices, _report.AddTo(following, Reads.Freshness()), _loop.Notice];
-        if (_shortage is { HasDeleted: true })
-            notices = [.. notices, LoggerStatus.DeletionNotice];
+        notices = [.. notices, _report.AddTo(following, Reads.Freshness()), _loop.Notice, _loop.WaitNotice];
+        following.Counters[LoggerStatus.UnacceptedGap] = Gap.Exists ? 1ul : 0;
         following.Notice = string.Join("; ", notices.Where(notice => notice.Length > 0));
         _remote?.Describe(following);
     }
@@ -207,12 +210,6 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         }
     }
 
-    private long MakeRoom()
-    {
-        _shortage?.Maintain();
-        return ShortageBytes?.Invoke(_archive.Bytes) ?? 0;
-    }
-
     // With a bucket, a shortage first removes files that are uploaded, which loses nothing. Such a Logger may run at
     // its reserve for good, and it needs the index most. So there the index goes only if those files are too few.
     private long MeasureSpareBytes()
@@ -221,7 +218,7 @@ internal sealed class RecordedTopics : ITopicSource, IDisposable
         {
             long freeBytes = _archive.Storage.FreeBytes;
             if (_remote is null)
-                return _shortage?.SpareBytes ?? freeBytes - DiskShortage.ReserveBytes;
+                return freeBytes - _reserveBytes;
             long lackingBytes = _remote.ShortageBytes;
             if (lackingBytes == 0)
                 return freeBytes;

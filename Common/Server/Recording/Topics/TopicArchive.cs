@@ -78,6 +78,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether a file stays, beyond the limit too, until a bucket has it.</summary>
     public bool WaitsForUpload { get; set; }
 
+    /// <summary>Whether the disk counts as full for further messages, although it has room.</summary>
+    public Func<bool> IsAtReserve { get; set; } = () => false;
+
     /// <summary>What that bucket has; null until its uploader runs.</summary>
     public IStoredOffsets? Stored { get; set; }
 
@@ -255,6 +258,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         ExtentPrefix before = copy.Prefix;
         if (!IsWanted(partition) || partition.ContentOf(before.Key.First) != before)
             return false;
+        RequireRoom();
         // Otherwise that would later cut off what is being copied.
         if (_unsettled.ContainsKey(before.Key))
             Settle();
@@ -277,6 +281,7 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     {
         if (!IsWanted(partition))
             return null;
+        RequireRoom();
         var copy = new ExtentCopy(Writer, before, before.Bytes + batches.Length, sources: []);
         try
         {
@@ -503,6 +508,12 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
 
     /// <summary>Closes the files, without a flush.</summary>
     public void Dispose() => Writer.Dispose();
+
+    private void RequireRoom()
+    {
+        if (IsAtReserve())
+            throw new DiskFullException($"{storage.Location} has only the space left that is reserved for replicas");
+    }
 
     private void Remove(ArchivedExtent extent)
     {

@@ -13,11 +13,12 @@ namespace Chorus.Common.Store;
 /// </summary>
 /// <remarks>
 /// A majority of them is enough. If the others are down or cannot go on, one is: refusing would also refuse the
-/// replacement that adds a copy. <see cref="BacklogGuard"/> looks after the messages that are trimmed already.
+/// replacement that adds a copy. <see cref="BacklogGuard"/> and <see cref="HistoryGuard"/> look after the messages that
+/// are trimmed already.
 /// </remarks>
 internal sealed class RemovalGuard(
-    ReplicaOptions options, RaftNode node, TopicService topics, BacklogGuard backlog, IClock clock, ILogger logger)
-    : IRemovalCheck
+    ReplicaOptions options, RaftNode node, TopicService topics, BacklogGuard backlog, HistoryGuard history,
+    IClock clock, ILogger logger) : IRemovalCheck
 {
     // A voter whose report has not changed for so long is not waited for.
     private const long StallMicros = 10_000_000;
@@ -71,7 +72,7 @@ internal sealed class RemovalGuard(
             .. node.Configuration.Target.Members
                 .Where(member => member.Incarnation != 0 && next.Find(member.Id)?.Incarnation != member.Incarnation),
         ];
-        if (!acceptsDataLoss && backlog.Check(next, leaving) is { } objection)
+        if (!acceptsDataLoss && (backlog.Check(next, leaving) ?? history.Check(next, leaving)) is { } objection)
         {
             refuse(objection);
             return false;

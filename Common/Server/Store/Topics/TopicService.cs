@@ -204,6 +204,13 @@ internal sealed class TopicService : ITopicSource, ISnapshotFiles
             return _trimmed.Describe(_applied);
     }
 
+    /// <summary>Which kinds of messages the cluster has given up, so that only Loggers can have them.</summary>
+    public RemovedMessages DescribeRemoved()
+    {
+        lock (_state.Lock)
+            return RemovedMessages.Of(_state);
+    }
+
     /// <summary>Verifies all files for a leader, once for each request, and says how far that is.</summary>
     public FilesVerified Verify(VerifyFiles request)
     {
