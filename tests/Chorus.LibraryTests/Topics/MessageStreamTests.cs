@@ -328,8 +328,7 @@ public sealed class MessageStreamTests
         _world.Trim(_orders, 3);
         _world.DeleteTrimmedFiles();
         _world.Run(10);
-        StreamWorld.Logger logger = _world.Start("a", "replica");
-        logger.Others = ["dead"];
+        StreamWorld.Logger logger = _world.Start("a", "replica", "dead");
         _world.Ticked = () =>
         {
             // The replica has listed nothing, and the fetch waits for the other source.
