@@ -39,7 +39,7 @@ internal sealed class TextRecord(RecordedLog record, ILogger logger, long? keepB
                 Open(ulong.MaxValue);
             for (int i = 0; i < BatchesPerRound; i++)
             {
-                if (_next > extent.Limit.Index)
+                if (LogIndex.Max(_next, extent.First) > extent.Limit.Index)
                     return true;
                 if (!TryWriteBatch(extent))
                     return true;

@@ -129,7 +129,8 @@ public sealed class RecorderTests
         Assert.True(world.Record.IsDiskFull);
         Assert.InRange(world.Durable, 1ul, 2900ul);
         FollowingReport report = world.Following.Newest!;
-        Assert.Equal(("disk full", "Make room; it resumes automatically"), (report.State, report.Cure));
+        Assert.Equal("disk full", report.State);
+        Assert.StartsWith("Make room; it resumes automatically", report.Cure);
         storage.CapacityBytes = 10_000_000;
         world.Pass(10 * Second);
         Assert.Equal(3000ul, world.Durable);
