@@ -273,7 +273,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Consumer {{ $labels.consumer }} of topic {{ $labels.topic }} finishes nothing, although messages wait"
-          description: Start its processes or read their logs, or delete the consumer if it is not used.
+          description: Client doctor names a message that holds it up. Otherwise start its processes, or delete the consumer if it is not used.
       - alert: ChorusConsumerAtLimit
         expr: max by (job, topic, consumer) (chorus_consumer_at_limit) > 0
         for: 5m
@@ -335,7 +335,7 @@ groups:
       - alert: ChorusWarningFinding
         expr: |
           chorus_finding{severity="warning",
-            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_impaired|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired|timer_overdue"}
+            code!~"disk_full|disk_hangs|leader_unknown|messages_missing|no_room_for_messages|logger_impaired|logger_not_recording|logger_behind|archive_stopped|archive_damaged|bucket_impaired|partition_held|timer_overdue"}
           or (chorus_finding{code=~"disk_full|disk_hangs"} unless on (job, instance) chorus_info)
         for: 5m
         labels: {severity: warning}

@@ -37,9 +37,10 @@ internal sealed class WorkCommand(CommandContext context)
         "fifo", "run the jobs of each partition in order: create a FIFO queue, and fail if the consumer is not one")
         .WithoutVariable();
 
-    private readonly FlagOption<int> _tries = Flag.Integer(
-        "tries", "N", "attempts before a job becomes a dead letter", WorkerOptions.DefaultTries, 1, int.MaxValue)
-        .WithoutVariable();
+    private readonly FlagOption<int?> _tries = Flag.Value<int?>(
+        "tries", "N", "attempts before a job becomes a dead letter",
+        text => Flag.ParseInteger("tries", text, 1, int.MaxValue), null,
+        $"{WorkerOptions.DefaultTries}, and no limit in a FIFO queue").WithoutVariable();
 
     private readonly FlagOption<double> _retryDelay = Flag.Seconds(
         "retry-delay", "the delay after the first failure; it doubles with each, up to 64 times this",

@@ -50,12 +50,16 @@ internal static class Flag
             name,
             valueName,
             help,
-            text => int.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int number)
-                && number >= min && number <= max
-                ? number
-                : throw ChorusException.Usage($"-{name}: '{text}' is not a number from {min} to {max}"),
+            text => ParseInteger(name, text, min, max),
             whenAbsent,
             whenAbsent.ToString(CultureInfo.InvariantCulture));
+
+    /// <summary>Reads the value of such a flag.</summary>
+    internal static int ParseInteger(string name, string text, int min, int max) =>
+        int.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out int number)
+        && number >= min && number <= max
+            ? number
+            : throw ChorusException.Usage($"-{name}: '{text}' is not a number from {min} to {max}");
 
     /// <summary>A flag with a number within limits; also written as <c>1e6</c>.</summary>
     /// <param name="name">Without hyphens.</param>

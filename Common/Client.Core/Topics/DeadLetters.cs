@@ -35,10 +35,6 @@ internal static class DeadLetters
     public static string CauseOf(Exception error) =>
         $"{error.GetType().Name}: {error.Message}" + (error.InnerException is { } inner ? $" ({inner.Message})" : "");
 
-    /// <summary>The same for a job that is handed out again after its last try.</summary>
-    public static string CauseOfExhaustion(int tries) =>
-        $"the job has had its {Plural.Grouped(tries, "attempt")}; its last worker has crashed, hung, or not said why";
-
     /// <summary>Adds a stack trace to a cause, which is cut if a letter would have no room for the trace.</summary>
     public static string WithTrace(string cause, string trace)
     {

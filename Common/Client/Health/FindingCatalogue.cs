@@ -385,6 +385,15 @@ internal static class FindingCatalogue
         Alert = "ChorusTimerOverdue",
     });
 
+    public static readonly FindingKind PartitionHeld = Add(new(
+        "partition_held", Severity.Warning, FindingSource.Server, "A message holds up its partition.",
+        "For 15 minutes a failing job of a FIFO queue, or one message of a running ordered consumer, has held up its "
+            + "partition. By default it is retried until it succeeds, or an operator gives it up.")
+    {
+        HoldsWait = false,
+        Alert = "ChorusConsumerStalled",
+    });
+
     public static readonly FindingKind MemoryQuotaNear = Add(new(
         "memory_quota_near", Severity.Notice, FindingSource.Server, "The memory quota is near.",
         "The state takes 80 % of the memory quota of a replica.")

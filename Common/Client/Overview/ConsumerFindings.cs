@@ -31,7 +31,7 @@ internal static class ConsumerFindings
 
     /// <summary>Whether a replica finds this only if it has been running while it happened.</summary>
     public static bool IsSinceStart(FindingKind kind) => kind == FindingCatalogue.ConsumerStalled
-        || kind == FindingCatalogue.ConsumerLostMessages;
+        || kind == FindingCatalogue.PartitionHeld || kind == FindingCatalogue.ConsumerLostMessages;
 
     private static Finding LosingKeys(TopicUsage topic) => new(
         FindingCatalogue.TopicLosingKeys,
@@ -40,6 +40,22 @@ internal static class ConsumerFindings
     {
         Topic = topic.Name,
     };
+
+    private static Finding Held(ConsumerLag consumer)
+    {
+        string words = $"{consumer.Topic} {consumer.Consumer}";
+        JobPlace holder = consumer.Progress.Holder;
+        string time = TextOf(TimeSpan.FromSeconds(consumer.Progress.HeldSeconds));
+        bool isQueue = consumer.Jobs is not null;
+        string errors = isQueue
+            ? $"Check that its workers run. Client consumer jobs {words} shows the error"
+            : "The log of its process has the error";
+        return FindingCatalogue.PartitionHeld.Of(
+            $"{(isQueue ? "job" : "message")} {holder.Offset} has held up partition {holder.Partition} of consumer "
+                + $"{consumer.Consumer} of topic {consumer.Topic} for {time}",
+            $"{errors}. Fix the cause, or go on without it: Client consumer give-up {words} -job {holder.Offset} "
+                + $"-partition {holder.Partition}");
+    }
 
     private static IEnumerable<Finding> Examine(ConsumerLag consumer, DateTimeOffset logTime)
     {
@@ -68,7 +84,11 @@ internal static class ConsumerFindings
         }
 
         TimeSpan stall = TimeSpan.FromSeconds(progress.StalledSeconds);
-        if (stall >= StallMax)
+        if (TimeSpan.FromSeconds(progress.HeldSeconds) >= StallMax)
+        {
+            yield return Held(consumer);
+        }
+        else if (stall >= StallMax)
         {
             string where = progress.HasStalledPartition ? $" in partition {progress.StalledPartition}" : "";
             string holder = progress.HasStalledJob ? $"; job {progress.StalledJob} holds up its partition" : "";

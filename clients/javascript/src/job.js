@@ -39,6 +39,9 @@ const CONFLICTS_MAX = 20;
  * @property {(error: unknown) => void} onError
  */
 
+/** The value of a job is not JSON. No retry would change that, and in a FIFO queue retries never end. */
+class MalformedJob extends SyntaxError {}
+
 /** A message that a worker has taken. */
 export class Job extends Message {
   // As a property of each job, the signal is also in a copy such as {...job}.
@@ -64,6 +67,19 @@ export class Job extends Message {
 
   set signal(signal) {
     this.#call = { signal };
+  }
+
+  /**
+   * The value, parsed. If it is not JSON and the handler does not catch the error, the job becomes a dead letter.
+   * @template [T=any]
+   * @returns {0 extends 1 & T ? any : T}
+   */
+  json() {
+    try {
+      return super.json();
+    } catch (error) {
+      throw error instanceof SyntaxError ? new MalformedJob(`the job is not JSON: ${error.message}`) : error;
+    }
   }
 }
 
@@ -175,7 +191,8 @@ export class Attempt {
     const error = describe(cause);
     // An outage says nothing about the job, and neither does a failure while the program shuts down.
     const refund = isOutage(cause) || this.#queue.isStopping();
-    await (cause instanceof RejectJob ? this.#settle("reject", { error }) : this.#settle("release", { error, refund }));
+    const isFinal = cause instanceof RejectJob || cause instanceof MalformedJob;
+    await (isFinal ? this.#settle("reject", { error }) : this.#settle("release", { error, refund }));
   }
 
   /**

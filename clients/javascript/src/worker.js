@@ -25,7 +25,8 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
  * @property {AbortSignal} [signal] Stops the worker, which lets its running jobs end first.
  * @property {number} [concurrency] How many jobs run at a time. The default is 1.
  * @property {boolean} [fifo] Runs the jobs of each partition in order. Creates a FIFO queue, and fails on any other.
- * @property {number} [tries] After this many attempts a job is a dead letter. The default is 5, within 15 seconds.
+ * @property {number} [tries] After this many attempts a job is a dead letter. The default is 5, within 15 seconds,
+ *   and no limit in a FIFO queue.
  * @property {string} [retryFor] Keeps trying for this long instead, such as "24h".
  * @property {number} [timeoutMs] A handler that takes longer has failed. The default is one minute.
  * @property {number} [leaseMs] How long the jobs of a crashed worker wait. The default is 30 seconds.

@@ -31,6 +31,12 @@ function lossyFetch() {
   };
 }
 
+/** A fetch after whose releases a job comes again at once. */
+function fetchWithoutDelays(url, request) {
+  if (!url.endsWith("/release")) return fetch(url, request);
+  return fetch(url, { ...request, body: JSON.stringify({ ...JSON.parse(request.body), delay: 0 }) });
+}
+
 /** A client that notes the bodies of its requests to a route. */
 function spying(route, send = fetch) {
   const bodies = [];
@@ -157,6 +163,19 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.deepEqual(handled, [1]);
     assert.equal(breaks, 2);
     assert.match(dead.error, /^its download has failed/);
+  });
+
+  it("retries a FIFO job until it succeeds, but not one that is not JSON", async (name) => {
+    const handled = [];
+    function book(job) {
+      const amount = job.json();
+      if (amount === 1 && job.attempt < 8) throw new Error("the bank is down");
+      handled.push(amount);
+    }
+    await workOff(name, [1, "{", 2], book, { fifo: true }, connect({ fetch: fetchWithoutDelays }));
+    const [dead] = (await read(name, "/consumer/c/jobs")).jobs;
+    assert.deepEqual([handled, dead.offset, dead.attempt], [[1, 2], 1, 1]);
+    assert.match(dead.error, /the job is not JSON/);
   });
 
   it("uses no attempt for a lost race", async (name) => {

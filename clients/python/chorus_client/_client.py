@@ -200,7 +200,8 @@ class Chorus:
             stop: Ends this call, once the running jobs have ended. So does Ctrl-C.
             concurrency: How many jobs run at a time.
             fifo: Runs the jobs of each partition in order. Creates a FIFO queue, and fails on any other.
-            tries: After this many attempts a job is a dead letter. The default is 5, within 15 seconds.
+            tries: After this many attempts a job is a dead letter. The default is 5, within 15 seconds, and no limit
+                in a FIFO queue.
             retry_for: Keeps trying for this long instead.
             timeout: A handler that takes more seconds has failed.
             lease: For how many seconds the jobs of a crashed worker wait.

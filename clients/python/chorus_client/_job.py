@@ -1,12 +1,14 @@
 import asyncio
 import inspect
 import itertools
+import json
 import os
 import threading
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import Any
 
 from ._errors import ChorusError, RejectJob, is_outage, is_temporary, log
 from ._leases import Leases
@@ -33,6 +35,10 @@ CONFLICTS_MAX = 20
 LAST_RELEASE_TIMEOUT = 5
 
 
+class MalformedJob(RejectJob, json.JSONDecodeError):
+    """The value of a job is not JSON. No retry would change that, and in a FIFO queue retries never end."""
+
+
 class Job(Message):
     """A message that a worker has taken.
 
@@ -45,6 +51,13 @@ class Job(Message):
         super().__init__(fields)
         self.attempt: int = fields["attempt"]
         self.cancelled = threading.Event()
+
+    def json(self) -> Any:
+        """The value, parsed. If it is not JSON and the handler does not catch the error, the job is a dead letter."""
+        try:
+            return super().json()
+        except json.JSONDecodeError as error:
+            raise MalformedJob(f"the job is not JSON: {error.msg}", error.doc, error.pos) from None
 
 
 Handler = Callable[[Job, Transaction], object]

@@ -279,6 +279,23 @@ class ClientTests(unittest.TestCase):
         self.assertEqual(len(breaks), 2)
         self.assertRegex(self.ask("/consumer/c/jobs")["jobs"][0]["error"], "^its download has failed")
 
+    def test_a_fifo_job_is_retried_until_it_succeeds_but_not_one_that_is_not_json(self):
+        def book(job, _):
+            amount = job.json()
+            if amount == 1 and job.attempt < 8:
+                raise ConnectionError("the bank is down")
+            handled.append(amount)
+
+        def without_delay(fields):
+            return json.dumps({**fields, "delay": 0} if "refund" in fields else fields).encode()
+
+        handled = []
+        self.use(patch("chorus_client._job.encode", without_delay))
+        self.work_off([1, "{", 2], book, fifo=True)
+        [dead] = self.ask("/consumer/c/jobs")["jobs"]
+        self.assertEqual((handled, dead["offset"], dead["attempt"]), ([1, 2], 1, 1))
+        self.assertIn("the job is not JSON", dead["error"])
+
     def test_a_lost_race_uses_no_attempt(self):
         def count(job, effects):
             entry = self.chorus.get(self.name)

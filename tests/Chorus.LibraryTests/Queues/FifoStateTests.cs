@@ -128,8 +128,41 @@ public sealed class FifoStateTests
         var holder = new HoldingJob { Partition = 2, Offset = 1, Attempts = 1, Behind = 1 };
         Assert.Equal([holder], status.Jobs.Fifo.Holders);
         Finding finding = Assert.Single(ConsumerFindings.Of(status, DateTimeOffset.UnixEpoch));
-        Assert.Matches("nothing in partition 2 .*; job 1 holds up its partition", finding.Advice);
-        Assert.Contains("consumer retry t c -job 1 -partition 2", finding.Advice);
+        Assert.Contains("job 1 has held up partition 2", finding.Advice);
+        Assert.Contains("consumer give-up t c -job 1 -partition 2", finding.Advice);
+        Assert.True(finding.Kind.FailsCheck);
+    }
+
+    [Fact]
+    public void The_last_job_of_a_partition_fails_the_check_although_none_waits_behind_it()
+    {
+        Write(Step(Kind.ShareFifo));
+        while (Take(9).Jobs is { Count: > 0 } jobs)
+        {
+            foreach (TakenJob job in jobs)
+                Settle(job, PlacesOf([job]) == "1/2" ? JobAction.Release : JobAction.Ack, HourMs);
+        }
+
+        Assert.Equal(FindingCatalogue.PartitionHeld, FindingAfterLongWait().Kind);
+    }
+
+    [Fact]
+    public void A_job_in_its_first_attempt_does_not_fail_the_check()
+    {
+        Write(Step(Kind.ShareFifo));
+        Take(9);
+
+        Assert.Equal(FindingCatalogue.ConsumerStalled, FindingAfterLongWait().Kind);
+    }
+
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void An_ordered_consumer_that_stands_still_fails_the_check_only_while_it_runs(bool runs)
+    {
+        Write(new TopicStep(Step(runs ? Kind.Join : Kind.Reset)) { Member = "m" });
+
+        Assert.Equal(runs, FindingAfterLongWait().Kind.FailsCheck);
     }
 
     [Fact]
@@ -154,6 +187,15 @@ public sealed class FifoStateTests
 
     private static string PlacesOf(IEnumerable<TakenJob> jobs) =>
         string.Join(' ', jobs.Select(job => $"{job.Receipt.Partition}/{job.Receipt.Offset}"));
+
+    private Finding FindingAfterLongWait()
+    {
+        var clock = new ManualClock();
+        var monitor = new ConsumerMonitor(_store.Topics, new NodeId("a"), clock, NullLogger.Instance);
+        for (int minute = 0; minute < 20; minute++, clock.MonotonicMicros += 60_000_000)
+            monitor.Work(leads: false);
+        return Assert.Single(ConsumerFindings.Of(monitor.Describe().Single(), DateTimeOffset.UnixEpoch));
+    }
 
     private void Reload()
     {

@@ -133,6 +133,9 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
             job.IsExcused = false;
             if (taken.Attempt != job.Attempts)
                 throw new Violation("each take is an attempt", $"{taken} should be attempt {job.Attempts}");
+            if (taken.Crashes > job.LeasesSinceFailure)
+                throw new Violation("only crashes in a row count", $"{taken} after {job.LeasesSinceFailure} leases");
+            job.LeasesSinceFailure++;
             seen.NoteIf(job.Receipt != 0, Situation.JobRetakenAfterLease);
             seen.NoteIf(taken.Suspect, Situation.SuspectTaken);
             job.Receipt = receipt.Index;
@@ -188,6 +191,7 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
         ModelJob job = queue.JobOf(receipt);
         seen.NoteIf(job.Receipt != 0, Situation.RunningJobClaimed);
         job.Attempts += job.IsExcused ? 0u : 1;
+        job.LeasesSinceFailure++;
         job.IsExcused = true;
         job.IsInOrder = false;
         job.Receipt = command.Index;
@@ -249,6 +253,11 @@ internal sealed class JobLedger(KvStateMachine store, Situations seen)
                 || (receipt.Action == JobAction.Refund && !receipt.Error.IsEmpty);
             if (hasFailed)
                 job.Error = receipt.Error;
+            // A worker can extend a lease that has lapsed, so that the same take lapses again.
+            if (receipt.Action == JobAction.Extend)
+                job.LeasesSinceFailure++;
+            if (hasFailed)
+                job.LeasesSinceFailure = 0;
             seen.NoteIf(!job.Error.IsEmpty, Situation.JobErrorKept);
         }
     }
@@ -337,6 +346,9 @@ internal sealed class ModelQueue(ModelTopic topic)
 internal sealed class ModelJob
 {
     public uint Attempts { get; set; }
+
+    /// <summary>The leases that it has got since a worker last reported a failure, each of which may lapse.</summary>
+    public uint LeasesSinceFailure { get; set; }
 
     /// <summary>The index in its valid receipt; 0: it has none.</summary>
     public ulong Receipt { get; set; }

@@ -19,7 +19,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     private readonly WorkerOptions _options = new(topic, Consumer)
     {
         Concurrency = caller.Random.Pick([1, 4, 8]),
-        Tries = caller.Random.Pick([1, 2, 4]),
+        Tries = caller.Random.Pick<int?>([1, 2, 4, null]),
         RetryDelay = TimeSpan.FromMilliseconds(caller.Random.Pick([0, 30, 200])),
         Lease = TimeSpan.FromMilliseconds(caller.Random.Pick([150, 400])),
         Timeout = TimeSpan.FromMilliseconds(600),
@@ -59,6 +59,8 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private static bool MeansNoOrder(ChorusClientException failure) =>
         failure is TopicException { Error: TopicError.WrongKind };
+
+    private static bool AlwaysFails(HeldJob job) => job.Taken.Receipt.Offset % 11 == 5;
 
     private void Restart()
     {
@@ -127,6 +129,8 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private bool IsFaulty(double chance) => caller.IsRunning && caller.Random.Chance(chance);
 
+    private bool RetriesWithoutEnd(HeldJob job) => job.Topic.Fifo && _options.Tries is null;
+
     private string StreamOf(HeldJob job) =>
         TopicMember.EffectsOf(caller.Ledger.Find(job.Topic.TopicId), Consumer, (int)job.Taken.Receipt.Partition);
 
@@ -140,9 +144,11 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
 
     private void Run(MemberProcess process, HeldJob job)
     {
+        if (job.IsExhausted && RetriesWithoutEnd(job) && job.Taken.Crashes < WorkerOptions.DefaultTries)
+            throw new Violation("failures bury no job that has order", $"{caller.Name} gives up {job.Taken}");
         if (job.IsExhausted)
             GiveUp(process, job);
-        else if (job.Attempt > _options.Tries)
+        else if (!RetriesWithoutEnd(job) && job.Attempt > (_options.Tries ?? WorkerOptions.DefaultTries))
             throw new Violation("a job has only its tries", $"{caller.Name} begins {job.Taken}");
         else if (!job.TryBegin())
             LetGo(job).Release(TimeSpan.Zero, usesAttempt: false);
@@ -155,7 +161,7 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
         ulong offset = job.Taken.Receipt.Offset;
         if (offset % 53 == 20 && caller.IsRunning)
             End(process);
-        else if (offset % 11 == 5 || IsFaulty(0.1))
+        else if (AlwaysFails(job) || IsFaulty(0.1))
             Fail(process, job);
         else if (offset % 3 == 0)
         {
@@ -186,8 +192,12 @@ internal sealed class WorkerProgram(TopicCaller caller, string topic)
     private void Fail(MemberProcess process, HeldJob job)
     {
         string error = $"{job.Attempt} at {job.Taken.Receipt.Offset} by {caller.Name}";
-        TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, asked: null, chance: 0);
-        if (job.IsLastTry)
+        TimeSpan delay = job.Retries.DelayAfter(job.Attempt, asked: null, chance: 0);
+        if (job.IsLastTry && RetriesWithoutEnd(job))
+            throw new Violation("failures bury no job that has order", $"{caller.Name} gives up {job.Taken}");
+        // Its handler rejects a job that can never succeed, because nothing else would end its retries.
+        bool isRejected = RetriesWithoutEnd(job) && AlwaysFails(job) && job.Attempt > 2;
+        if (job.IsLastTry || isRejected)
             GiveUp(process, job);
         else
             LetGo(job).Release(delay, usesAttempt: true, error);

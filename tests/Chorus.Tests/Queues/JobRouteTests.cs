@@ -373,6 +373,22 @@ public sealed class JobRouteTests(DoorServers servers)
     }
 
     [Fact]
+    public async Task A_FIFO_queue_retries_a_job_until_a_take_names_its_tries()
+    {
+        await PublishAsync("a", "b");
+        for (int attempt = 1; attempt <= 8; attempt++)
+        {
+            JsonNode job = Assert.Single(await TakeAsync($"fifo={(attempt == 1 ? "true" : "false")}&wait=30&lease=1h"));
+            Assert.Equal($"a {attempt}", $"{job["value"]} {job["attempt"]}");
+            await SettleAsync("release", [job], """ "delay": 0 """);
+        }
+
+        await SettleAsync("release", await TakeAsync("tries=9&wait=30&lease=1h"));
+
+        Assert.Equal("b", (string?)Assert.Single(await TakeAsync("wait=30"))["value"]);
+    }
+
+    [Fact]
     public async Task A_take_that_asks_for_order_is_refused_until_the_queue_is_set_to_keep_it()
     {
         await PublishAsync("a");

@@ -42,6 +42,22 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
     }
 
     [LinuxFact]
+    public void A_FIFO_queue_retries_a_job_until_it_succeeds()
+    {
+        const string Script = """
+            [ "$CHORUS_JOB_OFFSET" = 1 ] || [ "$CHORUS_JOB_ATTEMPT" = 8 ] || exit 1
+            echo "$(cat) $CHORUS_JOB_ATTEMPT" >> in-order
+            """;
+        Store.Run("command-version", $"{CommandVersions.Newest}", "-yes");
+        Store.Run("publish", "patient", "first");
+        Store.Run("publish", "patient", "second");
+
+        Assert.Equal(ExitCodes.Ok, Work("patient", "-fifo", "-retry-delay", "0", "--", "sh", "-c", Script));
+
+        Assert.Equal("first 8\nsecond 1", Read("in-order"));
+    }
+
+    [LinuxFact]
     public void Beside_another_consumer_a_replay_reopens_the_jobs_that_it_can_and_keeps_the_other_letters()
     {
         foreach (string job in (string[])["trimmed", "useless", "again"])

@@ -234,7 +234,7 @@ internal sealed class JobRunner
     private async Task RunAsync(StoredMessage message, HeldJob job)
     {
         FailedAttempt? failure = job.IsExhausted
-            ? FailedAttempt.Of(DeadLetters.CauseOfExhaustion(_worker.Retries.Tries)) with { IsFinal = true }
+            ? FailedAttempt.Of(job.Retries.CauseOfExhaustion(job.Taken)) with { IsFinal = true }
             : await AwaitTurnAsync(job).ConfigureAwait(false);
         if (failure is not null)
         {
@@ -276,7 +276,7 @@ internal sealed class JobRunner
     {
         TopicResponses.ThrowIfRoleExcludesEffects(failure?.Error);
 
-        // Another denial concerns the keys of this job. Without a limit, its outside work would be repeated for ever.
+        // Another denial concerns the keys of this job. If that did not count, no limit of tries would end it.
         if (failure is not null && TopicResponses.IsDenial(failure.Error))
             failure = failure with { Counts = true };
 
@@ -294,7 +294,7 @@ internal sealed class JobRunner
 
     private void Retry(StoredMessage message, HeldJob job, FailedAttempt failure)
     {
-        TimeSpan delay = _worker.Retries.DelayAfter(job.Attempt, failure.Delay, Random.Shared.NextDouble());
+        TimeSpan delay = job.Retries.DelayAfter(job.Attempt, failure.Delay, Random.Shared.NextDouble());
         if (!failure.Counts)
             delay = RetrySchedule.Max(delay, _refunds.Next(IdOf(job)));
         job.Release(delay, usesAttempt: failure.Counts, failure.Text);
@@ -304,7 +304,7 @@ internal sealed class JobRunner
     private async Task GiveUpAsync(StoredMessage message, HeldJob job, FailedAttempt failure)
     {
         var letters = new DeadLetterTopic(_requests, _deadLetters, _options.Topic, _options.Consumer);
-        int attempts = Math.Min(job.Attempt, _worker.Retries.Tries);
+        long attempts = job.Retries.AttemptsOf(job.Taken);
         try
         {
             TopicStep[] steps =

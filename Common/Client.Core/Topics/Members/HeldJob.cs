@@ -19,14 +19,17 @@ internal sealed class HeldJob(JobWorker worker, TakenJob taken, TopicResult topi
     /// <summary>The id and the partitions of its topic at that time.</summary>
     public TopicResult Topic => topic;
 
+    /// <summary>How often it is tried, and after which delays.</summary>
+    public RetrySchedule Retries => worker.RetriesOf(topic);
+
     /// <summary>From 1.</summary>
     public int Attempt => (int)Math.Min(taken.Attempt, int.MaxValue);
 
     /// <summary>Whether it has had its tries, so that it must become a dead letter without another.</summary>
-    public bool IsExhausted => Attempt > worker.Retries.Tries;
+    public bool IsExhausted => Retries.IsExhausted(taken);
 
     /// <summary>Whether it becomes a dead letter if this attempt fails.</summary>
-    public bool IsLastTry => Attempt >= worker.Retries.Tries;
+    public bool IsLastTry => Attempt >= Retries.Tries;
 
     /// <summary>Fires when another worker may have it.</summary>
     public CancellationToken Lost => _lost.Token;

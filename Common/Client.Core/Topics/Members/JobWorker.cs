@@ -33,6 +33,8 @@ internal sealed class JobWorker
     private readonly Action<HeldJob[]> _taken;
     private readonly Action<WorkerStatus> _changed;
     private readonly JobRenewals _renewals;
+    private readonly RetrySchedule _retries;
+    private readonly RetrySchedule _retriesInOrder;
     private readonly HashSet<HeldJob> _held = [];
     private readonly List<JobReceipt> _outbox = [];
     private WorkerStatus _reported;
@@ -60,7 +62,8 @@ internal sealed class JobWorker
     public JobWorker(IMemberHost host, WorkerOptions options, Action<HeldJob[]> taken, Action<WorkerStatus> changed)
     {
         Options = options;
-        Retries = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor);
+        _retries = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor);
+        _retriesInOrder = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor, keepsOrder: true);
         Requests = new MemberRequests(host, new(options.Topic, options.Consumer, options.Lease), member: "", Handle);
         Commits = new JobCommitQueue(this);
         _taken = taken;
@@ -70,8 +73,6 @@ internal sealed class JobWorker
     }
 
     public WorkerOptions Options { get; }
-
-    public RetrySchedule Retries { get; }
 
     internal MemberRequests Requests { get; }
 
@@ -120,6 +121,10 @@ internal sealed class JobWorker
             Advance();
         }
     }
+
+    /// <summary>The queue decides, and not the option: its order also binds the workers that have not asked for it.
+    /// </summary>
+    internal RetrySchedule RetriesOf(TopicResult take) => take.Fifo ? _retriesInOrder : _retries;
 
     internal bool TryBegin(HeldJob job)
     {

@@ -1,3 +1,5 @@
+using Chorus.Common.Protocol;
+
 namespace Chorus.Common.Client;
 
 /// <summary>How often a message that fails is tried, and after which delays. The same for all workers.</summary>
@@ -17,19 +19,25 @@ internal sealed class RetrySchedule
 
     private readonly TimeSpan _first;
     private readonly TimeSpan _span;
+    private readonly bool _isEndless;
 
     /// <summary>Makes a schedule.</summary>
-    /// <param name="tries">The least number of attempts.</param>
+    /// <param name="tries">The least number of attempts; null if the user has named none.</param>
     /// <param name="first">The delay after the first failure.</param>
     /// <param name="span">The least time from the first attempt to the last; zero: only the tries count.</param>
-    public RetrySchedule(int tries, TimeSpan first, TimeSpan span)
+    /// <param name="keepsOrder">
+    /// Whether the consumer promises order. Later messages would overtake a dead letter, so only a limit that the user
+    /// has set ends the retries.
+    /// </param>
+    public RetrySchedule(int? tries, TimeSpan first, TimeSpan span, bool keepsOrder = false)
     {
         _first = first;
         _span = Min(span, SpanMax);
+        _isEndless = keepsOrder && tries is null && span == TimeSpan.Zero;
         int needed = 1;
         for (TimeSpan sum = TimeSpan.Zero; sum < _span; needed++)
             sum += SpreadDelayAfter(needed);
-        Tries = Math.Max(tries, needed);
+        Tries = _isEndless ? int.MaxValue : Math.Max(tries ?? WorkerOptions.DefaultTries, needed);
     }
 
     public static TimeSpan SpanMax { get; } = TimeSpan.FromDays(30);
@@ -40,6 +48,18 @@ internal sealed class RetrySchedule
     public static TimeSpan Max(TimeSpan one, TimeSpan other) => one > other ? one : other;
 
     public static TimeSpan Min(TimeSpan one, TimeSpan other) => one < other ? one : other;
+
+    /// <summary>Whether a job that was just handed out must become a dead letter without another attempt.</summary>
+    public bool IsExhausted(TakenJob job) =>
+        _isEndless ? job.Crashes >= WorkerOptions.DefaultTries : job.Attempt > Tries;
+
+    /// <summary>The error in the dead letter of such a job.</summary>
+    public string CauseOfExhaustion(TakenJob job) => _isEndless
+        ? $"its worker has crashed, hung or lost its lease {job.Crashes} times in a row"
+        : $"the job has had its {Plural.Grouped(Tries, "attempt")}; its last worker has crashed, hung, or not said why";
+
+    /// <summary>The attempts that a dead letter reports. The take that finds a job exhausted is not one.</summary>
+    public long AttemptsOf(TakenJob job) => IsExhausted(job) ? Math.Min(job.Attempt - 1, Tries) : job.Attempt;
 
     /// <summary>The delay before a retry.</summary>
     /// <param name="attempt">The one that has failed, from 1.</param>

@@ -5,7 +5,7 @@ namespace Chorus.Common.Client;
 /// <param name="Consumer">The name of the consumer.</param>
 internal sealed record WorkerOptions(string Topic, string Consumer)
 {
-    /// <summary>The default of <see cref="Tries"/>.</summary>
+    /// <summary>The attempts of a job that has no order, and the crashes in a row of one that has.</summary>
     public const int DefaultTries = 5;
 
     private const int DoublingsMax = 6;
@@ -22,8 +22,8 @@ internal sealed record WorkerOptions(string Topic, string Consumer)
     /// <summary>Whether it works only on a FIFO queue, and creates a missing consumer as one.</summary>
     public bool Fifo { get; init; }
 
-    /// <summary>After this many attempts a job is a dead letter.</summary>
-    public int Tries { get; init; } = DefaultTries;
+    /// <summary>After this many attempts a job is a dead letter. For null, see <see cref="RetrySchedule"/>.</summary>
+    public int? Tries { get; init; }
 
     /// <summary>The delay after the first failure.</summary>
     public TimeSpan RetryDelay { get; init; } = DefaultRetryDelay;

@@ -55,7 +55,8 @@ internal sealed class Delivery<T, THandler>(ConsumerContext context, IServicePro
             // RetryFor is cut short only for the messages whose end makes room: those of the oldest file.
             bool holdsTopic = floors.Any(floor => IsInFileOf(floor, topic, stored)
                 && !ReleasedTexts.BlamesOtherThan(floor, cause));
-            return new FailedAttempt(error, IsFinal: holdsTopic && attempt >= context.Options.Tries)
+            var retries = new RetrySchedule(context.Options.Tries, default, span: default, claim.KeepsOrder);
+            return new FailedAttempt(error, IsFinal: holdsTopic && attempt >= retries.Tries)
             {
                 Counts = true,
                 Cause = $"{cause}. Publish follow-ups with effects.Publish, which needs no room",

@@ -24,8 +24,11 @@ public sealed record HostedConsumerOptions
     /// <summary>How many messages of a shared consumer this process handles at once, up to 1,024. Default 8.</summary>
     public int? Concurrency { get; init; }
 
-    /// <summary>How often the handler may fail before the message becomes a dead letter. Default 5.</summary>
-    public int Tries { get; init; } = 5;
+    /// <summary>
+    /// How often the handler may fail before the message becomes a dead letter. By default an ordered consumer and a
+    /// FIFO queue retry until the handler throws <see cref="RejectMessageException"/>, and other queues try 5 times.
+    /// </summary>
+    public int? Tries { get; init; }
 
     /// <summary>The pause after the first failure. It doubles with each, up to 64 times this. Default 1 s.</summary>
     public TimeSpan RetryDelay { get; init; } = TimeSpan.FromSeconds(1);
@@ -72,7 +75,7 @@ public sealed record HostedConsumerOptions
             throw new ArgumentException("Concurrency needs Shared = true, because it gives up the order");
         ArgumentOutOfRangeException.ThrowIfLessThan(Concurrency ?? 1, 1, nameof(Concurrency));
         ArgumentOutOfRangeException.ThrowIfGreaterThan(Concurrency ?? 1, JobRules.CountMax, nameof(Concurrency));
-        ArgumentOutOfRangeException.ThrowIfLessThan(Tries, 1);
+        ArgumentOutOfRangeException.ThrowIfLessThan(Tries ?? 1, 1, nameof(Tries));
         ArgumentOutOfRangeException.ThrowIfLessThan(RetryDelay, TimeSpan.Zero);
         ArgumentOutOfRangeException.ThrowIfGreaterThan(RetryDelay, TimeSpan.FromHours(1));
         ArgumentOutOfRangeException.ThrowIfLessThan(RetryFor, TimeSpan.Zero);

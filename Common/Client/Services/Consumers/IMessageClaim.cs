@@ -6,6 +6,9 @@ internal interface IMessageClaim
     /// <summary>Cancels the handler.</summary>
     CancellationToken Aborted { get; }
 
+    /// <summary>Whether the later messages of its partition wait for this one.</summary>
+    bool KeepsOrder { get; }
+
     /// <summary>Another call of the handler begins; false if it must not.</summary>
     bool TryBegin();
 
@@ -21,6 +24,8 @@ internal sealed class PartitionClaim(OwnedPartition partition, long offset, Canc
 {
     public CancellationToken Aborted => aborted;
 
+    public bool KeepsOrder => true;
+
     private ulong Next => (ulong)offset + 1;
 
     public bool TryBegin() => partition.TryBegin(Next);
@@ -35,6 +40,8 @@ internal sealed class PartitionClaim(OwnedPartition partition, long offset, Canc
 internal sealed class JobClaim(HeldJob job) : IMessageClaim
 {
     public CancellationToken Aborted => job.Lost;
+
+    public bool KeepsOrder => job.Topic.Fifo;
 
     public bool TryBegin() => job.TryBegin();
 

@@ -29,7 +29,8 @@ internal sealed class PartitionWorker : IDisposable
         _reader = reader;
         _partition = partition;
         _delivery = delivery;
-        _retries = new RetrySchedule(context.Options.Tries, context.Options.RetryDelay, context.Options.RetryFor);
+        HostedConsumerOptions options = context.Options;
+        _retries = new RetrySchedule(options.Tries, options.RetryDelay, options.RetryFor, keepsOrder: true);
         _released = CancellationTokenSource.CreateLinkedTokenSource(context.Stopping);
         Ended = Task.Run(RunAsync);
     }
@@ -105,7 +106,7 @@ internal sealed class PartitionWorker : IDisposable
         CrashWatch? watch = _partition.Assignment.Watch;
         int crashes = watch?.Offset == (ulong)message.Offset ? (int)watch.Crashes : 0;
         // The first crash may be that of another partition's handler.
-        if (crashes >= Math.Max(2, _context.Options.Tries))
+        if (crashes >= Math.Max(2, _context.Options.Tries ?? WorkerOptions.DefaultTries))
         {
             FailedAttempt crash = FailedAttempt.Of($"the process has crashed {crashes} times while it handled this");
             await GiveUpAsync(message, claim, crash, crashes).ConfigureAwait(false);

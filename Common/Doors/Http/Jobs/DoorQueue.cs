@@ -24,11 +24,11 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
     public TopicStep StepOf(Kind kind) => new() { Kind = kind, Topic = Topic, Consumer = Consumer };
 
     /// <summary>The dead-letter topic, if the caller may write to it in one record with this topic.</summary>
-    public string DeadLettersOf(TakeSettings settings)
+    /// <param name="given">The one that the take has named; empty for the default.</param>
+    public string CheckDeadLetters(string given)
     {
         const string Cure = "Name another topic with ?dead_letters= in the take";
-        string name =
-            settings.DeadLetters.Length > 0 ? settings.DeadLetters : JobRules.DeadLettersOf(Topic, Consumer);
+        string name = given.Length > 0 ? given : JobRules.DeadLettersOf(Topic, Consumer);
         if ((name == Topic ? "it is the topic itself" : TopicRules.CheckName("topic", name)) is { } error)
             throw new ProblemException(Problem.BadRequest($"the dead-letter topic is not valid: {error}", Cure));
         if (DeadLetters.AreInDifferentSlots(requests.Client, name, Topic))
@@ -78,10 +78,9 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
         pages.ReadAsync(Topic, topic, job, CancellationToken.None);
 
     /// <summary>Makes a job a dead letter, in one record with its acknowledgement.</summary>
-    public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause)
+    public async Task<JobOutcome> GiveUpAsync(PostedReceipt receipt, StoredMessage message, string cause, long attempts)
     {
-        string name = DeadLettersOf(receipt.Settings);
-        long attempts = Math.Min(receipt.Job.Attempt, receipt.Settings.Tries);
+        string name = CheckDeadLetters(receipt.Settings.DeadLetters);
         TopicStep[] letters = await new DeadLetterTopic(requests, name, Topic, Consumer)
             .PrepareAsync(message, cause, attempts, CancellationToken.None).ConfigureAwait(false);
         return (await SettleAsync([receipt.For(JobAction.Ack)], null, letters, name).ConfigureAwait(false)).Outcomes[0];

@@ -103,7 +103,7 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
         if (extended.Outcomes[0] != JobOutcome.Ok)
             return extended.Outcomes[0];
         return await queue.ReadAsync(extended, receipt.Job).ConfigureAwait(false) is { } message
-            ? await queue.GiveUpAsync(receipt, message, cause).ConfigureAwait(false)
+            ? await queue.GiveUpAsync(receipt, message, cause, receipt.Job.Attempt).ConfigureAwait(false)
             : JobOutcome.Settled;
     }
 

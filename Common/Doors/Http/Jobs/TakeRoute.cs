@@ -47,18 +47,16 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         IQueryCollection query = context.Request.Query;
         TimeSpan wait = JobTimes.Parse("wait", query["wait"].FirstOrDefault(), TimeSpan.Zero, WaitMax) ?? default;
         TimeSpan lease = JobTimes.LeaseOf(query["lease"].FirstOrDefault()) ?? WorkerOptions.DefaultLease;
-        int tries = (int)(TopicRequest.IntegerOf(context, "tries", 1, int.MaxValue) ?? WorkerOptions.DefaultTries);
+        int? tries = (int?)TopicRequest.IntegerOf(context, "tries", 1, int.MaxValue);
         TimeSpan retryFor =
             JobTimes.Parse("retry_for", query["retry_for"].FirstOrDefault(), default, RetrySchedule.SpanMax) ?? default;
-        var settings = new TakeSettings(
-            new RetrySchedule(tries, WorkerOptions.DefaultRetryDelay, retryFor).Tries, (uint)lease.TotalMilliseconds,
-            query["dead_letters"].FirstOrDefault() ?? "", retryFor);
-        queue.DeadLettersOf(settings);
+        string deadLetters = query["dead_letters"].FirstOrDefault() ?? "";
+        queue.CheckDeadLetters(deadLetters);
         TopicStep take = queue.StepOf(context.Request.IsOn("fifo") ? Kind.TakeFifo : Kind.Take);
         take.Count = (uint)(TopicRequest.IntegerOf(context, "limit", 1, JobRules.CountMax) ?? 1);
-        take.LeaseMs = settings.LeaseMs;
+        take.LeaseMs = (uint)lease.TotalMilliseconds;
         take.TakesSuspect = !HoldsSuspect(context.Request);
-        var request = new TakeRequest(take, settings, wait, BytesMaxOf(context.Request));
+        var request = new TakeRequest(take, tries, retryFor, deadLetters, wait, BytesMaxOf(context.Request));
         Task ServeAsync() => RespondAsync(context, queue, request);
 
         if (wait == TimeSpan.Zero)
@@ -125,7 +123,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     // Jobs that have had their tries become dead letters here. Those that cannot be delivered are given back.
     private async Task<List<Job>> PrepareAsync(DoorQueue queue, TopicResult taken, TakeRequest request)
     {
-        TakeSettings settings = request.Settings;
+        var retries = new RetrySchedule(request.Tries, WorkerOptions.DefaultRetryDelay, request.RetryFor, taken.Fifo);
+        var settings = new TakeSettings(retries.Tries, request.Step.LeaseMs, request.DeadLetters, request.RetryFor);
         List<Job> jobs = [];
         List<JobReceipt> back = [];
         ChorusClientException? unreadable = null;
@@ -156,14 +155,14 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
                 back.Add(receipt.For(JobAction.Refund));
                 isFull = true;
             }
-            else if (receipt.Job.Attempt <= settings.Tries)
+            else if (!retries.IsExhausted(receipt.Job))
             {
                 // A copy, because the message is a slice of its batch, and each retry has fetched one of its own.
                 jobs.Add(new Job(receipt, message.Value with { Bytes = message.Value.Bytes.ToArray() }));
                 bytes += message.Value.Bytes.Length;
                 isFull = bytes >= ResponseBytesMax;
             }
-            else if (!await TryGiveUpAsync(queue, receipt, message.Value).ConfigureAwait(false))
+            else if (!await TryGiveUpAsync(queue, receipt, message.Value, retries).ConfigureAwait(false))
                 back.Add(receipt.For(JobAction.Release, JobTimes.DelayAfter(receipt), LetterRefused));
         }
         await GiveBackAsync(queue, back).ConfigureAwait(false);
@@ -171,12 +170,13 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     }
 
     // A full dead-letter topic must not hold up the other jobs.
-    private static async Task<bool> TryGiveUpAsync(DoorQueue queue, PostedReceipt receipt, StoredMessage message)
+    private static async Task<bool> TryGiveUpAsync(
+        DoorQueue queue, PostedReceipt receipt, StoredMessage message, RetrySchedule retries)
     {
         try
         {
-            string cause = DeadLetters.CauseOfExhaustion(receipt.Settings.Tries);
-            await queue.GiveUpAsync(receipt, message, cause).ConfigureAwait(false);
+            string cause = retries.CauseOfExhaustion(receipt.Job);
+            await queue.GiveUpAsync(receipt, message, cause, retries.AttemptsOf(receipt.Job)).ConfigureAwait(false);
             return true;
         }
         catch (Exception error) when (Problem.Of(error) is not null)
@@ -312,7 +312,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         return (await TopicRoutes.ApplyAsync(requests, take).ConfigureAwait(false))[0];
     }
 
-    private sealed record TakeRequest(TopicStep Step, TakeSettings Settings, TimeSpan Wait, long BytesMax);
+    private sealed record TakeRequest(
+        TopicStep Step, int? Tries, TimeSpan RetryFor, string DeadLetters, TimeSpan Wait, long BytesMax);
 
     private sealed record Job(PostedReceipt Receipt, StoredMessage Message);
 }

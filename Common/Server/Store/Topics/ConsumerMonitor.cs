@@ -102,10 +102,20 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             ulong unfinished = queue.Topic.Partitions[position.Partition].End - finished;
             Job? head = queue.Find(position.Partition, position.Offset);
             bool isUnderWay = head is { Info.State: not JobState.Ready };
-            bool hasWaitingJobs = unfinished > (isUnderWay ? 1u : 0);
+            bool hasWork = unfinished > (isUnderWay ? 1u : 0) || IsHeld(consumer, position);
             stalls[position.Partition].Note(
-                head is null ? allFinished : finished, hasWaitingJobs && !queue.IsPaused, now, head?.Info.Offset);
+                head is null ? allFinished : finished, hasWork && !queue.IsPaused, now, head?.Info.Offset);
         }
+    }
+
+    // Whether the oldest message is to blame if a partition stalls, and not the lack of a process. The cluster does not
+    // hear of the failures of an ordered consumer, so there it is enough that a member owns the partition.
+    private static bool IsHeld(Consumer consumer, ConsumerPosition position)
+    {
+        if (consumer.Queue is not { } queue)
+            return position.Owner.Length > 0;
+        return queue.IsFifo && queue.Find(position.Partition, position.Offset) is { } head
+            && FifoOrder.HoldsUp(head.Info);
     }
 
     private static long NewestMicrosOf(Topic topic) =>
@@ -183,6 +193,7 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             if (consumer.Queue is { IsFifo: true } && position.OpenJobs > 0)
                 progress.StalledJob = position.Offset;
         }
+        AddHolder(progress, consumer, stalls);
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
             progress.Dead += replayer.LagOf(isArchived: false);
@@ -199,6 +210,20 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
             progress.DeadMicros = Math.Max(progress.DeadMicros, NewestMicrosOf(letters));
         }
         return progress;
+    }
+
+    private void AddHolder(ConsumerProgress progress, Consumer consumer, Stall[] stalls)
+    {
+        foreach ((ConsumerPosition position, Stall stall) in consumer.Info.Positions.Zip(stalls))
+        {
+            if (stall.SinceMicros is not { } sinceMicros || !IsHeld(consumer, position))
+                continue;
+            uint seconds = (uint)((clock.MonotonicMicros - sinceMicros) / SecondMicros);
+            if (seconds <= progress.HeldSeconds)
+                continue;
+            progress.Holder = new JobPlace { Partition = position.Partition, Offset = position.Offset };
+            progress.HeldSeconds = seconds;
+        }
     }
 
     private sealed class Observation

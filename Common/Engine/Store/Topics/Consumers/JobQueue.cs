@@ -238,6 +238,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             if (!job.Info.Excused)
             {
                 job.Info.Lapses++;
+                if (IsFifo && state.Rules.FifoJobsCountCrashes)
+                    job.Info.Crashes++;
                 FailedCount++;
                 KeepError(job, JobErrors.Lapsed);
             }
@@ -403,6 +405,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
             },
             Attempt = info.Attempts,
             Suspect = job.IsSuspect,
+            Crashes = info.Crashes,
         };
     }
 
@@ -425,7 +428,10 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
                 else
                     FailedCount++;
                 if (receipt.Action == Action.Release || !receipt.Error.IsEmpty)
+                {
                     KeepError(job, receipt.Error);
+                    job.Info.Crashes = 0;
+                }
                 if (receipt.AfterMs == 0)
                     Move(job, JobState.Ready, timeMicros);
                 else
