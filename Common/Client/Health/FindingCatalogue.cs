@@ -509,6 +509,10 @@ internal static class FindingCatalogue
         Alert = "ChorusConsumerStalled",
     });
 
+    public static readonly FindingKind JobUndelivered = Add(new(
+        "job_undelivered", Severity.Notice, FindingSource.Server, "A job does not reach its workers.",
+        "The last download of a job has failed. That costs it no attempt, and it comes again after a delay."));
+
     public static readonly FindingKind OldJob = Add(new(
         "old_job", Severity.Notice, FindingSource.Server, "A job is an hour old.",
         "The oldest unfinished job of a work queue is an hour old. The topic keeps all later messages.")

@@ -104,6 +104,18 @@ internal static class ConsumerFindings
                 cure);
         }
 
+        if (progress.FirstUndelivered is { } job)
+        {
+            string others = progress.Undelivered > 1
+                ? $", and so has that of {Plural.Grouped(progress.Undelivered - 1, "other job")}"
+                : "";
+            yield return FindingCatalogue.JobUndelivered.Of(
+                $"the download of job {job.Offset} of partition {job.Partition} of {name} has failed{others}",
+                $"Client consumer jobs {words} shows the cause. Check the link of its workers, and any proxy that "
+                    + $"limits responses, or run Client consumer give-up {words} -job {job.Offset} -partition "
+                    + job.Partition);
+        }
+
         TimeSpan age = consumer.Jobs?.AgeOfOldest(logTime) ?? TimeSpan.Zero;
         if (age >= JobAgeMax)
         {

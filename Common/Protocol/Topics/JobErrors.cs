@@ -23,10 +23,19 @@ internal static class JobErrors
     public const int QueriedMax = 256;
 
     private const int CommandBytesMax = 256 << 10;
+    private const string DownloadFailure = "its download has failed: ";
+
+    private static readonly byte[] DownloadFailureBytes = Encoding.UTF8.GetBytes(DownloadFailure);
 
     /// <summary>The error of a job whose lease has run out.</summary>
     public static ByteString Lapsed { get; } =
         ByteString.CopyFromUtf8("its worker has crashed, hung or lost its lease");
+
+    /// <summary>The error of a job whose message has not reached its worker.</summary>
+    public static string OfDownload(string cause) => DownloadFailure + cause;
+
+    /// <summary>Whether an error is from <see cref="OfDownload"/>.</summary>
+    public static bool IsOfDownload(ByteString error) => error.Span.StartsWith(DownloadFailureBytes);
 
     /// <summary>The form in which a worker sends an error.</summary>
     public static ByteString Encode(string error) =>

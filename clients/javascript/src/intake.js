@@ -15,6 +15,8 @@ export class Intake {
   #window;
   /** The mean of the last take that had any jobs. Before that, only `bytesMax` limits a take. */
   #jobBytes = 1;
+  /** Whether the last download has failed. Jobs then come singly, so that one which never arrives delays no other. */
+  #hasBroken = false;
 
   /** @param {number} leaseMs */
   constructor(leaseMs) {
@@ -28,6 +30,7 @@ export class Intake {
 
   /** How many jobs probably fit. The server gives the others back. */
   get jobsMax() {
+    if (this.#hasBroken) return 1;
     return Math.max(1, Math.floor(this.#window.bytes / this.#jobBytes));
   }
 
@@ -37,7 +40,12 @@ export class Intake {
    */
   noteTake(jobs, { bytes, ms }) {
     if (jobs === 0) return;
+    this.#hasBroken = false;
     this.#jobBytes = bytes / jobs;
     this.#window.adjust(bytes, ms, this.#targetMs);
+  }
+
+  noteBreak() {
+    this.#hasBroken = true;
   }
 }

@@ -1,6 +1,6 @@
 // Takes the jobs of a queue. An Attempt does the rest for each.
 
-import { ChorusError, hasCode, isTemporary, refuseUnknown } from "./errors.js";
+import { ChorusError, hasCode, isOutage, isTemporary, refuseUnknown } from "./errors.js";
 import { Intake } from "./intake.js";
 import { Attempt } from "./job.js";
 import { Leases } from "./leases.js";
@@ -78,8 +78,7 @@ export async function work(target, options) {
   let lastNote;
   while (!isStopping()) {
     try {
-      const query = `${settings}&limit=${Math.min(places.free, intake.jobsMax)}`;
-      const { messages, note } = await take(queue, query, intake, suspects.size > 0);
+      const { messages, note } = await take(queue, `${settings}`, places.free, intake, suspects.size > 0);
       // Such as a pause, or a topic that is missing because its name is mistyped.
       if (note && note !== lastNote)
         queue.onError(new ChorusError({ code: "idle", detail: `a worker waits: ${note}` }));
@@ -102,16 +101,18 @@ export async function work(target, options) {
 /**
  * Waits for the end of any outage.
  * @param {Queue} queue
- * @param {string} query
+ * @param {string} settings
+ * @param {number} freePlaces
  * @param {Intake} intake
  * @param {boolean} holdsSuspect
  * @returns {Promise<{messages: Fields[], note?: string}>}
  */
-async function take(queue, query, intake, holdsSuspect) {
+async function take(queue, settings, freePlaces, intake, holdsSuspect) {
   const headers = { "X-Chorus-Holds-Suspect": `${holdsSuspect}`, "X-Chorus-Bytes-Max": `${intake.bytesMax}` };
   for (let failures = 1; !queue.isStopping(); failures++) {
     try {
-      const { json, download } = await takeOnce(queue, { path: `${queue.path}/take?${query}`, body: "", headers });
+      const path = `${queue.path}/take?${settings}&limit=${Math.min(freePlaces, intake.jobsMax)}`;
+      const { json, download } = await takeOnce(queue, { path, body: "", headers }, intake);
       intake.noteTake(json.messages.length, download);
       return json;
     } catch (error) {
@@ -127,23 +128,47 @@ async function take(queue, query, intake, holdsSuspect) {
  * A job that may need longer than its lease to arrive has its receipt in a header, so that it is renewed meanwhile.
  * @param {Queue} queue
  * @param {Request} request
+ * @param {Intake} intake
  */
-async function takeOnce({ servers, leases, path }, request) {
+async function takeOnce(queue, request, intake) {
+  const { servers, leases } = queue;
   let receipt = "";
+  let takeName = "";
   const onHeaders = (/** @type {Headers} */ headers) => {
+    takeName = headers?.get("X-Chorus-Take") ?? "";
     receipt = headers?.get("X-Chorus-Receipt") ?? "";
     if (receipt) leases.hold(receipt, () => {});
   };
   try {
     return await servers.sendOnce({ ...request, onHeaders });
   } catch (error) {
-    // The attempt counts, or a job that can never arrive would hold its FIFO partition for ever. If the release fails
-    // too, the lease lapses.
-    const body = JSON.stringify({ receipts: [receipt], error: `its download has failed: ${error}` });
-    if (receipt) await servers.send({ path: `${path}/release`, body, isForJob: true }).catch(() => {});
+    if (takeName) {
+      intake.noteBreak();
+      await giveBack(queue, takeName, error);
+    }
     throw error;
   } finally {
     leases.drop(receipt);
+  }
+}
+
+/**
+ * Returns the jobs of a response that has not arrived, with their attempts. It waits for the end of an outage, because
+ * a lease that lapses instead counts as a crash, and this worker's next take would void the receipts.
+ * @param {Queue} queue
+ * @param {string} takeName
+ * @param {unknown} cause
+ */
+async function giveBack({ servers, path, isStopping }, takeName, cause) {
+  const body = JSON.stringify({ take: takeName, error: `${cause}` });
+  for (let failures = 1; ; failures++) {
+    try {
+      await servers.send({ path: `${path}/release`, body, isForJob: true });
+      return;
+    } catch (error) {
+      if (!isOutage(error) || isStopping()) return;
+      await pause(backoffMs(failures));
+    }
   }
 }
 

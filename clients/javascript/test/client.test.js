@@ -146,23 +146,19 @@ test("a client", { concurrency: true, timeout: 280_000 }, async (t) => {
     assert.doesNotMatch(jobs[1].error, /node:/);
   });
 
-  it("gives up a job whose download always breaks, so that its FIFO queue goes on", async (name) => {
-    let breaks = 0;
-    async function breakLargeJobs(url, request) {
-      const response = await fetch(url, request);
-      if (!response.headers.has("X-Chorus-Receipt")) return response;
-      const text = await response.text();
-      // A worker that never gives up gets the job in the end, so that the test fails instead of hanging.
-      return new Response(++breaks > 3 ? text : text.slice(0, 100), { headers: response.headers });
-    }
+  it("uses no attempt for a download that breaks, and lets the other jobs go on", async (name) => {
     const handled = [];
-    const handler = (job) => handled.push(job.offset);
-    const client = connect({ fetch: breakLargeJobs });
-    await workOff(name, ["".padEnd(20_000), "small"], handler, { fifo: true, tries: 2 }, client);
-    const [dead] = (await read(name, "/consumer/c/jobs")).jobs;
-    assert.deepEqual(handled, [1]);
-    assert.equal(breaks, 2);
-    assert.match(dead.error, /^its download has failed/);
+    async function cutOffFirstJob(url, request) {
+      const response = await fetch(url, request);
+      if (!url.includes("/take?")) return response;
+      const text = await response.text();
+      const isCutOff = text.includes("cut off") && handled.length < 2;
+      return new Response(isCutOff ? text.slice(0, 50) : text, response);
+    }
+    const handler = (job) => handled.push(`${job.value} ${job.attempt}`);
+    const options = { concurrency: 3, tries: 1, leaseMs: 600_000 };
+    await workOff(name, ["cut off", "a", "b"], handler, options, connect({ fetch: cutOffFirstJob }));
+    assert.deepEqual(handled.sort(), ["a 1", "b 1", "cut off 1"]);
   });
 
   it("retries a FIFO job until it succeeds, but not one that is not JSON", async (name) => {

@@ -68,6 +68,7 @@ export class ModelQueue {
     this.world = world;
     this.jobs = sizes.map((bytes, offset) => ({ offset, bytes, attempt: 0, leasedUntil: -1, isDone: false }));
     world.routes.take = (request) => this.#take(request);
+    world.routes.release = ({ releasedTake }) => this.#refund(releasedTake.split(","));
     world.routes.extend = ({ receipts }) => this.#settle(receipts, (job) => this.#lease(job));
     world.routes.ack = ({ receipts }) => this.#settle(receipts, (job) => Object.assign(job, { isDone: true }));
   }
@@ -92,7 +93,14 @@ export class ModelQueue {
     }
     if (messages.length === 0) await new Promise((resolve) => setTimeout(resolve, 2_000));
     if (bytesLeft < 0) request.receipt = messages[0].receipt;
+    if (messages.length > 0) request.take = messages.map(({ receipt }) => receipt).join();
     return { messages };
+  }
+
+  #refund(receipts) {
+    const held = this.jobs.filter((job) => receipts.includes(`${job.offset} ${job.attempt}`));
+    for (const job of held) Object.assign(job, { attempt: job.attempt - 1, leasedUntil: this.world.now + 1_000 });
+    return { released: held.length };
   }
 
   #lease(job) {

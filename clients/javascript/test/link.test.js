@@ -324,6 +324,20 @@ scenario("a worker's first take fills its places", async (world, client) => {
   assert.ok(queue.isDone);
 });
 
+scenario("the jobs of a download that stalls keep their attempts", async (world, client) => {
+  const queue = new ModelQueue(world, [40_000, 40_000]);
+  const stop = new AbortController();
+  world.bytesPerSecond = 16_000;
+  setTimeout(() => Object.assign(world, { bytesPerSecond: 1 }), 2_000);
+  setTimeout(() => Object.assign(world, { bytesPerSecond: 16_000 }), 60_000);
+  const working = client.work("t", "c", () => {}, { concurrency: 2, signal: stop.signal });
+  while (!queue.isDone) await sleep(1_000);
+  stop.abort();
+  await working;
+  assert.ok(world.requests.some(({ route }) => route === "release"));
+  assert.equal(queue.lapses, 0);
+});
+
 scenario("a call without a connection says that it is unsent", async (world, client) => {
   setAll(world, "down");
   await assert.rejects(client.set("k", 1), (error) => error.problem.unsent === "no_listener");

@@ -211,6 +211,7 @@ export class World {
       key: headers["Idempotency-Key"],
       messages: searchParams.has("batch") ? JSON.parse(body) : undefined,
       receipts: /extend$|ack$/.test(pathname) ? JSON.parse(body).receipts : [],
+      releasedTake: pathname.endsWith("/release") ? JSON.parse(body).take : undefined,
     };
     this.requests.push(request);
     server.openMax = Math.max(server.openMax, ++server.open);
@@ -229,6 +230,7 @@ export class World {
       const fields = {
         "Content-Type": "application/json",
         "X-Chorus-Receipt": request.receipt ?? null,
+        "X-Chorus-Take": request.take ?? null,
       };
       const link = server.state === "trickling" ? Object.assign(new Link(), { bytesPerSecond: 10 }) : this.downlink;
       if (link.bytesPerSecond < Infinity) {

@@ -21,15 +21,23 @@ class Intake:
         self._window = Window(self._target * FIRST_BYTES_PER_SECOND, GROWTH_MAX)
         # The mean of the last take that had any jobs. Before that, only `bytes_max` limits a take.
         self._job_bytes = 1.0
+        # Whether the last download has failed. Jobs then come singly, so that one which never arrives delays no other.
+        self._has_broken = False
 
     def bytes_max(self) -> int:
         return math.ceil(self._window.size)
 
     def jobs_max(self) -> int:
         """How many probably fit. The server gives the others back."""
+        if self._has_broken:
+            return 1
         return max(1, int(self._window.size / self._job_bytes))
 
     def note_take(self, jobs: int, size: int, seconds: float) -> None:
         if jobs:
+            self._has_broken = False
             self._job_bytes = size / jobs
             self._window.adjust(size, seconds, self._target)
+
+    def note_break(self) -> None:
+        self._has_broken = True

@@ -1,12 +1,12 @@
 import asyncio
 import inspect
+import itertools
 import threading
 from collections.abc import Callable
-from contextlib import suppress
 from numbers import Number
 from urllib.parse import urlencode
 
-from ._errors import ChorusError, check_type, is_temporary, log
+from ._errors import ChorusError, check_type, is_outage, is_temporary, log
 from ._intake import Intake
 from ._job import NOT_PLAIN, Attempt, Queue
 from ._leases import Leases
@@ -90,7 +90,7 @@ class Worker:
             self._queue.background.start(self._leases.renew_until_closed())
             while not self._queue.is_stopping():
                 await self._await_attempts(self._concurrency - 1)
-                for fields in await self._take(min(self._concurrency - self._running, self._intake.jobs_max())):
+                for fields in await self._take(self._concurrency - self._running):
                     if fields.get("suspect"):
                         self._suspects.add(fields["receipt"])
                     self._queue.background.start(self._attempt(fields), self._ended_attempts)
@@ -108,7 +108,7 @@ class Worker:
         while await self._ended_attempts.get(None if self._running > running_max else 0):
             self._running -= 1
 
-    async def _take(self, limit: int) -> list[Fields]:
+    async def _take(self, free_places: int) -> list[Fields]:
         """Waits for the end of any outage."""
         failures = 0
         while not self._queue.is_stopping():
@@ -116,6 +116,7 @@ class Worker:
                 "X-Chorus-Holds-Suspect": "true" if self._suspects else "false",
                 "X-Chorus-Bytes-Max": str(self._intake.bytes_max()),
             }
+            limit = min(free_places, self._intake.jobs_max())
             request = Request(f"{self._take_path}&limit={limit}", b"", headers, "POST")
             try:
                 reply = await self._take_once(request)
@@ -133,30 +134,40 @@ class Worker:
 
     async def _take_once(self, request: Request) -> Reply:
         """A job that may need longer than its lease to arrive has its receipt in a header, and is renewed meanwhile."""
-        receipt = ""
+        receipt = take_name = ""
 
         def hold(header: Callable[[str], str | None]) -> None:
-            nonlocal receipt
+            nonlocal receipt, take_name
+            take_name = header("X-Chorus-Take") or ""
             if receipt := header("X-Chorus-Receipt") or "":
                 self._leases.hold(receipt, self._runtime.mailbox())
 
         try:
             return await self._queue.servers.send_once(request._replace(on_headers=hold))
         except ChorusError as error:
-            if receipt:
-                await self._give_back(receipt, error)
+            if take_name:
+                self._intake.note_break()
+                await self._give_back(take_name, error)
             raise
         finally:
             self._leases.drop(receipt)
 
-    async def _give_back(self, receipt: str, error: ChorusError) -> None:
-        """The attempt counts, or a job that can never arrive would hold its FIFO partition for ever.
+    async def _give_back(self, take_name: str, cause: ChorusError) -> None:
+        """Returns the jobs of a response that has not arrived, with their attempts.
 
-        If the release fails too, the lease lapses.
+        It waits for the end of an outage, because a lease that lapses instead counts as a crash, and this worker's next
+        take would void the receipts.
         """
-        body = encode({"receipts": [receipt], "error": f"its download has failed: {error}"})
-        with suppress(ChorusError):
-            await self._queue.servers.send(Request(f"{self._queue.path}/release", body, method="POST", is_for_job=True))
+        body = encode({"take": take_name, "error": str(cause)})
+        release = Request(f"{self._queue.path}/release", body, method="POST", is_for_job=True)
+        for failures in itertools.count(1):
+            try:
+                await self._queue.servers.send(release)
+                return
+            except ChorusError as error:
+                if not is_outage(error) or self._queue.is_stopping():
+                    return
+            await self._runtime.sleep(backoff(failures))
 
     def _report(self, note: str | None) -> None:
         """Such as a pause, or a topic that is missing because its name is mistyped."""

@@ -56,7 +56,7 @@ class ModelQueue:
         self.world = world
         self.lapses = 0
         self.jobs = [SimpleNamespace(size=size, attempt=0, leased_until=-1, is_done=False) for size in sizes]
-        world.routes = {"take": self._take, "extend": self._settle, "ack": self._settle}
+        world.routes = {"take": self._take, "extend": self._settle, "ack": self._settle, "release": self._refund}
 
     def is_done(self):
         return all(job.is_done for job in self.jobs)
@@ -77,9 +77,18 @@ class ModelQueue:
             place = {"partition": 0, "offset": offset, "time": "2030-01-01T00:00:00Z", "attempt": job.attempt}
             messages.append({**place, "value": " " * job.size, "receipt": f"{offset} {job.attempt}"})
         if bytes_left < 0:
-            request.receipt = messages[0]["receipt"]
+            request.response_headers["X-Chorus-Receipt"] = messages[0]["receipt"]
+        request.response_headers["X-Chorus-Take"] = ",".join(message["receipt"] for message in messages)
         request.wait = 0 if messages else 2
         return {"messages": messages}
+
+    def _refund(self, request):
+        receipts = request.released_take.split(",")
+        held = [job for offset, job in enumerate(self.jobs) if f"{offset} {job.attempt}" in receipts]
+        for job in held:
+            job.attempt -= 1
+            job.leased_until = self.world.now + 1
+        return {"released": len(held)}
 
     def _settle(self, request):
         outcomes = []

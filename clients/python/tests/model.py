@@ -109,7 +109,7 @@ class ModelResponse:
         is_stream = isinstance(content, bytes)
         self.status = content.get("status", 200) if isinstance(content, dict) else 200
         kind = "text/event-stream" if is_stream else "application/problem+json"
-        self.header = {"Content-Type": kind, "X-Chorus-Receipt": request.receipt}.get
+        self.header = {"Content-Type": kind, **request.response_headers}.get
         self._rest = content if is_stream else json.dumps(content).encode()
         if request.server.state == "trickling":
             self._rest, link = self._rest.ljust(1000), Link(10)
@@ -220,7 +220,8 @@ class World(TaskRuntime):
             is_open=True,
             has_connected=False,
             wait=0,
-            receipt=None,
+            response_headers={},
+            released_take=json.loads(request.body).get("take") if parts.path.endswith("/release") else None,
             is_leaderless=self.leaderless and self.leaderless in f"{request.path} {request.body}",
             process=self.process,
             route=parts.path.split("/")[-1],

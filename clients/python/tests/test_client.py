@@ -263,21 +263,20 @@ class ClientTests(unittest.TestCase):
         self.assertIn("caused by KeyError: 'ink'", jobs[1]["error"])
         self.assertIn("at print_label test_client.py:", jobs[1]["error"])
 
-    def test_a_job_whose_download_always_breaks_is_given_up_so_that_its_fifo_queue_goes_on(self):
-        async def break_large_jobs(response, transfer=None):
+    def test_a_download_that_breaks_uses_no_attempt_and_the_other_jobs_go_on(self):
+        async def cut_off_first_job(response, transfer=None):
             body = await body_of(response, transfer)
-            # A worker that never gives up gets the job in the end, so that the test fails instead of hanging.
-            if response.header("X-Chorus-Receipt") and len(breaks) < 3:
-                breaks.append(ConnectionResetError())
-                raise breaks[-1]
+            if b"cut off" in body and len(handled) < 2:
+                raise ConnectionResetError
             return body
 
-        breaks, handled = [], []
-        self.use(patch("chorus_client._servers.body_of", break_large_jobs))
-        self.work_off([" " * 20_000, "small"], lambda job, _: handled.append(job.offset), fifo=True, tries=2)
-        self.assertEqual(handled, [1])
-        self.assertEqual(len(breaks), 2)
-        self.assertRegex(self.ask("/consumer/c/jobs")["jobs"][0]["error"], "^its download has failed")
+        def handle(job, _):
+            handled.append(f"{job.value} {job.attempt}")
+
+        handled = []
+        self.use(patch("chorus_client._servers.body_of", cut_off_first_job))
+        self.work_off(["cut off", "a", "b"], handle, concurrency=3, tries=1)
+        self.assertEqual(sorted(handled), ["a 1", "b 1", "cut off 1"])
 
     def test_a_fifo_job_is_retried_until_it_succeeds_but_not_one_that_is_not_json(self):
         def book(job, _):

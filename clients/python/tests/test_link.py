@@ -295,23 +295,20 @@ class AsyncioTests(unittest.TestCase):
         await client.set("k", " " * 930_000)
 
     @scenario()
-    async def test_a_job_whose_download_stalls_is_given_back_without_using_an_attempt(self, world, client):
-        stop, releases = asyncio.Event(), []
-
-        def take(request):
-            request.receipt = "r"
-            asyncio.get_running_loop().call_later(5, world.set_rate, 1)
-            asyncio.get_running_loop().call_later(25, world.set_rate, 16_000)
-            stop.set()
-            return {"messages": [{"value": " " * 1_000_000}]}
-
+    async def test_the_jobs_of_a_download_that_stalls_keep_their_attempts(self, world, client):
+        queue, stop = ModelQueue(world, [40_000, 40_000]), asyncio.Event()
         world.set_rate(16_000)
-        world.routes = {"take": take, "extend": lambda _: {"outcomes": ["ok"]}}
-        world.routes["release"] = lambda request: releases.append(request) or {}
+        asyncio.get_running_loop().call_later(2, world.set_rate, 1)
+        asyncio.get_running_loop().call_later(60, world.set_rate, 16_000)
         logging.disable(logging.WARNING)
         self.addCleanup(logging.disable, logging.NOTSET)
-        await client.work("t", "c", lambda *_: None, stop=stop)
-        self.assertTrue(releases)
+        working = asyncio.create_task(client.work("t", "c", lambda *_: None, concurrency=2, stop=stop))
+        while not queue.is_done():
+            await asyncio.sleep(1)
+        stop.set()
+        await working
+        self.assertIn("release", [request.route for request in world.requests])
+        self.assertEqual(queue.lapses, 0)
 
     @scenario()
     async def test_a_lone_upload_survives_when_a_fast_link_becomes_slow(self, world, client):

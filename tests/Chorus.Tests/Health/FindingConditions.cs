@@ -113,6 +113,7 @@ internal static class FindingConditions
         ["consumer_lost_messages"] = scene => scene.AddConsumer(new() { Lost = 3, LostMicros = Ago(600) }),
         ["partition_held"] = scene => scene.AddConsumer(new() { Holder = new() { Offset = 7 }, HeldSeconds = 1_000 }),
         ["consumer_stalled"] = scene => scene.AddConsumer(new() { StalledSeconds = 1_000 }),
+        ["job_undelivered"] = scene => scene.AddConsumer(new() { Undelivered = 2, FirstUndelivered = new() }),
         ["old_job"] = scene => scene.AddConsumer(new(), new JobCounts { OldestMicros = Ago(4_000) }),
         ["dead_letters"] = scene => scene.AddConsumer(new() { Dead = 2, DeadMicros = Ago(60) }),
         ["consumer_paused"] = scene => scene.AddConsumer(new() { Paused = true }),

@@ -425,6 +425,29 @@ public sealed class JobRouteTests(DoorServers servers)
         Assert.Equal(isLarge ? $"{job["receipt"]}" : null, receipts?.Single());
     }
 
+    [Fact]
+    public async Task The_jobs_of_a_broken_download_are_delayed_keep_their_attempts_and_are_named_by_a_finding()
+    {
+        await PublishAsync("other", "a", "b");
+        JsonNode[] other = await TakeAsync("lease=1h");
+        using HttpResponseMessage broken =
+            await servers.Http.PostAsync($"topic/{_topic}/consumer/c/take?limit=2&tries=1&lease=1h", null);
+        string take = broken.Headers.GetValues("X-Chorus-Take").Single();
+        string release = $$"""{"take": "{{take}}", "error": "cut off"}""";
+
+        await PostAsync("consumer/c/release", $$"""{"take": "{{take}}", "delay": 0}""", 400);
+        await PostAsync("consumer/c/release", """{"take": "none"}""", 400);
+        Assert.Equal(2, (int)(await PostAsync("consumer/c/release", release))["released"]!);
+        Assert.Equal(0, (int)(await PostAsync("consumer/c/release", release))["released"]!);
+
+        string finding = $"the download of job 1 of partition 0 of consumer c of topic {_topic} has failed";
+        await Waiting.UntilAsync(
+            async () => (await servers.Http.GetStringAsync("status")).Contains(finding), "a finding names the job");
+        Assert.Equal("ok", OutcomesOf(await SettleAsync("ack", other)));
+        JsonNode again = Assert.Single(await TakeAsync("tries=1&wait=30"));
+        Assert.Equal("a 1", $"{again["value"]} {again["attempt"]}");
+    }
+
     private static string OutcomesOf(JsonNode response) => string.Join(' ', response["outcomes"]!.AsArray());
 
     // Three jobs whose worker has crashed twice.

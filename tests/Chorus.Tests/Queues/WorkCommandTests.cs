@@ -48,7 +48,6 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
             [ "$CHORUS_JOB_OFFSET" = 1 ] || [ "$CHORUS_JOB_ATTEMPT" = 8 ] || exit 1
             echo "$(cat) $CHORUS_JOB_ATTEMPT" >> in-order
             """;
-        Store.Run("command-version", $"{CommandVersions.Newest}", "-yes");
         Store.Run("publish", "patient", "first");
         Store.Run("publish", "patient", "second");
 

@@ -223,7 +223,7 @@ internal sealed class JobRunner
         catch (ChorusClientException error) when (TopicResponses.IsOutage(error))
         {
             outage = error;
-            job.Release(_refunds.Next(IdOf(job)), usesAttempt: false, $"its message cannot be read: {error.Message}");
+            job.Release(_refunds.Next(IdOf(job)), usesAttempt: false, JobErrors.OfDownload(error.Message));
         }
         if (outage != _readOutage)
             Note(() => _readOutage = outage);

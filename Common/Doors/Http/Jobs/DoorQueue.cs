@@ -73,6 +73,15 @@ internal sealed class DoorQueue(HttpContext context, TopicRequests requests, Job
         throw new ProblemException(problem);
     }
 
+    /// <summary>The valid receipts of all jobs that were handed out together with one.</summary>
+    public async Task<JobReceipt[]> FindReceiptsOfTakeAsync(JobReceipt one)
+    {
+        var query = new TopicQuery { Consumer = Consumer, OpenJobs = true, TakenBy = one.Index };
+        TopicInfo? found = await requests.PollAsync(Topic, query, CancellationToken.None).ConfigureAwait(false);
+        IEnumerable<TopicRecord.Types.Job> jobs = found?.OpenJobs?.Jobs ?? [];
+        return [.. jobs.Select(job => new JobReceipt(one) { Partition = job.Partition, Offset = job.Offset })];
+    }
+
     /// <summary>The message of a job; null if an operator has trimmed it.</summary>
     public ValueTask<StoredMessage?> ReadAsync(TopicResult topic, TakenJob job) =>
         pages.ReadAsync(Topic, topic, job, CancellationToken.None);

@@ -43,7 +43,12 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
 
     public async Task ReleaseAsync(HttpContext context)
     {
-        Settlement request = await ReadAsync(context, "delay", "error", "refund").ConfigureAwait(false);
+        Settlement request = await ReadAsync(context, "delay", "error", "refund", "take").ConfigureAwait(false);
+        if (request.Fields["take"] is not null)
+        {
+            await ReleaseTakeAsync(context, request).ConfigureAwait(false);
+            return;
+        }
         TimeSpan? delay = JobTimes.DelayOf(JobTimes.TextOf(request.Fields, "delay"));
         string? cause = request.Fields.Text("error");
         bool refunds = request.Fields.Boolean("refund") ?? false;
@@ -109,6 +114,34 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
 
     private static string NameOf(JobOutcome outcome) => JsonNamingPolicy.SnakeCaseLower.ConvertName($"{outcome}");
 
+    // No handler has seen these jobs, so they get their attempts back. Their delay lets other jobs go on.
+    private async Task ReleaseTakeAsync(HttpContext context, Settlement request)
+    {
+        if (request.Fields["receipts"] is not null || request.Fields["delay"] is not null
+            || request.Fields["refund"] is not null)
+            throw JsonFields.Invalid("beside take, a release can have only error");
+        DoorQueue queue = request.Queue;
+        JobReceipt[] receipts = await queue.FindReceiptsOfTakeAsync(request.Receipts[0].Job.Receipt)
+            .ConfigureAwait(false);
+        string error = JobErrors.OfDownload(request.Fields.Text("error") ?? NoCause);
+        int released = 0;
+        // A replica of 0.11.0 lists all open jobs, of which the SETTLE then leaves those of other takes alone.
+        foreach (JobReceipt[] part in receipts.Chunk(JobRules.CountMax))
+        {
+            foreach (JobReceipt receipt in part)
+            {
+                receipt.Action = JobAction.Refund;
+                receipt.AfterMs = (uint)_refunds.Next(JobId.Of(queue.Consumer, receipt)).TotalMilliseconds;
+                receipt.Error = JobErrors.Encode(error);
+            }
+            JobErrors.Fit(part);
+            TopicResult result = await queue.SettleAsync(part).ConfigureAwait(false);
+            released += result.Outcomes.Count(outcome => outcome == JobOutcome.Ok);
+        }
+        await TopicRoutes.RespondAsync(context, budget, new JsonObject { ["released"] = released })
+            .ConfigureAwait(false);
+    }
+
     // A job that is finished is no error for a caller that wants it finished, so that a request can be repeated.
     private Task RespondAsync(
         HttpContext context, IList<JobOutcome> outcomes, bool needsOpenJobs, JsonArray? timers = null)
@@ -145,6 +178,8 @@ internal sealed class SettleRoutes(KvClient store, TopicRequests requests, JobPa
         if (known.Contains("error") && JsonFields.TryParse(body) is null)
             body = LenientJson.ReplaceInvalidText(body);
         var fields = new JsonFields(JsonFields.Parse(body), ["receipts", .. known]);
+        if (known.Contains("take") && fields["take"] is { } take)
+            return new Settlement(queue, fields, [Parse(take)]);
         string rule = $"receipts must be an array of 1 to {JobRules.CountMax} receipts";
         JsonElement[] texts = [.. PostedEffects.ItemsOf(fields["receipts"], rule).Take(JobRules.CountMax + 1)];
         if (texts.Length is 0 or > JobRules.CountMax)

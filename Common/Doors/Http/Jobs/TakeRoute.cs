@@ -25,6 +25,10 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
     private const string BytesHeader = "X-Chorus-Bytes-Max";
     private const string ReceiptHeader = "X-Chorus-Receipt";
 
+    // Names all jobs of a response, so that a worker can give them back if the body does not arrive. Their receipts
+    // would be too long for a header, but any one of them has the index that they share.
+    private const string TakeHeader = "X-Chorus-Take";
+
     // This takes a second at 128 kbit/s.
     private const int QuickBytesMax = 16_000;
 
@@ -145,7 +149,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
             catch (ChorusClientException error)
             {
                 unreadable = error;
-                back.Add(receipt.For(JobAction.Refund, _refunds.Next(JobId.Of(queue.Consumer, receipt.Job.Receipt))));
+                TimeSpan delay = _refunds.Next(JobId.Of(queue.Consumer, receipt.Job.Receipt));
+                back.Add(receipt.For(JobAction.Refund, delay, JobErrors.OfDownload(error.Message)));
                 continue;
             }
             if (message is null)
@@ -209,6 +214,8 @@ internal sealed class TakeRoute(TopicRequests requests, JobPages pages, DataGuar
         // The limit may be from before the link has slowed down, so it does not matter whether the job exceeds it.
         if (jobs is [var only] && body.Length > QuickBytesMax && request.BytesMax < long.MaxValue)
             context.Response.Headers[ReceiptHeader] = only.Receipt.Format(queue.Topic, queue.Consumer);
+        if (jobs.Count > 0)
+            context.Response.Headers[TakeHeader] = jobs[0].Receipt.Format(queue.Topic, queue.Consumer);
         context.Response.ContentType = "application/json; charset=utf-8";
         context.Response.ContentLength = body.Length;
         await context.Response.Body.WriteAsync(body, context.RequestAborted).ConfigureAwait(false);

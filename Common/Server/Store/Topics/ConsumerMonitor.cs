@@ -194,6 +194,11 @@ internal sealed class ConsumerMonitor(TopicState state, NodeId node, IClock cloc
                 progress.StalledJob = position.Offset;
         }
         AddHolder(progress, consumer, stalls);
+        if (consumer.Queue?.Undelivered.MinBy(job => (job.Info.Offset, job.Info.Partition)) is { Info: var first })
+        {
+            progress.Undelivered = (uint)consumer.Queue.Undelivered.Count;
+            progress.FirstUndelivered = new JobPlace { Partition = first.Partition, Offset = first.Offset };
+        }
         foreach (Consumer replayer in replayers.Where(one => one.LagOf(isArchived: false) > 0))
         {
             progress.Dead += replayer.LagOf(isArchived: false);

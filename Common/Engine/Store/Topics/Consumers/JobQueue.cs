@@ -27,6 +27,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     private readonly SortedSet<Job> _leased = new(Job.ByDeadline);
     private readonly SortedSet<Job> _delayed = new(Job.ByDeadline);
 
+    private readonly HashSet<Job> _undelivered = [];
+
     // The leased jobs that were handed out before.
     private int _leasedRetries;
 
@@ -37,6 +39,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
 
     /// <summary>The open jobs, in a fixed order.</summary>
     public IEnumerable<Job> Jobs => _byPartition.Values.SelectMany(jobs => jobs.Values);
+
+    /// <summary>Those whose last download has failed, in no order. They use no attempts, so they never die.</summary>
+    public IReadOnlyCollection<Job> Undelivered => _undelivered;
 
     /// <summary>Whether a worker holds a job.</summary>
     public bool HasLeases => _leased.Count > 0;
@@ -196,7 +201,9 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
         _byPartition.GetValueOrDefault(position.Partition)?.Values ?? Enumerable.Empty<Job>();
 
     /// <summary>The open jobs for a query, without their errors, which would make the response too long.</summary>
-    public IEnumerable<TopicRecord.Types.Job> List() => Jobs.Select(job => Listed(job, ByteString.Empty));
+    /// <param name="takenBy">See <see cref="TopicQuery.TakenBy"/>; 0: all.</param>
+    public IEnumerable<TopicRecord.Types.Job> List(ulong takenBy = 0) =>
+        Jobs.Where(job => takenBy == 0 || job.Info.Receipt == takenBy).Select(job => Listed(job, ByteString.Empty));
 
     /// <summary>Some of them with their errors.</summary>
     public IEnumerable<TopicRecord.Types.Job> ListErrors(IEnumerable<JobReceipt> places) =>
@@ -481,6 +488,8 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         SetOf(job).Add(job);
         Leases.Add(job);
+        if (JobErrors.IsOfDownload(job.Info.Error))
+            _undelivered.Add(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries++;
     }
@@ -489,6 +498,7 @@ internal sealed class JobQueue(TopicState state, Topic topic, Consumer consumer)
     {
         if (SetOf(job).Remove(job))
             Leases.Remove(job);
+        _undelivered.Remove(job);
         if (job.Info is { State: JobState.Leased, Repeated: true })
             _leasedRetries--;
     }

@@ -340,7 +340,7 @@ internal sealed class TopicMachine(IStorePart keys, ISlots slots, KvStateMachine
             info.TimerPage = _state.Timers.List(topic, timers.Prefix, timers.After, limit);
         }
         if (query is { OpenJobs: true, Prefix: false })
-            info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List() ?? [] } };
+            info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.List(query.TakenBy) ?? [] } };
         else if (query is { ErrorsOf.Count: > 0, Prefix: false })
             info.OpenJobs = new OpenJobs { Jobs = { named?.Queue?.ListErrors(query.ErrorsOf) ?? [] } };
         foreach (ConsumerInfo consumer in info.Consumers)
