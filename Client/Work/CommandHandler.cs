@@ -30,11 +30,15 @@ internal sealed class CommandHandler(
     private long _quietUntilMs = long.MinValue;
     private bool _hasNotedOutage;
     private int _runningCount;
+    private int _deadLetterCount;
 
     public bool CanHang => false;
 
     /// <summary>Whether a command runs, or its files are still there.</summary>
     public bool IsBusy => Volatile.Read(ref _runningCount) > 0;
+
+    /// <summary>The jobs that this worker has given up.</summary>
+    public int DeadLetterCount => Volatile.Read(ref _deadLetterCount);
 
     public async Task<FailedAttempt?> HandleAsync(StoredMessage message, HeldJob job)
     {
@@ -73,8 +77,11 @@ internal sealed class CommandHandler(
             + (delay == TimeSpan.Zero ? "at once" : $"in {TopicWords.AgeText(Rounded(delay))}")
             + $": {failure.Cause}");
 
-    public void GaveUp(StoredMessage message, FailedAttempt failure) =>
+    public void GaveUp(StoredMessage message, FailedAttempt failure)
+    {
+        Interlocked.Increment(ref _deadLetterCount);
         topics.Warn($"warning: {NameOf(message)} is now a dead letter in {deadLetters}: {failure.Cause}");
+    }
 
     /// <summary>Says now and then what the worker waits for. Throws if waiting cannot help.</summary>
     public void Report(string? hindrance, ChorusClientException? outage)

@@ -66,8 +66,9 @@ internal sealed class WorkCommand(CommandContext context)
         "dead-letters", "TOPIC", "gets the jobs that are given up (default: {TOPIC}.NAME.dead)",
         text => TopicWords.Name("topic", text), null, null).WithoutVariable();
 
-    private readonly FlagOption<bool> _stopAtEnd =
-        Flag.Switch("stop-at-end", "stop when the consumer has no unfinished job").WithoutVariable();
+    private readonly FlagOption<bool> _stopAtEnd = Flag.Switch(
+        "stop-at-end", "stop when the consumer has no unfinished job; fail if this worker has made a dead letter")
+        .WithoutVariable();
 
     public Command Create()
     {
@@ -134,7 +135,8 @@ internal sealed class WorkCommand(CommandContext context)
         }
     }
 
-    private static async Task WorkAsync(
+    // Returns whether it has seen the end of the queue.
+    private static async Task<bool> WorkAsync(
         TopicOperations topics, WorkerOptions options, JobRunner runner, bool stopsAtEnd, TimeSpan grace)
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
@@ -143,6 +145,7 @@ internal sealed class WorkCommand(CommandContext context)
         Task running = runner.RunAsync(stop.Token, abort.Token);
         try
         {
+            bool isAtEnd = false;
             if (stopsAtEnd)
             {
                 Task end = AwaitEndAsync(topics with { Stop = stop.Token }, options);
@@ -150,14 +153,36 @@ internal sealed class WorkCommand(CommandContext context)
                 await stop.CancelAsync().ConfigureAwait(false);
                 if (end.IsFaulted)
                     await end.ConfigureAwait(false);
+                isAtEnd = end.IsCompletedSuccessfully;
             }
             await running.ConfigureAwait(false);
+            return isAtEnd;
         }
         finally
         {
             await abort.CancelAsync().ConfigureAwait(false);
             await runner.LeaveAsync().WaitAsync(LeaveTime, CancellationToken.None)
                 .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    // A script goes on after exit code 0 as if all jobs were done.
+    private static void CheckComplete(WorkerOptions options, string deadLetters, int deadLetterCount, bool isAtEnd)
+    {
+        if (deadLetterCount > 0)
+        {
+            string words = $"{options.Topic} {options.Consumer}";
+            string letters = Plural.Grouped(deadLetterCount, "dead letter");
+            throw ChorusException.Failed(
+                "dead_letters", $"this worker has made {letters} in {deadLetters}",
+                $"Client consumer jobs {words} -state dead shows the errors. When they are fixed, run Client consumer "
+                    + $"replay {words}");
+        }
+        if (!isAtEnd)
+        {
+            throw new ChorusException(
+                ExitCodes.Interrupted, "interrupted", "the worker was stopped before the end of the queue",
+                "Run it again for the remaining jobs");
         }
     }
 
@@ -188,13 +213,15 @@ internal sealed class WorkCommand(CommandContext context)
         var topics = new TopicOperations(
             context.Terminal, cluster, context.AnswerFor(parsed), context.KeyTextFor(parsed), stop);
         var handler = new CommandHandler(topics, options, deadLetters, processes);
+        bool stopsAtEnd = parsed.GetValue(_stopAtEnd);
+        bool isAtEnd = false;
         try
         {
             var letters = new DeadLetterTopic(topics.Cluster.Topics, deadLetters, options.Topic, options.Consumer);
             await CheckDeadLettersAsync(topics, letters, handler).ConfigureAwait(false);
             TimeSpan grace = TimeSpan.FromSeconds(parsed.GetValue(_grace));
             var runner = new JobRunner(topics.Cluster.Topics, options, deadLetters, handler);
-            await WorkAsync(topics, options, runner, parsed.GetValue(_stopAtEnd), grace).ConfigureAwait(false);
+            isAtEnd = await WorkAsync(topics, options, runner, stopsAtEnd, grace).ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (stop.IsCancellationRequested)
         {
@@ -206,6 +233,8 @@ internal sealed class WorkCommand(CommandContext context)
             for (TimeSpan waited = TimeSpan.Zero; handler.IsBusy && waited < CleanUpTime; waited += CleanUpPause)
                 await Task.Delay(CleanUpPause, CancellationToken.None).ConfigureAwait(false);
         }
+        if (stopsAtEnd)
+            CheckComplete(options, deadLetters, handler.DeadLetterCount, isAtEnd);
         return ExitCodes.Ok;
     }
 }

@@ -28,8 +28,9 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
             Store.Run("publish", "codes", job, "-key", "/");
         string[] words = ["-parallel", "3", "-tries", "2", "-retry-delay", "0", "--", "sh", "-c", Script];
 
-        Assert.Equal(ExitCodes.Ok, Work("codes", words));
+        Assert.Equal(ExitCodes.Failed, Work("codes", words));
 
+        Assert.Contains("this worker has made 3 dead letters in {codes}.c.dead", Store.Program.Error);
         Assert.Contains("job 1 of partition 0 is now a dead letter", Store.Program.Error);
         Assert.Contains("'sett a b' is neither", Store.Program.Error);
         Assert.Equal(["flaky/2", "good/1"], Values("codes.done"));
@@ -39,6 +40,27 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         Assert.Equal(ExitCodes.Ok, Work("codes", words));
         Assert.Equal(["bad/1", "fails/1", "flaky/2", "good/1", "typo/1"], Values("codes.done"));
         Assert.Equal(0, (int)Jobs("codes")["dead"]!);
+    }
+
+    [LinuxFact]
+    public void Stopping_at_the_end_fails_only_for_the_dead_letters_of_this_run()
+    {
+        Store.Run("publish", "batch", "bad");
+        Assert.Equal(ExitCodes.Failed, Work("batch", "--", "sh", "-c", "exit 65"));
+
+        Store.Run("publish", "batch", "good");
+        Assert.Equal(ExitCodes.Ok, Work("batch", "--", "true"));
+    }
+
+    [LinuxFact]
+    public async Task A_worker_that_is_stopped_before_the_end_that_it_was_to_reach_fails()
+    {
+        Store.Run("publish", "evicted", "job");
+
+        using Process worker = Start("evicted", "kill $PPID; exit 1", "-stop-at-end", "-retry-delay", "1h");
+
+        await worker.WaitForExitAsync().WaitAsync(Waiting.Patience);
+        Assert.Equal(ExitCodes.Interrupted, worker.ExitCode);
     }
 
     [LinuxFact]
@@ -259,7 +281,7 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         string[] work =
             ["work", topic, "-consumer", "c", "-tries", "1", "-stop-at-end", "-servers", sharded.Home.ClientAddress];
 
-        Assert.Equal(ExitCodes.Ok, sharded.Program.Run([.. work, "--", "sh", "-c", Script]));
+        Assert.Equal(ExitCodes.Failed, sharded.Program.Run([.. work, "--", "sh", "-c", Script]));
 
         Assert.Matches("job 1 of partition 0 is now a dead letter.*slot", sharded.Program.Error);
         Assert.Equal("done", sharded.Run("get", $"{{{topic}}}/near").Trim());
@@ -348,12 +370,12 @@ public sealed class WorkCommandTests(TopicCommandTests.Server server) : IClassFi
         }
     }
 
-    private Process Start(string topic, string script)
+    private Process Start(string topic, string script, params string[] flags)
     {
         string[] words =
         [
             Path.Combine(AppContext.BaseDirectory, "Client.dll"), "work", topic, "-consumer", "c", "-servers",
-            Store.Home.ClientAddress, "--", "sh", "-c", script,
+            Store.Home.ClientAddress, .. flags, "--", "sh", "-c", script,
         ];
         return Process.Start(new ProcessStartInfo(Environment.ProcessPath!, words)
         {

@@ -86,6 +86,9 @@ internal sealed class JobRunner
     private Exception? _failure;
     private CancellationToken _stopping;
 
+    // The dead letters that are being committed, or whose handler has not heard of them yet.
+    private int _unreportedLetters;
+
     /// <summary>Makes a runner.</summary>
     /// <param name="requests">The cluster.</param>
     /// <param name="options">The worker's settings.</param>
@@ -127,15 +130,17 @@ internal sealed class JobRunner
         {
             WorkerStatus status;
             Task changed;
+            bool hasReportedAll;
             lock (_lock)
             {
                 status = _status;
+                hasReportedAll = _unreportedLetters == 0;
                 _changed = NewSignal();
                 changed = _changed.Task;
             }
             if ((_failure ?? status.Failure) is { } failure)
                 ExceptionDispatchInfo.Throw(failure);
-            if (status.HasLeft)
+            if (status.HasLeft && (hasReportedAll || aborted.IsCancellationRequested))
                 return;
             _handler.Report(status.Hindrance, status.Outage ?? _readOutage);
             await changed.ConfigureAwait(false);
@@ -309,9 +314,7 @@ internal sealed class JobRunner
         {
             TopicStep[] steps =
                 await letters.PrepareAsync(message, failure.Text, attempts, job.Lost).ConfigureAwait(false);
-            if (await CommitAsync(job, new CommitEffects(null, steps), _deadLetters).ConfigureAwait(false)
-                == CommitOutcome.Committed)
-                _handler.GaveUp(message, failure);
+            await CommitLetterAsync(message, job, failure, steps).ConfigureAwait(false);
         }
         catch (ChorusClientException error)
         {
@@ -323,6 +326,22 @@ internal sealed class JobRunner
                 Counts = true,
                 Delay = WorkerOptions.DelayAfter(job.Attempt, OutageDelay),
             });
+        }
+    }
+
+    // The worker may leave as soon as the commit has succeeded, and the runner must not end before the report.
+    private async Task CommitLetterAsync(StoredMessage message, HeldJob job, FailedAttempt failure, TopicStep[] steps)
+    {
+        Note(() => _unreportedLetters++);
+        try
+        {
+            if (await CommitAsync(job, new CommitEffects(null, steps), _deadLetters).ConfigureAwait(false)
+                == CommitOutcome.Committed)
+                _handler.GaveUp(message, failure);
+        }
+        finally
+        {
+            Note(() => _unreportedLetters--);
         }
     }
 }
