@@ -87,8 +87,11 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             throw JsonFields.Invalid("fifo must be the only field; move the offsets with a request of their own");
         TopicInfo topic = await TopicRoutes.FindAsync(requests, name, context.RequestAborted).ConfigureAwait(false);
         ConsumerInfo? stored = topic.Consumers.FirstOrDefault(one => one.Name == consumer);
-        TopicConditions.Of(context).Check(topic.Id, exists: stored is not null);
+        var conditions = TopicConditions.Of(context, takesTag: from is null && to is not null);
+        conditions.Check(topic.Id, exists: stored is not null);
         var template = new TopicStep { Kind = Kind.Reset, Topic = name, TopicId = topic.Id, Consumer = consumer };
+        if (conditions.Tag is { } tag)
+            template.Seen = StateTags.Check(context, tag, topic, stored!);
         TopicCursor? after = to is null ? null : await FindAsync(to).ConfigureAwait(false);
         if (fifo is not null)
             await SetFifoAsync(context, template, fifo.Value, stored).ConfigureAwait(false);
@@ -107,7 +110,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         if (after is not null)
         {
             await (from is null
-                ? Task.WhenAll(StepsTo(after, template).Select(step => TopicRoutes.ApplyAsync(requests, step)))
+                ? Task.WhenAll(StepsTo(after, template).Select(step => ResetAsync(step, stored)))
                 : CommitAsync(await FindAsync(from).ConfigureAwait(false), after, template, stored))
                 .ConfigureAwait(false);
         }
@@ -148,6 +151,13 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
             (offset, i) => new TopicStep(template) { Partition = (uint)cursor.PartitionAt(i), Offset = offset }),
     ];
 
+    // Each partition has a command of its own, which must not fail because of those of the others.
+    private Task<TopicResult[]> ResetAsync(TopicStep step, ConsumerInfo? stored)
+    {
+        step.Seen?.Finished = JobRules.CountFinished([stored!.Positions[(int)step.Partition]]);
+        return TopicRoutes.ApplyAsync(requests, step);
+    }
+
     private async Task SetFifoAsync(HttpContext context, TopicStep template, bool isFifo, ConsumerInfo? stored)
     {
         // The route needs only the right to consume, which does not include changing a queue for all its workers.
@@ -169,6 +179,7 @@ internal sealed class ConsumerRoutes(TopicRequests requests, ITopicPages pages, 
         await KafkaGroupCheck.CountMembersAsync(requests.Client, [found], context.RequestAborted).ConfigureAwait(false);
         JsonObject json = Summarize(topic, found);
         json["topic_id"] = topic.Id;
+        json["tag"] = StateTags.Of(topic, found);
         json["cursor"] = new TopicCursor(topic.Id, null, [.. found.Positions.Select(one => one.Offset)]).ToString();
         json["partitions"] = new JsonArray([.. found.Positions.Select(position => new JsonObject
         {

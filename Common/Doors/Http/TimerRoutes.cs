@@ -57,14 +57,21 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
             After = context.Request.Query["after"].FirstOrDefault() ?? "",
             Limit = (uint)(TopicRequest.IntegerOf(context, "limit", 1, TimerRules.ListedMax) ?? DefaultLimit),
         };
-        TimerPage page = await requests.ListTimersAsync(topic, query, context.RequestAborted).ConfigureAwait(false)
+        TopicInfo found = await FindAsync(context, topic, query).ConfigureAwait(false)
             ?? throw TopicProblems.NoTopic(topic);
         var json = new JsonObject
         {
-            ["timers"] = new JsonArray([.. page.Timers.Select(one => TimerJson.Of(one, valueBytesMax))]),
-            ["more"] = page.HasMore,
+            ["timers"] = new JsonArray([.. found.TimerPage.Timers.Select(Describe)]),
+            ["more"] = found.TimerPage.HasMore,
         };
         await TopicRoutes.RespondAsync(context, budget, json).ConfigureAwait(false);
+
+        JsonObject Describe(TimerInfo timer)
+        {
+            JsonObject described = TimerJson.Of(timer, valueBytesMax);
+            described["tag"] = StateTags.Of(found, timer);
+            return described;
+        }
     }
 
     /// <summary>As for keys, this succeeds if there is no such timer. The response says whether there was.</summary>
@@ -73,10 +80,20 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
         TopicStep step = TimerRequests.CancelStep(TopicRequest.TopicOf(context), TopicRequest.NameOf(context, "timer"));
         if (context.Request.Query.Keys.Any(name => name != "_"))
             throw JsonFields.Invalid("this request has no parameters");
-        var conditions = TopicConditions.Of(context);
+        var conditions = TopicConditions.Of(context, takesTag: true);
         if (conditions.MustBeMissing)
             throw JsonFields.Invalid("a cancel cannot have If-None-Match: *");
         step.TopicId = conditions.TopicId;
+        if (conditions.Tag is { } tag)
+        {
+            var query = new TimerQuery { Prefix = step.Timer.Name, Limit = 1 };
+            TopicInfo? found = await FindAsync(context, step.Topic, query).ConfigureAwait(false);
+            conditions.CheckId(found?.Id);
+            // No timer has the serial number 0, so the step spares one that is set just now.
+            step.Seen = found!.TimerPage.Timers is [var timer] && timer.Name == step.Timer.Name
+                ? StateTags.Check(tag, found, timer)
+                : new SeenState { TimerSerial = 0 };
+        }
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
         if (reply.Failure == TopicReply.Types.Failure.NoTopic)
             throw TopicConditions.OtherTopic();
@@ -91,4 +108,7 @@ internal sealed class TimerRoutes(TopicRequests requests, BodyBudget budget)
             throw TopicProblems.NoTopic(step.Topic);
         await TopicRoutes.RespondAsync(context, budget, TimerJson.Of(step, result)).ConfigureAwait(false);
     }
+
+    private ValueTask<TopicInfo?> FindAsync(HttpContext context, string topic, TimerQuery query) =>
+        requests.PollAsync(topic, new TopicQuery { Timers = query }, context.RequestAborted);
 }

@@ -73,14 +73,17 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     /// <summary>Deletes a topic or a consumer. As for keys, that succeeds if it does not exist.</summary>
     public static async Task RemoveAsync(HttpContext context, TopicRequests requests, TopicStep step)
     {
-        var conditions = TopicConditions.Of(context);
-        if (conditions.MustBeMissing)
+        var conditions = TopicConditions.Of(context, takesTag: true);
+        if (conditions.MustBeMissing || conditions.Tag is not null)
         {
             TopicInfo? topic = await requests.FindAsync(step.Topic, true, context.RequestAborted).ConfigureAwait(false);
-            bool exists = topic is not null
-                && (step.Kind == Kind.Delete || topic.Consumers.Any(one => one.Name == step.Consumer));
-            conditions.Check(topic?.Id, exists);
-            return;
+            ConsumerInfo? consumer = topic?.Consumers.FirstOrDefault(one => one.Name == step.Consumer);
+            conditions.Check(topic?.Id, exists: step.Kind == Kind.Delete ? topic is not null : consumer is not null);
+            if (conditions.Tag is not { } tag)
+                return;
+            step.Seen = consumer is null
+                ? StateTags.Check(context, tag, topic!)
+                : StateTags.Check(context, tag, topic!, consumer);
         }
         step.TopicId = conditions.TopicId;
         TopicReply reply = await requests.TryAsync(step, default).ConfigureAwait(false);
@@ -129,6 +132,7 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
             json["tombstone_age_ms"] = CompactionSettings.ShownTombstoneMs(topic.Settings) ?? times.TombstoneMs;
             json["live_exceeds_limit"] = topic.LiveExceedsLimit;
         }
+        json["tag"] = StateTags.Of(topic);
         json["partitions"] = TopicJson.PartitionsOf(topic);
         json["consumers"] = new JsonArray([.. topic.Consumers.Select(one => ConsumerRoutes.Summarize(topic, one))]);
         return json;
@@ -186,12 +190,17 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
     {
         string name = TopicRequest.TopicOf(context);
         TopicSettings settings = SettingsOf(await KeyRequest.BodyOfAsync(context, budget).ConfigureAwait(false));
-        var conditions = TopicConditions.Of(context);
+        var conditions = TopicConditions.Of(context, takesTag: true);
         var step = new TopicStep { Kind = TopicCommand.KindToCreate(settings), Topic = name, Settings = settings };
         if (conditions.MustExist)
         {
-            TopicInfo? found = await requests.FindAsync(name, false, context.RequestAborted).ConfigureAwait(false);
+            TopicInfo? found = await requests.FindAsync(name, true, context.RequestAborted).ConfigureAwait(false);
             conditions.Check(found?.Id, exists: found is not null);
+            if (conditions.Tag is { } tag)
+            {
+                step.Seen = StateTags.Check(context, tag, found!);
+                step.Expected = found!.Settings;
+            }
             await ChangeAsync(step, found!.Id, (uint)found.Partitions.Count).ConfigureAwait(false);
         }
         else
@@ -220,6 +229,8 @@ internal sealed class TopicRoutes(TopicRequests requests, BodyBudget budget)
         TopicStep set = TopicCommand.StepToSet(step.Settings);
         set.Topic = step.Topic;
         set.TopicId = topicId;
+        set.Seen = step.Seen;
+        set.Expected = step.Expected;
         return ApplyAsync(requests, set);
     }
 

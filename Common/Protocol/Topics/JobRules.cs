@@ -123,6 +123,10 @@ internal static class JobRules
         $"consumer {consumer} of topic {topic} is not a FIFO queue; choose another name, or run: Client consumer set "
         + $"{topic} {consumer} -fifo";
 
+    /// <summary>The messages that a consumer of either kind has passed in some partitions.</summary>
+    public static ulong CountFinished(IEnumerable<ConsumerPosition> positions) =>
+        (ulong)positions.Sum(one => (long)(one.HasUntaken ? one.Untaken - one.OpenJobs : one.Offset));
+
     /// <summary>The age of the oldest unfinished job; zero if there is none.</summary>
     public static TimeSpan AgeOfOldest(this JobCounts jobs, DateTimeOffset now) => TimeSpan.FromMilliseconds(
         jobs.OldestMicros == 0 ? 0 : Math.Max(0, now.ToUnixTimeMilliseconds() - (jobs.OldestMicros / 1_000)));

@@ -13,16 +13,26 @@ namespace Chorus.Web;
 /// <param name="TopicId">The id in <c>If-Match</c>; 0 if there is none, as in a step.</param>
 internal readonly record struct TopicConditions(bool MustExist, bool MustBeMissing, ulong TopicId)
 {
+    /// <summary>The whole tag in <c>If-Match</c>, if it says more than the id with which it begins.</summary>
+    public string? Tag { get; private init; }
+
     /// <summary>Whether there is any.</summary>
     public bool Any => MustExist || MustBeMissing;
 
     /// <exception cref="ProblemException">They cannot hold.</exception>
-    public static TopicConditions Of(HttpContext context)
+    /// <param name="context">The request.</param>
+    /// <param name="takesTag">Whether the route checks <see cref="Tag"/>. Any other must refuse one.</param>
+    public static TopicConditions Of(HttpContext context, bool takesTag = false)
     {
         IHeaderDictionary headers = context.Request.Headers;
         bool mustExist = headers.IfMatch.Count > 0;
-        ulong id = mustExist && !IsStar(headers.IfMatch) ? IdOf(headers.IfMatch.ToString()) : 0;
-        return new(mustExist, IsStar(headers.IfNoneMatch), id);
+        bool mustBeMissing = IsStar(headers.IfNoneMatch);
+        if (!mustExist || IsStar(headers.IfMatch))
+            return new(mustExist, mustBeMissing, TopicId: 0);
+        string text = headers.IfMatch.ToString().Trim('"');
+        if (takesTag && text.Split('.') is [var id, _, ..])
+            return new(mustExist, mustBeMissing, IdOf(id)) { Tag = text };
+        return new(mustExist, mustBeMissing, IdOf(text));
     }
 
     /// <summary>The refusal of a request whose id is not that of the topic.</summary>
@@ -63,8 +73,8 @@ internal readonly record struct TopicConditions(bool MustExist, bool MustBeMissi
     private static bool IsStar(StringValues header) =>
         header.ToString().Split(',', StringSplitOptions.TrimEntries).Contains("*");
 
-    private static ulong IdOf(string tag) =>
-        ulong.TryParse(tag.Trim('"'), NumberStyles.None, CultureInfo.InvariantCulture, out ulong id) && id > 0
+    private static ulong IdOf(string text) =>
+        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id) && id > 0
             ? id
             : throw Failed(
                 "If-Match is neither a star nor the id of a topic, so it cannot hold",

@@ -23,6 +23,7 @@ internal static class TopicProblems
         Failure.NoJob => new(404, "no_job", "Job not found", detail, "GET the consumer's /jobs to list them"),
         Failure.Exists => new(412, "condition_failed", "Condition failed", detail),
         Failure.WrongOffset => new(412, "wrong_offset", "Condition failed", detail, "Read the offsets again"),
+        Failure.Outdated => new(412, "changed", "Condition failed", detail, "Look at it again, and use its new tag"),
         Failure.Limit => new(409, "limit_reached", "Limit reached", detail),
         Failure.Fenced => new(409, "fenced", "The consumer is in use", detail),
         Failure.WrongKind => new(409, "wrong_kind", "The consumer is of the other kind", detail),

@@ -101,7 +101,6 @@ public sealed class OrderedRetryTests : ConsumerTestBase
 
     private async Task BeginAsync(bool isQueue)
     {
-        await Cluster.Client.WriteAsync(CommandVersions.Enable(CommandVersions.Newest));
         await Jobs.PublishAsync(0);
         await Jobs.PublishAsync(1);
         if (isQueue)

@@ -245,6 +245,9 @@ internal sealed class TopicLedger
                 _offsets.Remove((stream, (long)step.Offset + 1));
                 break;
             case Kind.Delete:
+                if (step.Seen is not null && _log.Store.Topics.EnabledVersion >= CommandVersions.SafeDefaults
+                    && step.Seen.Published != (ulong)topic.Partitions.Sum(one => (long)one.End))
+                    throw new Violation("a deletion takes only what was seen", $"{step} succeeds");
                 topic.IsDeleted = _byName.Remove(topic.Name);
                 Array.ForEach(topic.Partitions, one => one.First = one.FirstOriginal = one.End);
                 break;

@@ -106,6 +106,9 @@ internal sealed class TopicOperator(TopicCaller caller, bool hasKafka, Partition
         };
         if (step.Kind == Kind.Set)
             step.Settings = new TopicSettings { Bytes = SizeOf(topic.Name), AgeMs = AgeOf(topic.Name) };
+        // Producers race with the step, as they do with a dialog of the console.
+        if (step.Kind == Kind.Delete && caller.NowMicros % 2 == 0)
+            step.Seen = new SeenState { Published = (ulong)topic.Partitions.Sum(one => (long)one.End) };
         if (step.Kind == Kind.Trim)
         {
             step.Partition = (uint)caller.Random.Next(topic.Partitions.Length);

@@ -62,6 +62,12 @@ async function problemOf(response) {
  */
 export const sameTopic = (id) => ({ "If-Match": `"${id}"` });
 
+/** The headers with which a request reaches a topic, consumer or timer only in the state that the user has seen. */
+export const unchanged = ({ tag }, mayGrow = false) => ({
+  "If-Match": `"${tag}"`,
+  "X-Chorus-Allow-Growth": `${mayGrow}`,
+});
+
 export async function get(path, params = {}, signal = undefined, headers = {}) {
   const json = await (await send("GET", path + queryOf(params), { signal, headers })).json();
   signal?.throwIfAborted();

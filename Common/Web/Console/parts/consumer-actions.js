@@ -1,18 +1,19 @@
 // The dialogs that reset, pause, resume and delete a consumer.
 
 import { addressOf, go } from "../lib/address.js";
-import { change, consumerPath, get, Problem, reloadTopic, sameTopic } from "../lib/api.js";
+import { change, consumerPath, get, Problem, reloadTopic, sameTopic, unchanged } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { labelOf } from "./consumers.js";
-import { ask } from "./dialog.js";
+import { ask, look } from "./dialog.js";
 import { button } from "./page.js";
 import { findOffsets, placeFields } from "./place.js";
 
 const pathOf = (consumer) => consumerPath(consumer.topic, consumer.consumer);
+const publishedOf = ({ partitions }) => partitions.reduce((sum, { end }) => sum + end, 0);
 
 // The server would refuse, too, but only after the user has confirmed.
-async function loadStopped(consumer, signal) {
-  const now = await get(pathOf(consumer), {}, signal, sameTopic(consumer.topic_id));
+async function loadStopped(consumer, signal, headers = sameTopic(consumer.topic_id)) {
+  const now = await get(pathOf(consumer), {}, signal, headers);
   if (now.members === 0) return now;
   const detail = `${labelOf(now)} has ${count(now.members, "running member")}`;
   throw new Problem({ detail, cure: "Stop its processes first" });
@@ -28,10 +29,12 @@ function effectOf(consumer, position, target) {
 export function resetConsumer(page, consumer, onDone) {
   const labels = { start: "The oldest message", end: "The end" };
   let planned = null;
+  let condition = null;
   ask(page, {
     title: `Reset ${labelOf(consumer)}`,
     fields: placeFields(consumer, { title: "Continue at", labels, place: "start" }),
     action: "Reset",
+    asksAgain: true,
     async preview(values, signal) {
       const found = await findOffsets(consumer.topic, consumer.topic_id, values, signal);
       const [now, topic] = await Promise.all([
@@ -53,11 +56,13 @@ export function resetConsumer(page, consumer, onDone) {
         total("repeated") > 0 && `It repeats ${amount("repeated")}.`,
       ];
       planned = { to: found.cursor };
+      // New messages lie beyond the offsets that were shown, so they are not skipped.
+      condition = unchanged(now, true);
       const text = sentences.filter(Boolean).join(" ") || "It neither skips nor repeats a message.";
       return { text, losesData: total("skipped") > 0 };
     },
     async run() {
-      const now = await change("PUT", pathOf(consumer), planned, sameTopic(consumer.topic_id));
+      const now = await change("PUT", pathOf(consumer), planned, condition);
       onDone();
       return `Reset ${labelOf(consumer)}. Its lag is now ${count(now.lag, "message")}.`;
     },
@@ -65,17 +70,22 @@ export function resetConsumer(page, consumer, onDone) {
 }
 
 export function deleteConsumer(page, consumer) {
+  let condition = null;
   ask(page, {
     title: `Delete ${labelOf(consumer)}`,
     action: "Delete consumer",
-    async preview(_, signal) {
-      const now = await loadStopped(consumer, signal);
+    asksAgain: true,
+    async preview(_, signal, isAgain) {
+      const load = () => loadStopped(consumer, signal, isAgain ? {} : undefined);
+      const { now, isGrowing } = await look(load, publishedOf, signal, isAgain);
+      condition = unchanged(now, isGrowing);
       const backlog = count(now.lag, now.jobs ? "unfinished job" : "unread message");
       const text = `This forgets how far it has read in ${consumer.topic}, and the topic no longer waits for its ${backlog}.`;
-      return { text, losesData: true };
+      const growth = isGrowing ? " The topic is being written to, so there may be more." : "";
+      return { text: text + growth, losesData: true };
     },
     async run() {
-      await change("DELETE", pathOf(consumer), undefined, sameTopic(consumer.topic_id));
+      await change("DELETE", pathOf(consumer), undefined, condition);
       go(addressOf(["consumers"]));
       return `Deleted consumer ${labelOf(consumer)}.`;
     },

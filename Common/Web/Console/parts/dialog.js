@@ -7,6 +7,10 @@ import { button, empty, problemBox, toast } from "./page.js";
 
 const TYPING_MS = 200;
 
+// A dialog that asks again waits this long, so that a double click cannot confirm it.
+const ASKING_AGAIN_MS = 500;
+const SECOND_LOOK_MS = 1_000;
+
 // Shows a dialog until it is closed or its view is left. Returns a signal that is aborted then.
 function present(page, dialog) {
   const life = childOf(page.signal);
@@ -35,20 +39,24 @@ export function choice(attributes, options, selected = null) {
 
 /**
  * Asks before an action, with or without `fields`. `run(values)` carries it out, and returns a confirmation.
- * `preview(values, signal)` returns { text, losesData }, or null if there is nothing to say. The action cannot be started
- * until the preview of the current values is shown.
+ * `preview(values, signal, isAgain)` returns { text, losesData }, or null if there is nothing to say. The action cannot
+ * be started until the preview of the current values is shown. With `asksAgain`, a refusal by the server because the
+ * preview is out of date leads to a new one, for which `isAgain` is set.
  */
-export function ask(page, { title, fields = [], action, preview = () => null, run }) {
+export function ask(page, { title, fields = [], action, preview = () => null, run, asksAgain = false }) {
+  const refusal = h("div");
   const outlook = h("div", { "aria-live": "polite" });
   const failure = h("div");
   const submit = h("button", { type: "submit", class: "primary", disabled: true }, action);
   const cancel = button("Cancel", () => dialog.close());
   const buttons = h("div", { class: "actions" }, cancel, submit);
-  const form = h("form", { onsubmit, oninput: () => showPreview(TYPING_MS) }, fields, outlook, failure, buttons);
+  const oninput = () => showPreview(TYPING_MS);
+  const form = h("form", { onsubmit, oninput }, fields, refusal, outlook, failure, buttons);
   const dialog = h("dialog", { class: "form", "aria-label": title }, h("h2", null, title), form);
   const signal = present(page, dialog);
   const values = () => Object.fromEntries(new FormData(form));
   let previewing = null;
+  let isAgain = false;
 
   async function showPreview(delayMs) {
     previewing?.abort();
@@ -59,7 +67,7 @@ export function ask(page, { title, fields = [], action, preview = () => null, ru
     await pause(delayMs, own);
     if (own.aborted) return;
     try {
-      const result = await preview(values(), own);
+      const result = await preview(values(), own, isAgain);
       if (own.aborted) return;
       update(outlook, result && h("p", { class: `note ${result.losesData ? "bad" : "plain"}` }, result.text));
       submit.className = result?.losesData ? "danger" : "primary";
@@ -82,13 +90,38 @@ export function ask(page, { title, fields = [], action, preview = () => null, ru
     } catch (error) {
       // The dialog may have been closed meanwhile, and a failure must not go unnoticed.
       if (signal.aborted) toast(`${title} has failed: ${error.detail ?? error}`);
-      update(failure, problemBox(error));
       for (const input of inputs) input.inert = false;
-      submit.disabled = false;
+      if (asksAgain && error.status === 412) {
+        askAgain(error);
+      } else {
+        update(failure, problemBox(error));
+        submit.disabled = false;
+      }
     }
   }
 
+  function askAgain({ detail }) {
+    const cure = "Nothing was done. Check what would happen now, and confirm again.";
+    update(refusal, problemBox({ detail, cure }, "warn"));
+    update(outlook);
+    isAgain = true;
+    cancel.focus();
+    showPreview(ASKING_AGAIN_MS);
+  }
+
   showPreview(0);
+}
+
+/**
+ * Loads the state for a preview. When the dialog asks again, it loads twice, and `isGrowing` says whether `sizeOf` has
+ * changed in between. Without that, nothing that is being written to could ever be confirmed.
+ */
+export async function look(load, sizeOf, signal, isAgain) {
+  const first = await load();
+  if (!isAgain) return { now: first, isGrowing: false };
+  await pause(SECOND_LOOK_MS, signal);
+  const now = await load();
+  return { now, isGrowing: sizeOf(now) !== sizeOf(first) };
 }
 
 /**

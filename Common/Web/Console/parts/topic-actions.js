@@ -1,15 +1,17 @@
 // The dialogs that create, change, trim and delete a topic, and publish to it.
 
 import { addressOf, go } from "../lib/address.js";
-import { change, Problem, reloadTopic, sameTopic, topicPath } from "../lib/api.js";
+import { change, get, Problem, reloadTopic, sameTopic, topicPath, unchanged } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count, size } from "../lib/format.js";
-import { ask, checkbox, choice, field } from "./dialog.js";
+import { ask, checkbox, choice, field, look } from "./dialog.js";
 import { findOffsets, partitionField, placeFields } from "./place.js";
 
 const AGE_UNITS = { days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1_000, milliseconds: 1 };
 const SIZE_UNITS = { GiB: 2 ** 30, MiB: 2 ** 20, bytes: 1 };
 const DEFAULTS = { age_ms: 0, limit_bytes: 0, compact: false, until_consumed: false };
+const SETTINGS = ["age_ms", "limit_bytes", "compression", "compact", "until_consumed"];
+const GROWING = "It is being written to, and this also applies to whatever arrives until you confirm.";
 const COMPRESSIONS = [
   ["producer", "As Kafka's producers send it"],
   ["zstd", "zstd"],
@@ -65,6 +67,13 @@ function lossesOf(changes, topic) {
   ].filter(Boolean);
 }
 
+// The first question is about the topic that the page has shown. Only a dialog that has said why it asks again may turn
+// to one that was created under the same name.
+function lookAtTopic({ topic, id }, signal, isAgain) {
+  const load = () => (isAgain ? get(topicPath(topic), {}, signal) : reloadTopic(topic, id, signal));
+  return look(load, (now) => `${now.published} ${now.timers}`, signal, isAgain);
+}
+
 export function createTopic(page) {
   const name = { name: "topic", required: true, maxlength: 200, autocomplete: "off", value: page.access.prefixes[0] };
   const partitions = { name: "partitions", type: "number", min: 1, max: 256, value: 1, required: true };
@@ -88,18 +97,30 @@ export function createTopic(page) {
 }
 
 export function changeTopic(page, topic, onDone) {
+  let condition = null;
   ask(page, {
     title: `Settings of ${topic.topic}`,
     fields: settingFields(topic),
     action: "Save",
-    preview(values) {
-      const losses = lossesOf(changesOf(values, topic), topic);
-      return losses.length > 0 ? { text: losses.join(" "), losesData: true } : null;
+    asksAgain: true,
+    async preview(values, signal, isAgain) {
+      const { now, isGrowing } = await lookAtTopic(topic, signal, isAgain);
+      const losses = lossesOf(changesOf(values, topic), now);
+      const losesData = losses.length > 0;
+      condition = unchanged(now, isGrowing || !losesData);
+      const sentences = [
+        SETTINGS.some((name) => now[name] !== topic[name]) &&
+          "The settings have changed since this form was opened. Only those that you have changed in it are saved.",
+        ...losses,
+        losesData && isAgain && `The topic has ${count(now.messages, "message")}.`,
+        losesData && isGrowing && GROWING,
+      ].filter(Boolean);
+      return sentences.length > 0 ? { text: sentences.join(" "), losesData } : null;
     },
     async run(values) {
       const changes = changesOf(values, topic);
       if (Object.keys(changes).length === 0) return "Nothing was changed.";
-      await change("PUT", topicPath(topic.topic), changes, sameTopic(topic.id));
+      await change("PUT", topicPath(topic.topic), changes, condition);
       onDone();
       return "Saved the settings.";
     },
@@ -137,19 +158,22 @@ export function trimTopic(page, topic, onDone) {
 }
 
 export function deleteTopic(page, topic) {
+  let condition = null;
   ask(page, {
     title: `Delete ${topic.topic}`,
     action: "Delete topic",
-    async preview(_, signal) {
-      const now = await reloadTopic(topic.topic, topic.id, signal);
+    asksAgain: true,
+    async preview(_, signal, isAgain) {
+      const { now, isGrowing } = await lookAtTopic(topic, signal, isAgain);
+      condition = unchanged(now, isGrowing);
       const consumers =
         now.consumer_count > 0 ? `, and the offsets and jobs of ${count(now.consumer_count, "consumer")}` : "";
       const timers = now.timers > 0 ? ` and ${count(now.timers, "timer")}` : "";
       const text = `This deletes ${count(now.messages, "message")} (${size(now.bytes)})${timers}${consumers}. It cannot be undone.`;
-      return { text, losesData: true };
+      return { text: isGrowing ? `${text} ${GROWING}` : text, losesData: true };
     },
     async run() {
-      await change("DELETE", topicPath(topic.topic), undefined, sameTopic(topic.id));
+      await change("DELETE", topicPath(topic.topic), undefined, condition);
       go(addressOf(["topics"]));
       return `Deleted topic ${topic.topic}.`;
     },

@@ -1,10 +1,10 @@
 // The timers of one topic, by name and a page at a time.
 
 import { addressWith, go } from "../lib/address.js";
-import { change, get, mayChange, Problem, sameTopic, timerPath, topicPath } from "../lib/api.js";
+import { change, get, mayChange, Problem, timerPath, topicPath, unchanged } from "../lib/api.js";
 import { fieldOf } from "../lib/bytes.js";
 import { h, update } from "../lib/dom.js";
-import { count, relative } from "../lib/format.js";
+import { count, dateAndClock, relative } from "../lib/format.js";
 import { PREVIEW_BYTES } from "../lib/scan.js";
 import { ask, openPanel } from "../parts/dialog.js";
 import { button, empty, facts, poll, soft } from "../parts/page.js";
@@ -63,10 +63,15 @@ function timerTable(page, topic, rows, refresh) {
   return table({ label: "Timers", columns, rows, keyOf: ({ timer }) => timer, isStacked: true });
 }
 
+async function loadTimer(topic, name, signal) {
+  const [timer] = (await listTimers(topic, { prefix: name, limit: 1 }, signal)).timers;
+  if (timer?.timer !== name) throw new Problem({ detail: "this timer has fired, or was cancelled" });
+  return timer;
+}
+
 function openTimer(page, topic, name) {
   async function load(signal) {
-    const [timer] = (await listTimers(topic, { prefix: name, limit: 1 }, signal)).timers;
-    if (timer?.timer !== name) throw new Problem({ detail: "this timer has fired, or was cancelled" });
+    const timer = await loadTimer(topic, name, signal);
     const summary = facts(
       ["Name", name],
       ["Due", exactTime(timer.due)],
@@ -80,14 +85,20 @@ function openTimer(page, topic, name) {
   openPanel(page, { name, title: "Timer", load });
 }
 
-function cancelTimer(page, topic, { timer: name, cron }, onDone) {
-  const loss = cron ? "None of its future runs will be published." : "Its message will never be published.";
+function cancelTimer(page, topic, listed, onDone) {
+  const name = listed.timer;
+  let shown = listed;
   ask(page, {
     title: `Cancel timer ${name}`,
     action: "Remove the timer",
-    preview: () => ({ text: `${loss} This cannot be undone.`, losesData: true }),
+    asksAgain: true,
+    async preview(_, signal, isAgain) {
+      if (isAgain) shown = await loadTimer(topic, name, signal);
+      const loss = shown.cron ? "None of its future runs will be published." : "Its message will never be published.";
+      return { text: `It is due at ${dateAndClock(shown.due)}. ${loss} This cannot be undone.`, losesData: true };
+    },
     async run() {
-      const { cancelled } = await change("DELETE", timerPath(topic.topic, name), undefined, sameTopic(topic.id));
+      const { cancelled } = await change("DELETE", timerPath(topic.topic, name), undefined, unchanged(shown));
       onDone();
       return cancelled ? `Cancelled timer ${name}.` : `Too late: timer ${name} has fired, or was cancelled.`;
     },

@@ -25,8 +25,7 @@ internal sealed class Consumer(Topic topic, ConsumerInfo info) : TopicEntry
         : field ??= JobRules.DeadLettersOf(topic.Name, info.Name);
 
     /// <summary>The messages that it has passed, in any way.</summary>
-    public ulong FinishedCount =>
-        (ulong)info.Positions.Sum(one => (long)(one.HasUntaken ? one.Untaken - one.OpenJobs : one.Offset));
+    public ulong FinishedCount => JobRules.CountFinished(info.Positions);
 
     /// <summary>The uncommitted messages that this node has seen retention take from it. Not replicated.</summary>
     public ulong LostCount { get; private set; }

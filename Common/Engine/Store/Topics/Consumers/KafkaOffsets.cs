@@ -157,7 +157,7 @@ internal static class KafkaOffsets
         {
             if (consumer is null && commit.Offsets.All(one => one.Offset < 0))
                 return;
-            consumer ??= state.Add(topic, NewConsumer(topic, commit.Group));
+            consumer ??= state.Create(topic, NewConsumer(topic, commit.Group), timeMicros);
             consumer.Info.Kafka ??= new KafkaConsumer();
             foreach (KafkaOffset one in commit.Offsets)
                 Store(state, topic, consumer.Info.Positions[(int)one.Partition], one, commit.Fence);

@@ -40,6 +40,12 @@ internal readonly struct ReplayRules(byte version)
     /// <summary>A change of settings fails if the topic no longer has those that it expects.</summary>
     public bool ChecksExpectedSettings { get; init; } = version >= CommandVersions.Jobs;
 
+    /// <summary>A step fails if the topic is no longer as its user has seen it.</summary>
+    public bool ChecksSeenState { get; init; } = version >= CommandVersions.SafeDefaults;
+
+    /// <summary>A new consumer records the time of its creation.</summary>
+    public bool ConsumersRecordCreation { get; init; } = version >= CommandVersions.SafeDefaults;
+
     /// <summary>A queue records which jobs are retries, so that they take turns with new jobs.</summary>
     public bool RetriesTakeTurns { get; init; } = version >= CommandVersions.Jobs;
 

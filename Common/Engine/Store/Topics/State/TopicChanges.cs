@@ -235,7 +235,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
     private void ChangeConsumer(Topic topic, TopicStep step, TopicResult result)
     {
         bool isNew = !topic.Consumers.TryGetValue(step.Consumer, out Consumer? consumer);
-        consumer ??= state.Add(topic, new ConsumerInfo
+        consumer ??= state.Create(topic, new ConsumerInfo
         {
             Name = step.Consumer,
             Positions =
@@ -243,7 +243,7 @@ internal readonly struct TopicChanges(TopicState state, LogIndex index, long tim
                 topic.Partitions.Select(
                     one => new ConsumerPosition { Partition = (uint)one.Number, Offset = one.First }),
             },
-        });
+        }, timeMicros);
         if (step.Kind == Kind.Commit)
             consumer.Commit(step.Partition, step.Offset);
         foreach (Partition partition in isNew || step.Kind == Kind.Reset ? Named(topic, step) : [])

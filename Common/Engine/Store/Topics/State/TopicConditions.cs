@@ -208,6 +208,8 @@ internal sealed class TopicConditions(TopicState state, ISlots slots)
         }
         if (step.Partition >= topic.Partitions.Length)
             return NoPartition(step, topic.Partitions.Length);
+        if (step.Seen is not null && state.Rules.ChecksSeenState && !SeenStates.Fits(state, topic, step))
+            return Fail(Failure.Outdated, $"topic {topic.Name} has just changed");
         return step.Kind switch
         {
             _ when step.Kind.IsPublish() => CheckPartitioner(topic, step)

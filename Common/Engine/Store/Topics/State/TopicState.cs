@@ -293,6 +293,14 @@ internal sealed class TopicState
         PartitionCount -= topic.Partitions.Length;
     }
 
+    /// <summary>Creates a consumer.</summary>
+    public Consumer Create(Topic topic, ConsumerInfo info, long timeMicros)
+    {
+        if (Rules.ConsumersRecordCreation)
+            info.CreatedMicros = timeMicros;
+        return Add(topic, info);
+    }
+
     /// <summary>Adds a consumer.</summary>
     public Consumer Add(Topic topic, ConsumerInfo info)
     {

@@ -56,7 +56,7 @@ internal static class HeldOffsets
         {
             Topic topic = state.FindByFiles(ofTopic.Files)!;
             Consumer consumer = topic.Consumers.GetValueOrDefault(offsets.Group)
-                ?? state.Add(topic, KafkaOffsets.NewConsumer(topic, offsets.Group));
+                ?? state.Create(topic, KafkaOffsets.NewConsumer(topic, offsets.Group), timeMicros);
             NoteUse(state, consumer, timeMicros);
         }
     }
