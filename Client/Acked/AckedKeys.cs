@@ -17,6 +17,7 @@ internal sealed class AckedKeys
     private readonly int _caller;
     private readonly int _callers;
     private readonly int _valueBytes;
+    private readonly IReadOnlySet<long> _spared;
     private readonly long[] _keys;
     private readonly long[] _acked;
     private readonly List<AckedKey> _retired = [];
@@ -34,9 +35,10 @@ internal sealed class AckedKeys
         long count = Math.Max(1, (plan.Keys - caller + plan.Clients - 1) / plan.Clients);
         _keys = new long[count];
         _acked = new long[count];
+        _spared = plan.SparedKeys;
+        _nextFreshKey = caller;
         for (int i = 0; i < count; i++)
-            _keys[i] = caller + ((long)i * plan.Clients);
-        _nextFreshKey = caller + (count * plan.Clients);
+            _keys[i] = TakeFreshKey();
     }
 
     /// <summary>Reads that did not show the last acknowledged value.</summary>
@@ -101,8 +103,16 @@ internal sealed class AckedKeys
     private void Retire()
     {
         _retired.Add(new AckedKey(_keys[_chosen], _caller, _acked[_chosen], _sequence));
-        _keys[_chosen] = _nextFreshKey;
+        _keys[_chosen] = TakeFreshKey();
         _acked[_chosen] = 0;
+    }
+
+    private long TakeFreshKey()
+    {
+        while (_spared.Contains(_nextFreshKey))
+            _nextFreshKey += _callers;
+        long key = _nextFreshKey;
         _nextFreshKey += _callers;
+        return key;
     }
 }

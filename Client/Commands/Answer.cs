@@ -36,9 +36,40 @@ internal sealed class Answer(Terminal terminal, bool json)
     /// <summary>Prints an answer to standard output.</summary>
     public void Tell(string text, Func<JsonNode> node)
     {
-        terminal.Out.Write((json ? Line(node()) : text) + "\n");
+        Print(json ? Line(node()) : text);
         terminal.Out.Flush();
     }
+
+    /// <summary>Prints a line without a flush. A <see cref="Field"/> in it keeps its bytes.</summary>
+    public void Print(string line)
+    {
+        if (ByteText.IsText(line) || !ByteText.TryEncode(line + "\n", out byte[]? bytes))
+        {
+            terminal.Out.Write(line + "\n");
+            return;
+        }
+        terminal.Out.Flush();
+        terminal.OutBytes.Write(bytes);
+    }
+
+    /// <summary>A key or value as a part of a line: made harmless for a terminal, and otherwise exact.</summary>
+    /// <exception cref="ChorusException">The line goes to a file or pipe, and the bytes would break it.</exception>
+    public string Field(KeyText text, ReadOnlySpan<byte> bytes)
+    {
+        // No such line is printed.
+        if (json)
+            return "";
+        if (terminal.IsOutputTerminal || text.IsHex)
+            return text.OneLine(bytes);
+        if (bytes.Contains((byte)'\n'))
+            throw LineBreakIn("a key or value");
+        return ByteText.Decode(bytes);
+    }
+
+    /// <summary>The failure for data that a file or pipe cannot get unchanged as one line.</summary>
+    public static ChorusException LineBreakIn(string what) => ChorusException.Failed(
+        "line_break", $"{what} contains a line break, so it cannot be printed as one line",
+        "Use -o json, which prints any bytes");
 
     /// <summary>Prints a failure to standard error. Returns its exit code.</summary>
     public int Fail(ChorusException failure)

@@ -72,6 +72,9 @@ internal sealed record ClusterAccess : IAsyncDisposable
     /// <summary>The servers whose members are meant; set by <see cref="CommandContext"/>.</summary>
     public IReadOnlyList<string> Servers { get; init; } = [];
 
+    /// <summary>Ends every wait for an answer.</summary>
+    public CancellationToken Stop { get; init; }
+
     public required Func<ValueTask> Close { get; init; }
 
     /// <summary>Opens a connection with the client library.</summary>
@@ -97,6 +100,7 @@ internal sealed record ClusterAccess : IAsyncDisposable
         return new ClusterAccess
         {
             Send = (write, command) => write ? routed.WriteAsync(command, stop) : routed.ReadAsync(command, stop),
+            Stop = stop,
             Routed = routed,
             Groups = routed.Groups,
             IsSharded = () => routed.IsSharded,

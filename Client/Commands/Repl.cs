@@ -278,8 +278,10 @@ internal sealed class Repl(
     private static async Task<int> SubscribeAsync(TopicOperations topics, string name, TopicPosition? from)
     {
         using var printer = new MessagePrinter(topics);
-        return await new Subscription(topics, topics.Topic(name), printer) { From = from, StopsAtEnd = true }.RunAsync()
-            .ConfigureAwait(false);
+        var subscription = new Subscription(topics, topics.Topic(name), printer) { From = from, StopsAtEnd = true };
+        int exitCode = await subscription.RunAsync().ConfigureAwait(false);
+        printer.EnsureComplete();
+        return exitCode;
     }
 
     private Task<int> RunWordsAsync(List<string> words)

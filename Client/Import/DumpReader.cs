@@ -96,7 +96,7 @@ internal sealed class DumpReader(Stream input, DumpFormat format, Action<string>
         if (!isResponse)
             yield return entry;
         else if (entry.IsTrue("more"))
-            Note("etcd has more keys than this dump holds: it was made with a limit");
+            throw entry.Wrong("etcd has more keys than this dump holds", "Make the dump without --limit");
     }
 
     private static bool IsKvs(JsonElement name) =>

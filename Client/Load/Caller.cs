@@ -25,6 +25,7 @@ internal sealed class Caller : IDisposable
     private readonly Action _completed;
     private readonly CommandBuffer _command;
     private readonly Timer _pause;
+    private readonly bool _sparesKeys;
     private RandomSequence _random;
     private ConfiguredValueTaskAwaitable<ClientResult>.ConfiguredValueTaskAwaiter _awaiter;
     private Work _work;
@@ -46,6 +47,8 @@ internal sealed class Caller : IDisposable
         (_plan, _source, _send, _recorder, _acked, _finished) = (plan, source, send, recorder, acked, finished);
         _random = new RandomSequence(plan.Seed, number);
         _command = new CommandBuffer(plan.KeyPrefix, plan.KeyDigits, plan.ValueBytes);
+        // An account never chooses a spared key.
+        _sparesKeys = acked is null && plan.SparedKeys.Count > 0;
         _completed = OnCompleted;
         _pause = new Timer(static self => ((Caller)self!).EndPause(), this, Timeout.Infinite, Timeout.Infinite);
     }
@@ -117,6 +120,8 @@ internal sealed class Caller : IDisposable
         long key = _acked?.Choose(ref _random) ?? _random.NextBelow(_plan.Keys);
         if (!_write)
             return _command.Get(key);
+        while (_sparesKeys && _plan.SparedKeys.Contains(key))
+            key = _random.NextBelow(_plan.Keys);
         _acked?.BeginWrite(_command.Value);
         return _command.Set(key);
     }

@@ -51,5 +51,8 @@ internal sealed record LoadPlan
     /// <summary>Whether answers that arrive after the end of the window count.</summary>
     public bool CountLateAnswers { get; init; } = true;
 
+    /// <summary>Numbers of the keys that hold somebody's data, and are therefore never written.</summary>
+    public IReadOnlySet<long> SparedKeys { get; init; } = new HashSet<long>();
+
     public bool IsOpenLoop => RatePerSec > 0;
 }

@@ -51,9 +51,9 @@ internal static class ShardViews
             ],
             async (parsed, answer, calls) =>
             {
-                ShardLayout layout = await MapAsync(context, calls).ConfigureAwait(false);
+                (ShardLayout layout, ChorusException? doubt) = await MapAsync(calls).ConfigureAwait(false);
                 TellMap(answer, layout, VersionOf(parsed.GetValue(version), layout.Map.Version));
-                return ExitCodes.Ok;
+                return doubt is null ? ExitCodes.Ok : answer.Fail(doubt);
             });
     }
 
@@ -66,7 +66,7 @@ internal static class ShardViews
             async (parsed, answer, calls) =>
             {
                 int slot = ShardSlots.Of(context.KeyTextFor(parsed).ReadKey(parsed.GetRequiredValue(key)));
-                ShardLayout layout = await MapAsync(context, calls).ConfigureAwait(false);
+                (ShardLayout layout, ChorusException? doubt) = await MapAsync(calls).ConfigureAwait(false);
                 (ShardGroup owner, ShardGroup wanted) =
                     (layout.Group(layout[slot].Owner), layout.Group(layout[slot].Wanted));
                 answer.Tell(
@@ -81,7 +81,7 @@ internal static class ShardViews
                         ["wanted_group"] = wanted.Name,
                         ["pinned"] = layout[slot].Pinned,
                     });
-                return ExitCodes.Ok;
+                return doubt is null ? ExitCodes.Ok : answer.Fail(doubt);
             });
     }
 
@@ -118,18 +118,19 @@ internal static class ShardViews
 
     private static string Addresses(ShardGroup group) => string.Join(',', ShardLayout.AddressesOf(group));
 
-    private static async Task<ShardLayout> MapAsync(CommandContext context, ShardCalls calls)
+    // Without the home, a copy of the map is still worth showing, but it is no success.
+    private static async Task<(ShardLayout Layout, ChorusException? Doubt)> MapAsync(ShardCalls calls)
     {
         ShardLayout copy = await calls.CopyOfMapAsync().ConfigureAwait(false);
         try
         {
-            return (await calls.MapAsync(copy.Home).ConfigureAwait(false)).Layout;
+            return ((await calls.MapAsync(copy.Home).ConfigureAwait(false)).Layout, null);
         }
         catch (ShardException error)
         {
-            context.Terminal.Error.WriteLine(
-                KeyText.Printable($"warning: this copy of the map may be out of date: {error.Message}"));
-            return copy;
+            return (copy, new ChorusException(
+                ExitCodes.Unreachable, "unconfirmed", $"this copy of the map may be out of date: {error.Message}",
+                $"Start group {copy.Home.Name}, which has the current map"));
         }
     }
 

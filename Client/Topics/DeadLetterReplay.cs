@@ -185,7 +185,8 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
     private async Task PublishAllAsync(DeadJobs jobs, TopicDescription letters)
     {
         string reader = JobRules.ReplayerOf(topic, consumer);
-        var options = new ConsumeOptions { StopAtEnd = true, OnGap = gap => topics.Warn($"warning: {gap.Message}") };
+        TopicGapException? lost = null;
+        var options = new ConsumeOptions { StopAtEnd = true, OnGap = gap => lost ??= gap };
         await foreach ((List<StoredMessage> page, OwnedPartition owned) in
             new ConsumerLoop(_source, reader, options).ReadAsync(topics.Stop).ConfigureAwait(false))
         {
@@ -201,6 +202,11 @@ internal sealed class DeadLetterReplay(TopicOperations topics, string topic, str
             throw ChorusException.Failed(
                 "fenced", "another replay of these dead letters is running, or was killed a moment ago",
                 $"Try again in {options.Lease.TotalSeconds:0} s");
+        }
+        if (lost is not null)
+        {
+            throw ChorusException.Failed(
+                "gap", $"not all dead letters could be replayed: {lost.Message}", "All that remain were replayed");
         }
     }
 

@@ -34,8 +34,7 @@ internal sealed class JobCommands(CommandContext context)
         FlagOption<string?> state =
             Flag.Value<string?>("state", string.Join('|', ListedJob.States), "only these jobs", StateOf, null, null)
                 .WithoutVariable();
-        FlagOption<int> limit =
-            Flag.Integer("limit", "N", "most jobs to print", ListedJob.DefaultLimit, 1, 1_000_000).WithoutVariable();
+        FlagOption<int> limit = TopicCommandParts.LimitFlag("jobs");
         return Named(
             "jobs", "Lists the jobs of a consumer that were handed out and are not done. TIME is when the lease or the "
                 + "delay ends, or when the job has died. ERROR says why its last attempt has failed.")

@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.Unicode;
 using Chorus.Client.Commands;
 using Chorus.Common.Client;
+using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Topics;
@@ -29,18 +30,28 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
     private bool _hasNotedTombstone;
     private long _printed;
     private bool _isClosed;
+    private ChorusException? _refusal;
 
     /// <summary>Whether no more messages are wanted.</summary>
-    public bool IsDone => _isClosed || _printed == count;
+    public bool IsDone => _isClosed || _printed == count || _refusal is not null;
 
-    /// <summary>Cuts a page, which may be empty, to what is still wanted, and prints it. Thread-safe.</summary>
+    /// <summary>
+    /// Cuts a page, which may be empty, to what is still wanted and can be printed, and prints it. Thread-safe.
+    /// </summary>
     /// <returns>False if the reader of the output has closed it.</returns>
     public async Task<bool> PrintAsync(string topic, List<StoredMessage> page)
     {
         await _turn.WaitAsync(CancellationToken.None).ConfigureAwait(false);
         try
         {
-            int wanted = (int)Math.Min(page.Count, count - _printed);
+            int wanted = _refusal is null ? (int)Math.Min(page.Count, count - _printed) : 0;
+            int broken = page.FindIndex(0, wanted, BreaksLine);
+            if (broken >= 0)
+            {
+                _refusal = Answer.LineBreakIn(
+                    $"the message at offset {page[broken].Offset} of partition {page[broken].Partition} of {topic}");
+                wanted = broken;
+            }
             page.RemoveRange(wanted, page.Count - wanted);
             _isClosed = _isClosed || !await WriteAsync(topic, page).ConfigureAwait(false);
             _printed += wanted;
@@ -52,7 +63,21 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
         }
     }
 
+    /// <summary>Throws if it has stopped at a message that it cannot print. Call it after the last commit.</summary>
+    public void EnsureComplete()
+    {
+        if (_refusal is not null && !_isClosed)
+            throw _refusal;
+    }
+
     public void Dispose() => _turn.Dispose();
+
+    private static ReadOnlySpan<byte> ValueOf(StoredMessage message) =>
+        message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span;
+
+    private bool BreaksLine(StoredMessage message) =>
+        !topics.Answer.IsJson && !topics.Text.IsHex && !topics.Terminal.IsOutputTerminal
+        && ValueOf(message).Contains((byte)'\n');
 
     private async Task<bool> WriteAsync(string topic, List<StoredMessage> page)
     {
@@ -90,7 +115,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
 
     private void AddValue(string topic, StoredMessage message)
     {
-        ReadOnlySpan<byte> value = message.Field(TopicMessage.ValueFieldNumber).GetValueOrDefault().Span;
+        ReadOnlySpan<byte> value = ValueOf(message);
         if (!_hasNotedTombstone && message is { IsCompacted: true, IsTombstone: true })
         {
             topics.Warn("note: a tombstone is printed as an empty line; -o json shows keys and tombstones");
@@ -100,7 +125,7 @@ internal sealed class MessagePrinter(TopicOperations topics, long count = long.M
             Encoding.UTF8.GetBytes($"{topic}\t", _lines);
         if (topics.Text.IsHex)
             Encoding.UTF8.GetBytes(topics.Text.Show(value), _lines);
-        else if (IsPrintable(value))
+        else if (!topics.Terminal.IsOutputTerminal || IsPrintable(value))
             _lines.Write(value);
         else
         {

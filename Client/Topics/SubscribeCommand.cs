@@ -104,6 +104,7 @@ internal sealed class SubscribeCommand(CommandContext context)
         using var end = CancellationTokenSource.CreateLinkedTokenSource(topics.Stop);
         using var printer = new MessagePrinter(topics, parsed.GetValue(_count), namesTopics: all.Length > 1);
         await Task.WhenAll(all.Select(FollowAsync)).ConfigureAwait(false);
+        printer.EnsureComplete();
         return ExitCodes.Ok;
 
         async Task FollowAsync(TopicClient topic)

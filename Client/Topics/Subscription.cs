@@ -155,9 +155,10 @@ internal sealed class Subscription(TopicOperations topics, TopicClient topic, Me
         }
         if (await topics.FindConsumerAsync(topic.Name, consumer).ConfigureAwait(false) is { Members: > 0, Lag: > 0 })
         {
-            topics.Warn(
-                $"note: other members of consumer {consumer} own partitions that were not read here. One that has "
-                    + $"crashed keeps them for its lease, by default {options.Lease.TotalSeconds:0} s");
+            throw ChorusException.Failed(
+                "other_members", $"other members of consumer {consumer} own partitions that have unread messages",
+                "Run this again when they have ended. One that has crashed keeps its partitions for its lease, by "
+                    + $"default {options.Lease.TotalSeconds:0} s");
         }
     }
 

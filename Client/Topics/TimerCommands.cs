@@ -11,7 +11,6 @@ namespace Chorus.Client.Topics;
 /// <summary><c>timer</c>.</summary>
 internal sealed class TimerCommands(CommandContext context)
 {
-    private const int DefaultLimit = 1_000;
     private const int ShownBytesMax = 60;
 
     private readonly Argument<string> _topic = TopicCommandParts.TopicArgument();
@@ -44,7 +43,7 @@ internal sealed class TimerCommands(CommandContext context)
 
     /// <summary>Prints the timers of a topic that must exist.</summary>
     public static async Task<int> ListAsync(
-        TopicOperations topics, string topic, string prefix, int limit = DefaultLimit)
+        TopicOperations topics, string topic, string prefix, int limit = TopicCommandParts.NoLimit)
     {
         await topics.DescribeAsync(topic).ConfigureAwait(false);
         List<TimerDescription> timers = await topics.Topic(topic).ListTimersAsync(prefix).Take(limit + 1)
@@ -118,8 +117,7 @@ internal sealed class TimerCommands(CommandContext context)
     private Command List()
     {
         Argument<string?> prefix = CommandParts.Optional("PREFIX", "beginning of the names (default: all timers)");
-        FlagOption<int> limit =
-            Flag.Integer("limit", "N", "most timers to print", DefaultLimit, 1, 10_000_000).WithoutVariable();
+        FlagOption<int> limit = TopicCommandParts.LimitFlag("timers");
         return new Command("list", "Shows a topic's timers, sorted by name.") { _topic, prefix }.Does(
             context, [limit], [new("Client timer list mails welcome/", "-o json shows the whole messages")],
             (parsed, topics) => ListAsync(

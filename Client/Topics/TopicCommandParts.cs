@@ -10,6 +10,14 @@ namespace Chorus.Client.Topics;
 /// <remarks>Their flags have no variables: most of the names mean something else to other commands.</remarks>
 internal static class TopicCommandParts
 {
+    /// <summary>More than any listing has.</summary>
+    public const int NoLimit = 1_000_000_000;
+
+    /// <summary>The flag that shortens a listing, which is otherwise complete.</summary>
+    public static FlagOption<int> LimitFlag(string items) => Flag.Value(
+        "limit", "N", $"most {items} to print (default: all)", text => Flag.ParseNumber("-limit", text, 1, NoLimit),
+        NoLimit, null).WithoutVariable();
+
     public static Argument<string> TopicArgument() => new("TOPIC") { Description = "name of the topic" };
 
     public static FlagOption<int?> PartitionFlag(string help) =>

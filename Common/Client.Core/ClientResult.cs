@@ -50,6 +50,10 @@ public readonly record struct ClientResult(
     /// <summary>Whether it was not sent to a group without a leader, because its key may be another group's.</summary>
     internal bool NeedsRoute { get; init; }
 
+    /// <summary>Whether a page of a sharded store took several reads of a group, and so may split a transaction.
+    /// </summary>
+    internal bool IsPieced { get; init; }
+
     /// <summary>Whether the caller was refused, and not its request: by a handshake, or for its role.</summary>
     internal bool IsDenied => IsKeyFault || (!IsAnswer && Payload.Span.SequenceEqual(RefusalReason.Denied));
 

@@ -65,7 +65,7 @@ internal static class Permissions
         Operation.Get or Operation.Read or Operation.List or Operation.ReadMany => Rights.Read,
         Operation.Set or Operation.Delete or Operation.CompareAndSet or Operation.Increment or Operation.Edit =>
             Rights.Write,
-        Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
+        Operation.Changes or Operation.TopicQuery or Operation.TopicFetch => Rights.Read,
         Operation.TopicWrite => Rights.Write,
         Operation.KafkaGroupQuery or Operation.KafkaTransactionList => Rights.Read,
         // Kafka's port checks its callers, and sends these as a member.

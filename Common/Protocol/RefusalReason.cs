@@ -33,6 +33,9 @@ internal static class RefusalReason
     /// <summary>With <see cref="Code.Refused"/>: the cluster lacks the version of the command.</summary>
     public static ReadOnlySpan<byte> CommandVersion => "command_version"u8;
 
+    /// <summary>With <see cref="Code.Refused"/>: the log's time is far behind the clock of a single voter.</summary>
+    public static ReadOnlySpan<byte> ClockLag => "clock_lag"u8;
+
     /// <summary>Whether a response names another route for the request.</summary>
     public static bool IsMoved(Code code, ReadOnlySpan<byte> payload) =>
         code == Code.Refused && payload.StartsWith(Moved);

@@ -30,7 +30,7 @@ internal sealed class GrantPush
     /// <summary>The members that have reported the grants.</summary>
     public SortedSet<string> Confirmed { get; } = new(StringComparer.Ordinal);
 
-    /// <summary>The members that the tool does not manage or has left out, and that may have other grants.</summary>
+    /// <summary>The members that the tool has left out, because their machines lack their folders.</summary>
     public SortedSet<string> Unconfirmed { get; } = new(StringComparer.Ordinal);
 
     private LaunchContext Context => _launcher.Context;
@@ -81,7 +81,7 @@ internal sealed class GrantPush
         problems.AddRange(missed.Select(one => one.Error.Message));
         Unconfirmed.UnionWith(Plan.InService().Processes.Except(reached.Processes).Select(one => one.Name));
         Unconfirmed.UnionWith(Plan.Attachments.Where(one => !WasReached(one.Host)).Select(one => one.Name));
-        await WarnOfOutsidersAsync(reached).ConfigureAwait(false);
+        problems.AddRange(await ConfirmOutsidersAsync(reached).ConfigureAwait(false));
         if (problems.Count > 0)
         {
             throw ChorusException.Failed(
@@ -107,7 +107,7 @@ internal sealed class GrantPush
         return new(process.Name, _target.AddressOf(Plan, process), process.IsLogger, process.Group) { Server = server };
     }
 
-    private async Task WarnOfOutsidersAsync(ClusterPlan reached)
+    private async Task<IEnumerable<string>> ConfirmOutsidersAsync(ClusterPlan reached)
     {
         bool IsManaged(string id) =>
             Plan.Processes.Any(one => one.IsMember(one.Name, id)) || Plan.Attachments.Any(one => one.Name == id);
@@ -120,12 +120,9 @@ internal sealed class GrantPush
             select RecipientOf(member.Member, node.Process.Group);
         Dictionary<Recipient, string> problems =
             await ConfirmAsync(outsiders.Distinct(), Context with { Wait = OutsiderPatience }).ConfigureAwait(false);
-        foreach ((Recipient outsider, string problem) in problems)
-        {
-            Unconfirmed.Add(outsider.Name);
-            Context.Warn($"warning: {problem}. The tool does not manage that member, so it may admit a revoked caller "
-                + $"until you copy {new ClusterKeys(Context.Folder.Keys).TrustedFolder} into its keyring");
-        }
+        string trusted = new ClusterKeys(Context.Folder.Keys).TrustedFolder;
+        return problems.Values.Select(problem =>
+            $"{problem}, and the tool does not manage it: copy {trusted} into its keyring, or remove that member");
     }
 
     // Returns the problems that remain when the time is up.

@@ -15,6 +15,8 @@ internal sealed class RollingUpgrade(Launcher launcher)
     private const string Cure = "No further server was stopped. Fix that and repeat the upgrade, or go back by "
         + "upgrading to the previous programs, image or flags";
 
+    private readonly List<string> _notUpgraded = [];
+
     private LaunchContext Context => launcher.Context;
 
     private ClusterTarget Target => launcher.Target;
@@ -55,6 +57,12 @@ internal sealed class RollingUpgrade(Launcher launcher)
         // A server that was left out may still run the old programs.
         ClusterHost?[] busy = [.. launcher.Plan.Servers.Except(Plan.Servers).Select(server => server.Host)];
         await Target.EndUpgradeAsync(Plan.Where(server => !busy.Contains(server.Host))).ConfigureAwait(false);
+        if (_notUpgraded.Count > 0)
+        {
+            throw ChorusException.Failed(
+                "not_upgraded", $"the plan's servers are upgraded, but not {string.Join(", ", _notUpgraded)}",
+                "Restart each of those with the same programs, one after the other");
+        }
         return restarted;
     }
 
@@ -118,8 +126,13 @@ internal sealed class RollingUpgrade(Launcher launcher)
                 await RestartAsync(process, name == status.Leader ? ", the leader" : "").ConfigureAwait(false);
                 done.Add(process);
             }
+            string? version = last[group].VersionOf(Target.NameOf(Plan.NodesOf(group).First()));
             foreach (string other in last[group].Voters.Except(Plan.Nodes.Select(Target.NameOf)))
+            {
                 Context.Warn($"{other} was not restarted: it is a voter, but was started in another way");
+                if (last[group].VersionOf(other) != version)
+                    _notUpgraded.Add(other);
+            }
         }
         foreach (GuestRecording attachment in Plan.Attachments.Where(one => last[0].IsLoggerOlder(one.Name)))
         {

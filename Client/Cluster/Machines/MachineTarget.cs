@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Globalization;
 using Chorus.Bucket;
 using Chorus.Common.Hosting;
@@ -126,8 +127,9 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
 
     public override async Task<bool> RetireAsync(ClusterPlan plan, ServerProcess server)
     {
-        if (await StopAsync(plan, server, StopKind.ForGood).ConfigureAwait(false) && server.IsLogger)
-            await WarnOfUnfinishedUploadAsync(plan, server).ConfigureAwait(false);
+        if (await StopAsync(plan, server, StopKind.ForGood).ConfigureAwait(false) && server.IsLogger
+            && await HasUnfinishedUploadAsync(plan, server).ConfigureAwait(false))
+            context.Warn($"the bucket lacks writes of {server.Name}. Keep its data: its next start uploads them");
         return true;
     }
 
@@ -157,14 +159,16 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     // All at once, so that no node waits to hand the leadership to one that is stopping too.
     public override async Task StopAllAsync(ClusterPlan plan)
     {
+        ConcurrentQueue<string> notUploaded = [];
         async Task<(string Name, string? Failure)> TryStopAsync(ServerProcess process)
         {
             try
             {
                 await StopAsync(plan, process, StopKind.ForGood).ConfigureAwait(false);
                 await Volumes.NoteAsync(plan, process, isNew: false).ConfigureAwait(false);
-                if (process.IsLogger && plan.HasFormed)
-                    await WarnOfUnfinishedUploadAsync(plan, process).ConfigureAwait(false);
+                if (process.IsLogger && plan.HasFormed
+                    && await HasUnfinishedUploadAsync(plan, process).ConfigureAwait(false))
+                    notUploaded.Enqueue(process.Name);
             }
             catch (ChorusException error) when (plan.Find(process)!.Standing == ServerStanding.Outside)
             {
@@ -187,6 +191,12 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         ];
         if (failures.Length > 0)
             throw ChorusException.Failed("not_stopped", string.Join("; ", failures), "Fix that and repeat the command");
+        if (!notUploaded.IsEmpty)
+        {
+            throw ChorusException.Failed(
+                "not_uploaded", $"all servers have stopped, but the bucket lacks writes of {notUploaded.First()}",
+                "Keep its data: its next start uploads them");
+        }
     }
 
     public override async Task SetDataAsideAsync(ClusterPlan plan, IEnumerable<ServerProcess> processes)
@@ -305,17 +315,17 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
         _ => new(process, ProcessState.Stopped) { HasData = state == "stopped" },
     };
 
-    private async Task WarnOfUnfinishedUploadAsync(ClusterPlan plan, ServerProcess logger)
+    private async Task<bool> HasUnfinishedUploadAsync(ClusterPlan plan, ServerProcess logger)
     {
         try
         {
             string[] output = await CallAsync(plan, logger, "last_output").ConfigureAwait(false);
-            if (output.Any(line => line.Contains(BucketLog.Unfinished, StringComparison.Ordinal)))
-                context.Warn($"the bucket lacks writes of {logger.Name}. Keep its data: its next start uploads them");
+            return output.Any(line => line.Contains(BucketLog.Unfinished, StringComparison.Ordinal));
         }
         catch (ChorusException error)
         {
             context.Warn($"{logger.Name} has stopped, but its log cannot be read: {error.Message}");
+            return false;
         }
     }
 }

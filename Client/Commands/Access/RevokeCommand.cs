@@ -31,13 +31,22 @@ internal static class RevokeCommand
             .Does((parsed, _) =>
             {
                 string[] files = FilesOf(parsed.GetRequiredValue(name), keyring);
+                List<string> unreadable = [];
                 foreach (string file in files)
                 {
                     if (KeyringFolder.FingerprintOf(file) is { } fingerprint)
                         Revocations.Add(keyring.Trusted, Path.GetFileNameWithoutExtension(file), fingerprint);
                     else
-                        context.Terminal.Error.WriteLine($"warning: {file} is not valid, so revoke it on each server");
+                        unreadable.Add(file);
                     File.Delete(file);
+                }
+                if (unreadable.Count > 0)
+                {
+                    throw ChorusException.Failed(
+                        "not_revoked",
+                        $"{string.Join(", ", unreadable)} was not valid, so it is deleted here, but servers with an "
+                            + "intact copy still admit its owner",
+                        "Run this command on each server");
                 }
                 string[] names = [.. files.Select(file => Path.GetRelativePath(keyring.Root, file))];
                 context.AnswerFor(parsed).Tell(

@@ -11,16 +11,17 @@ internal static class EntryJson
     private const string TimeForm = "yyyy-MM-ddTHH:mm:ss.fffZ";
 
     /// <summary>Makes it, with the value.</summary>
-    public static JsonObject Of(KeyEntry entry, KeyText text) => Of(
-        new KvEntry
-        {
-            Key = Google.Protobuf.ByteString.CopyFrom(entry.Key.Span),
-            Value = Google.Protobuf.ByteString.CopyFrom(entry.Value.Span),
-            Version = entry.Version,
-            Flags = entry.Flags,
-            ExpiresMs = (ulong)(entry.Expires?.ToUnixTimeMilliseconds() ?? 0),
-        },
-        text, withValue: true);
+    public static JsonObject Of(KeyEntry entry, KeyText text) => Of(MessageOf(entry), text, withValue: true);
+
+    /// <summary>An entry as a server sends it.</summary>
+    public static KvEntry MessageOf(KeyEntry entry) => new()
+    {
+        Key = Google.Protobuf.ByteString.CopyFrom(entry.Key.Span),
+        Value = Google.Protobuf.ByteString.CopyFrom(entry.Value.Span),
+        Version = entry.Version,
+        Flags = entry.Flags,
+        ExpiresMs = (ulong)(entry.Expires?.ToUnixTimeMilliseconds() ?? 0),
+    };
 
     /// <summary>Makes it.</summary>
     public static JsonObject Of(KvEntry entry, KeyText text, bool withValue)

@@ -12,22 +12,21 @@ internal sealed class ExportCommand(CommandContext context)
         .WithoutVariable();
 
     private readonly FlagOption<bool> _consistent = Flag.Switch(
-        "consistent", "print the state at one index of the log; copies the whole store first, as backup does");
+        "consistent", "name the exported index of the log; refuses a sharded store, whose groups have none in common");
 
     public Command Create()
     {
         Argument<string?> prefix = CommandParts.Optional("PREFIX", "key prefix (default: all keys)");
         return new Command(
             "export", "Prints keys and values as JSON, one per line, each key once and in order: key, value, version, "
-                + "flags, expires. It reads page by page while writes continue; -consistent prints a point-in-time "
-                + "snapshot. Topics are not exported; backup copies them.")
+                + "flags, expires. Writes go on meanwhile, but the keys are printed as they were at one moment; in a "
+                + "sharded store, at one moment for each group. Topics are not exported; backup copies them.")
         {
             prefix,
         }
             .WithFlags([.. context.ClusterFlags, .. context.Reads.All, _file, _consistent])
             .WithExamples(
                 new("Client export > keys.ndjson", "all keys"),
-                new("Client export -consistent > keys.ndjson", "a point-in-time snapshot of all keys"),
                 new("Client export user/ -file users.ndjson", "all keys with this prefix"))
             .Does((parsed, stop) => ExportAsync(parsed, parsed.GetValue(prefix) ?? "", stop));
     }
@@ -36,32 +35,50 @@ internal sealed class ExportCommand(CommandContext context)
     {
         var text = new KeyText(hex: false);
         byte[] prefixBytes = text.Read(prefix, "prefix");
+        bool needsOneIndex = parsed.GetValue(_consistent);
         await using ClusterAccess cluster = context.Open(parsed, stop);
-        SnapshotExport? copy =
-            parsed.GetValue(_consistent) ? await CopyAsync(parsed, stop).ConfigureAwait(false) : null;
-        await using IAsyncEnumerator<KvEntry> entries = (copy?.Queries() ?? cluster.Queries())
-            .ScanAsync(prefixBytes, keysOnly: false).GetAsyncEnumerator(stop);
-        // Before the file is opened: a cluster that does not answer must not cost the last export.
-        bool hasMore = await entries.MoveNextAsync().ConfigureAwait(false);
+        using var listing = new ConsistentListing(cluster, prefixBytes, keysOnly: false)
+        {
+            NeedsOneIndex = needsOneIndex,
+        };
+        SnapshotExport? copy = null;
+        if (await listing.FillAsync().ConfigureAwait(false) is not null)
+            copy = await CopyAsync(parsed, stop).ConfigureAwait(false);
+        // Opened only now: a cluster that does not answer must not cost the last export.
         using WholeFile? file = parsed.GetValue(_file) is { } path
             ? new WholeFile(context.Terminal.PathOfFile(path), isPrivate: true)
             : null;
         TextWriter output = file?.Writer ?? context.Terminal.Out;
-        for (; hasMore; hasMore = await entries.MoveNextAsync().ConfigureAwait(false))
+        IAsyncEnumerable<KvEntry> entries = copy?.ScanAsync(prefixBytes) ?? listing.ReadAll().ToAsyncEnumerable();
+        await foreach (KvEntry entry in entries.ConfigureAwait(false))
         {
             stop.ThrowIfCancellationRequested();
-            string line = Answer.Line(EntryJson.Of(entries.Current, text, withValue: true));
-            await output.WriteAsync(line + "\n").ConfigureAwait(false);
+            await output.WriteAsync(Answer.Line(EntryJson.Of(entry, text, withValue: true)) + "\n")
+                .ConfigureAwait(false);
         }
         await output.FlushAsync(stop).ConfigureAwait(false);
         file?.Complete();
-        if (copy is not null && !context.AnswerFor(parsed).IsJson)
-            context.Terminal.Error.WriteLine($"exported the state at index {copy.Index}");
+        if (!context.AnswerFor(parsed).IsJson)
+            NameMoment(copy?.Index ?? listing.Index, needsOneIndex);
         return ExitCodes.Ok;
+    }
+
+    private void NameMoment(ulong? index, bool isAskedFor)
+    {
+        if (index is null)
+        {
+            context.Terminal.Error.WriteLine(
+                "note: every transaction is whole, but each group of this sharded store was exported as of a moment "
+                    + "of its own");
+        }
+        else if (isAskedFor)
+        {
+            context.Terminal.Error.WriteLine($"exported the state at index {index}");
+        }
     }
 
     private async Task<SnapshotExport> CopyAsync(ParseResult parsed, CancellationToken stop) =>
         context.Reads.ChoiceOf(parsed).From is null
             ? SnapshotExport.Fetch(await BackupCommand.MembersAsync(context, parsed, stop).ConfigureAwait(false), stop)
-            : throw ChorusException.Usage("-consistent copies from all members", "Leave out -from.");
+            : throw ChorusException.Usage("DiskStorage is exported from all members", "Leave out -from.");
 }

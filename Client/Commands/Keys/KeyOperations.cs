@@ -53,8 +53,8 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         JsonObject node = EntryJson.Of(entry, text, withValue: true);
         var table = new TextTable("KEY", "VERSION", "FLAGS", "EXPIRES", "VALUE");
         table.Add(
-            text.OneLine(keyBytes), node["version"]?.ToString() ?? "-", node["flags"]?.ToString() ?? "0",
-            node["expires"]?.ToString() ?? "never", text.OneLine(entry.Value.Span));
+            answer.Field(text, keyBytes), node["version"]?.ToString() ?? "-", node["flags"]?.ToString() ?? "0",
+            node["expires"]?.ToString() ?? "never", answer.Field(text, entry.Value.Span));
         answer.Tell(table.ToString(), () => node);
         return ExitCodes.Ok;
     }
@@ -77,19 +77,22 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
         return result.IsSuccess ? TellWritten("OK", key, result) : answer.Fail(result);
     }
 
-    /// <summary>Prints the keys that begin with a text, in order; with their values on request.</summary>
+    /// <summary>Prints the keys that began with a text at one moment, in order; on request with values.</summary>
     public async Task<int> ListAsync(string prefix, bool withValues)
     {
-        await foreach (KvEntry entry in cluster.Queries()
-            .ScanAsync(text.Read(prefix, "prefix"), !withValues).ConfigureAwait(false))
+        using var listing = new ConsistentListing(cluster, text.Read(prefix, "prefix"), keysOnly: !withValues);
+        if (await listing.FillAsync().ConfigureAwait(false) is { } refusal)
+            throw Answer.Explain(refusal);
+        foreach (KvEntry entry in listing.ReadAll())
         {
+            cluster.Stop.ThrowIfCancellationRequested();
             byte[] key = entry.Key.ToByteArray();
             if (answer.IsJson)
                 terminal.Out.Write(Answer.Line(EntryJson.Of(entry, text, withValues)) + "\n");
             else if (withValues)
-                terminal.Out.Write($"{text.OneLine(key)} {text.OneLine(entry.Value.Span)}\n");
+                answer.Print(LineOf(key, entry.Value.Span));
             else
-                terminal.Out.Write($"{text.OneLine(key)}\n");
+                answer.Print(answer.Field(text, key));
         }
         terminal.Out.Flush();
         return ExitCodes.Ok;
@@ -157,8 +160,9 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
     {
         TopicTransaction? topics = topicSteps.Count > 0 ? new TopicTransaction(cluster, [.. topicSteps]) : null;
         KeyEdit[] reads = [.. steps.Where(TransactionReads.IsRead)];
+        string[] lines = [];
         (ClientResult result, KeyEntry?[] found) = reads.Length > 0
-            ? await TransactionReads.RunAsync(cluster, steps, text, topics).ConfigureAwait(false)
+            ? await TransactionReads.RunAsync(cluster, steps, text, topics, Show).ConfigureAwait(false)
             : (await (topics?.SendAsync(steps) ?? cluster.EditAsync(steps)).ConfigureAwait(false), []);
         // The answer to a single step names no key, and is NotFound for a missing one.
         if (result.Code == Code.NotFound && steps[0].Edit == KvEdit.Check)
@@ -178,8 +182,6 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             terminal.Error.WriteLine(TopicOperations.CreatedNote(topic));
         foreach (string note in answer.IsJson ? [] : topics?.TimerNotes ?? [])
             terminal.Error.WriteLine(note);
-        IEnumerable<string> lines = found.OfType<KeyEntry>()
-            .Select(one => $"{text.OneLine(one.Key.Span)} {text.OneLine(one.Value.Span)}");
         answer.Tell(string.Join('\n', lines.Prepend("OK")), () =>
         {
             var node = new JsonObject { ["index"] = result.Index };
@@ -192,7 +194,14 @@ internal sealed class KeyOperations(Terminal terminal, ClusterAccess cluster, An
             return node;
         });
         return ExitCodes.Ok;
+
+        // A value that cannot be printed must fail the transaction before it has written anything.
+        void Show(KeyEntry?[] entries) =>
+            lines = [.. entries.OfType<KeyEntry>().Select(one => LineOf(one.Key.Span, one.Value.Span))];
     }
+
+    private string LineOf(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value) =>
+        $"{answer.Field(text, key)} {answer.Field(text, value)}";
 
     private int TellWritten(string words, byte[] key, ClientResult result, (string Name, JsonNode Value)? extra = null)
     {

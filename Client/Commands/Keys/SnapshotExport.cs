@@ -8,7 +8,7 @@ using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Commands;
 
-/// <summary>A copy of a cluster's state at one index, in memory, for <c>export -consistent</c>.</summary>
+/// <summary>A copy of a DiskStorage's state at one index, in memory. Its replicas cannot list their keys.</summary>
 /// <param name="Store">Keys and values.</param>
 /// <param name="Index">The index of the log whose state it is.</param>
 internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
@@ -24,12 +24,6 @@ internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
             using var zeroMq = new ZmqContext();
             var options = new BackupOptions { Sources = sources, Directory = folder.FullName, IsClusterUp = true };
             BackupResult backup = new BackupRun(options, stop).Run(zeroMq);
-            if (backup.State.Store.Shards.Table is { ServesAll: false })
-            {
-                throw ChorusException.Failed(
-                    "refused", "the groups of a sharded store have no common point in time",
-                    "Export without -consistent, or use Client backup");
-            }
             return backup.IsEqual is not false
                 ? new SnapshotExport(backup.State.Store, backup.Last.Value)
                 : throw new ChorusException(
@@ -43,17 +37,17 @@ internal sealed record SnapshotExport(KvStateMachine Store, ulong Index)
         }
     }
 
-    /// <summary>Queries of the copy. What has expired by now is left out.</summary>
-    public KeyQueries Queries()
+    /// <summary>The keys with a prefix, in their order.</summary>
+    public IAsyncEnumerable<KvEntry> ScanAsync(byte[] prefix)
     {
-        long nowMicros = new SystemClock().UnixMicros;
-        return new KeyQueries(
+        var queries = new KeyQueries(
             query =>
             {
                 var response = new ArrayBufferWriter<byte>();
-                Code code = Store.QueryAt(nowMicros, query, response, out string message);
+                Code code = Store.Query(query, response, out string message);
                 return new ValueTask<ClientResult>(new ClientResult(code, response.WrittenMemory, Index, message, ""));
             },
             failure => Answer.Explain(failure));
+        return queries.ScanAsync(prefix, keysOnly: false);
     }
 }

@@ -21,9 +21,15 @@ internal static class TransactionReads
         step is { Edit: KvEdit.Check, Presence: KvPresence.Any, Version: null, Expected: null };
 
     /// <summary>Returns what an edit would, and the entry of each read; null for a key that does not exist.</summary>
+    /// <param name="cluster">The cluster.</param>
+    /// <param name="steps">The conditions, reads and writes.</param>
+    /// <param name="text">Shows keys in errors.</param>
+    /// <param name="topics">Its steps for topics, if any.</param>
+    /// <param name="beforeWrite">Gets the entries of each try. If it throws, nothing is written.</param>
     /// <exception cref="ChorusException">The cluster has not answered, or the keys keep changing.</exception>
     public static async Task<(ClientResult Result, KeyEntry?[] Found)> RunAsync(
-        ClusterAccess cluster, IReadOnlyList<KeyEdit> steps, KeyText text, TopicTransaction? topics = null)
+        ClusterAccess cluster, IReadOnlyList<KeyEdit> steps, KeyText text, TopicTransaction? topics = null,
+        Action<KeyEntry?[]>? beforeWrite = null)
     {
         KeyEdit[] checks = [.. steps.Where(step => step.Edit == KvEdit.Check)];
         KeyEdit[] writes = [.. steps.Where(step => step.Edit != KvEdit.Check)];
@@ -51,6 +57,7 @@ internal static class TransactionReads
             foreach ((KeyEdit check, KeyEntry? entry) in seen.Where(pair => !Holds(pair.Check, pair.Entry)))
                 return (Failure(check, entry, text), []);
             KeyEntry?[] found = [.. seen.Where(pair => IsRead(pair.Check)).Select(pair => pair.Entry)];
+            beforeWrite?.Invoke(found);
             if (!isWrite)
                 return (new ClientResult(Code.Ok, default, reads.Index, "", ""), found);
             KeyEdit[] edits = [.. seen.Select(Pinned), .. writes];

@@ -3,41 +3,26 @@ using System.Text.Json.Nodes;
 using Chorus.Common.Client;
 using Chorus.Common.Feed;
 using Chorus.Common.Hosting;
-using Chorus.Common.Overview;
 using Chorus.Common.Protocol;
 using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Client.Commands;
 
-/// <summary>What a watch prints: changes on standard output, where it listens on standard error.</summary>
-internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text, IReadOnlyList<NodeStatus> nodes)
+/// <summary>What a watch prints: changes on standard output, and its position on standard error.</summary>
+internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text)
 {
     private const int TextMax = 200;
 
-    private string _feed = "";
     private ChangesUnavailableException? _outage;
+
+    /// <summary>The position up to which all changes have been printed.</summary>
+    public FeedCursor Cursor { get; set; }
 
     /// <summary>Why changes cannot be delivered at present; null if they can.</summary>
     public ChangesUnavailableException? Outage => Volatile.Read(ref _outage);
 
-    /// <summary>Whether any feed has spoken.</summary>
-    public bool HasHeard => _feed.Length > 0;
-
-    /// <summary>Says where the watch listens, when that is another feed than before.</summary>
-    public void Note(KeyWatch watch)
-    {
-        if (!watch.IsHeard || watch.Feed == _feed)
-            return;
-        string who = nodes
-            .FirstOrDefault(node => node.Status!.FeedAddress == watch.Feed || node.Address == watch.Feed)?.Id
-            ?? "another group";
-        string role = watch.Role == FeedRole.Leader ? "the leader" : "a follower";
-        terminal.Error.WriteLine(HasHeard
-            ? $"listening to {who} at {watch.Feed}, {role}, from now on: changes in between may be missing"
-            : $"listening to {who} at {watch.Feed}, {role}; a watch can miss changes");
-        terminal.Error.Flush();
-        _feed = watch.Feed;
-    }
+    /// <summary>Says that the watch has begun, so that a script may now make the changes that it waits for.</summary>
+    public void NoteStart() => Warn($"listening to the changes after {Cursor}");
 
     /// <summary>Says when an outage begins, and when it ends (null). Any thread.</summary>
     public void Note(ChangesUnavailableException? outage)
@@ -47,30 +32,22 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
     }
 
     /// <summary>Says where a later watch continues. In JSON each change says it.</summary>
-    public void NoteEnd(FeedCursor cursor)
+    public void NoteEnd()
     {
         // A reader that has left has not seen all changes up to the cursor.
         if (!answer.IsJson && !StandardStreams.IsOutputClosed && terminal.OpenPipe() is not { IsClosed: true })
-            Warn($"continue with -cursor {cursor}");
+            Warn($"continue with -cursor {Cursor}");
     }
-
-    /// <summary>Prints a line to standard error.</summary>
-    public void Warn(string line)
-    {
-        terminal.Error.WriteLine(line);
-        terminal.Error.Flush();
-    }
-
-    /// <summary>Prints a change that came from the feed.</summary>
-    public void Tell(KeyChange change) => answer.Tell(Line(change), () => Node(change));
 
     /// <summary>Prints the changes of one command. Only the last one has a cursor after the command.</summary>
-    public void Tell(List<KeyChange> command, FeedCursor after)
+    /// <exception cref="ChorusException">A change does not fit on a line; none of them is printed.</exception>
+    public void Tell(KeyChange[] command, FeedCursor after)
     {
-        for (int i = 0; i < command.Count; i++)
+        string[] lines = LinesOf(command);
+        for (int i = 0; i < command.Length; i++)
         {
-            (KeyChange change, bool hasMore) = (command[i], i < command.Count - 1);
-            answer.Tell(Line(change), () =>
+            (KeyChange change, bool hasMore) = (command[i], i < command.Length - 1);
+            answer.Tell(lines[i], () =>
             {
                 JsonObject json = Node(change);
                 json["cursor"] = (hasMore ? change.Cursor : after).ToString();
@@ -78,6 +55,27 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
                     json["more"] = true;
                 return json;
             });
+        }
+        Cursor = after;
+    }
+
+    private void Warn(string line)
+    {
+        terminal.Error.WriteLine(line);
+        terminal.Error.Flush();
+    }
+
+    private string[] LinesOf(KeyChange[] command)
+    {
+        try
+        {
+            return Array.ConvertAll(command, Line);
+        }
+        catch (ChorusException error)
+        {
+            throw ChorusException.Failed(
+                error.Code, $"at index {command[0].Index}, {error.Message}",
+                $"{error.Cure}. Continue with -cursor {Cursor}");
         }
     }
 
@@ -101,9 +99,11 @@ internal sealed class WatchOutput(Terminal terminal, Answer answer, KeyText text
         _ => change.Operation.ToString().ToLowerInvariant(),
     };
 
-    // A line is a line, whatever somebody stored.
+    // Only a terminal gets the beginning of a long value.
     private string Show(ReadOnlySpan<byte> bytes)
     {
+        if (!terminal.IsOutputTerminal)
+            return answer.Field(text, bytes);
         string all = text.Show(bytes[..Math.Min(bytes.Length, TextMax * 4)]);
         string shown = string.Concat(all.Take(TextMax).Select(letter => char.IsControl(letter) ? '\ufffd' : letter));
         return shown.Length < all.Length || bytes.Length > TextMax * 4

@@ -96,6 +96,10 @@ internal sealed class BenchCommand(CommandContext context)
         Terminal terminal, LoadPlan plan, IReadOnlyList<ClusterAccess> connections, CancellationToken stop)
     {
         SendOperation[] sends = [.. connections.Select(connection => connection.Send)];
+        // The preload writes, even if the measurement does not.
+        LoadPlan writing = await ForeignKeys
+            .SpareAsync(plan with { ReadShare = 0 }, connections[0], terminal.Error, stop).ConfigureAwait(false);
+        plan = plan with { SparedKeys = writing.SparedKeys };
         if (plan.ReadShare > 0)
             await PreloadAsync(plan, sends[0]).ConfigureAwait(false);
         LoadEngine engine = new(plan, sends)
@@ -114,6 +118,8 @@ internal sealed class BenchCommand(CommandContext context)
         CommandBuffer buffer = new(plan.KeyPrefix, plan.KeyDigits, plan.ValueBytes);
         for (long i = 0; i < PreloadedSets; i++)
         {
+            if (plan.SparedKeys.Contains(i % PreloadedKeys))
+                continue;
             ClientResult result = await send(true, buffer.Set(i % PreloadedKeys)).ConfigureAwait(false);
             if (!result.IsSuccess)
                 throw Answer.Explain(result);

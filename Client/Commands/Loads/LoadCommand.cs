@@ -57,8 +57,8 @@ internal sealed class LoadCommand
     /// <summary>The command.</summary>
     public Command Create() => new Command(
         "load", "Runs a load against a cluster, prints a table and writes a report with charts. client-config.toml has "
-            + "a setting for every flag, and explains it. Exit code 0 if all errors were tolerated; 3 if nothing "
-            + "succeeded because there was no leader.")
+            + "a setting for every flag, and explains it. It does not write the keys that hold other data than a "
+            + "load's. Exit code 0 if all errors were tolerated; 3 if nothing succeeded because there was no leader.")
         .WithFlags(Flags)
         .WithExamples(
             new("Client -config=client-config.toml", "the load in the file"),
@@ -124,14 +124,14 @@ internal sealed class LoadCommand
             await ProbeAsync(settings, connections[0]).ConfigureAwait(false);
             if (IsImplied(parsed, settings))
             {
-                settings = await ImpliedLoad.ProtectAsync(settings, connections[0].Send, terminal.Error, stop)
+                settings = await ImpliedLoad.ProtectAsync(settings, connections[0].Send, terminal.Error)
                     .ConfigureAwait(false);
             }
-            else if (file is { Root.Entries.Count: 0 } && settings.Plan is { KeyPrefix: "", ReadShare: < 1 })
+            settings = settings with
             {
-                terminal.Error.WriteLine(
-                    $"note: {file.File} is empty; this load overwrites the keys 0 to {settings.Plan.Keys - 1}");
-            }
+                Plan = await ForeignKeys.SpareAsync(settings.Plan, connections[0], terminal.Error, stop)
+                    .ConfigureAwait(false),
+            };
             if (parsed.CommandResult.Command is RootCommand && terminal.IsInputWaiting())
                 terminal.Error.WriteLine("note: a load ignores standard input; 'Client repl' runs commands from it");
             RunFolder? folder =

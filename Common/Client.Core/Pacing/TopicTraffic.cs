@@ -16,7 +16,7 @@ internal enum Traffic : byte
     /// <summary>It waits for room in the window of pages.</summary>
     Fetch,
 
-    /// <summary>A fetch at the end of a partition. It takes no room, because it mostly waits.</summary>
+    /// <summary>A fetch at the end of a partition or of the changes. It takes no room: it mostly waits.</summary>
     LongPoll,
 }
 
@@ -27,6 +27,7 @@ internal static class TopicTraffic
     {
         KvOperation.TopicFetch when NumberOf(command, TopicFetch.WaitMsFieldNumber) > 0 => Traffic.LongPoll,
         KvOperation.TopicFetch => Traffic.Fetch,
+        KvOperation.Changes => Traffic.LongPoll,
         KvOperation.TopicWrite when IsPublish(command) => Traffic.Publish,
         _ => Traffic.Other,
     };

@@ -40,8 +40,10 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         int bytesMax = Limit(query.BytesMax, KvListing.BytesMax, KvListing.BytesMax);
         var merged = new KvEntries();
         long bytes = 0;
+        int rounds = 0;
         do
         {
+            rounds++;
             // Keys are spread evenly, so a little more than its share from each group usually fills the page.
             int wanted = limit - merged.Entries.Count;
             query.Limit = (uint)Math.Min(wanted, (wanted / groups.Length * 9 / 8) + 16);
@@ -56,7 +58,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
                 if (merged.Entries.Count == limit || (merged.Entries.Count > 0 && bytes > bytesMax))
                 {
                     merged.NextAfter = merged.Entries[^1].Key;
-                    return Answer(merged);
+                    return Answer(merged) with { IsPieced = rounds > 1 };
                 }
                 merged.Entries.Add(entry);
             }
@@ -64,7 +66,7 @@ internal sealed class ShardQueries(IShardNetwork network, ShardRoutes routes)
         }
         while (!query.After.IsEmpty && merged.Entries.Count is > 0 and var count && count < limit
             && bytes < bytesMax / 2);
-        return Answer(merged);
+        return Answer(merged) with { IsPieced = rounds > 1 };
     }
 
     private async ValueTask<(KvEntries?, ClientResult)> ListOnceAsync(

@@ -36,7 +36,7 @@ public sealed class KeyChangeLog
     public const string MeterName = "Chorus.Client";
 
     private const string LogRefusalCure = "Use a CURVE key that may follow the log. With a prefix limit, use Client "
-        + "watch without -from and -cursor, a KeyValueWatcher without After, or /watch with a token";
+        + "watch, a KeyValueWatcher without After, or /watch with a token";
 
     private const int SilentSecondsMax = 1;
     private const int AskAgainMs = 100;

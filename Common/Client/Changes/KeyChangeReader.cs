@@ -50,6 +50,9 @@ public sealed class KeyChangeReader(Guid clusterId)
         init => _before = value;
     }
 
+    /// <summary>Commands that name no key with this prefix are skipped. The others keep all their changes.</summary>
+    internal byte[] Prefix { get; init; } = [];
+
     /// <summary>The position up to which everything has been taken out; null before the first record.</summary>
     internal FeedCursor? Position => _held.TryPeek(out Held? first) ? first.Before : _before;
 
@@ -86,6 +89,8 @@ public sealed class KeyChangeReader(Guid clusterId)
             }
             return;
         }
+        if (!NamesPrefix(bytes, command))
+            return;
         KeyChange[] changes = KeyChange.AllOf(clusterId, header, bytes, command, before);
         if (changes.Length == 0)
             return;
@@ -126,11 +131,37 @@ public sealed class KeyChangeReader(Guid clusterId)
         return true;
     }
 
+    /// <summary>Takes the outcomes that a replica has from applying the commands, and the log may still lack.</summary>
+    internal void Learn(RecentOutcomes known)
+    {
+        while (_undecided.TryPeek(out Held? first))
+        {
+            int place = known.PlaceFrom(first.Behind.Index);
+            if (place == known.Count || known[place].Index != first.Behind.Index)
+                return;
+            Decide(first, known[place].IsApplied, known[place].Sum);
+        }
+    }
+
     /// <summary>Whether this program can tell what a record does to keys, whatever its version.</summary>
     internal static bool CanRead(in RecordHeader header, ReadOnlySpan<byte> payload) =>
         header.CommandVersion <= CommandVersions.Newest
         || (CommandPayload.TryRead(header.Kind, payload, out ReadOnlySpan<byte> command)
             && CommandVersions.IsEffectOnKeysKnown(command));
+
+    private bool NamesPrefix(ReadOnlySpan<byte> bytes, in KvCommandView command)
+    {
+        if (command.Key.StartsWith(Prefix))
+            return true;
+        if (command.Operation != KvCommand.Types.Operation.Edit)
+            return false;
+        for (var steps = new KvEditReader(bytes); steps.Read();)
+        {
+            if (steps.Step.Key.StartsWith(Prefix))
+                return true;
+        }
+        return false;
+    }
 
     private Held? FirstDecided(bool withSteps)
     {
@@ -159,9 +190,7 @@ public sealed class KeyChangeReader(Guid clusterId)
             DecideBefore(outcomes.Index);
             if (!_undecided.TryPeek(out Held? first) || first.Behind.Index != outcomes.Index)
                 continue;
-            if (outcomes.IsApplied)
-                first.Changes = Decided(first.Changes, outcomes.Sum);
-            Decide(outcomes.IsApplied ? Outcome.Applied : Outcome.Refused);
+            Decide(first, outcomes.IsApplied, outcomes.Sum);
         }
         DecideBefore(until);
     }
@@ -187,6 +216,13 @@ public sealed class KeyChangeReader(Guid clusterId)
         else if (changes[0] is { Edit: KvEdit.Append or KvEdit.Prepend } part && part.Value.Length == sum)
             changes[0] = part with { Operation = KvCommand.Types.Operation.Set };
         return changes;
+    }
+
+    private void Decide(Held oldest, bool isApplied, long sum)
+    {
+        if (isApplied)
+            oldest.Changes = Decided(oldest.Changes, sum);
+        Decide(isApplied ? Outcome.Applied : Outcome.Refused);
     }
 
     private void Decide(Outcome outcome) => _undecided.Dequeue().Outcome = outcome;

@@ -52,6 +52,17 @@ internal sealed record ShardedStore(ShardLayout Layout, FeedCursor End, ulong Sp
     /// <summary>Whether a cluster is one of its groups.</summary>
     public bool Has(Guid clusterId) => Layout.Find(ByteString.CopyFrom(clusterId.ToByteArray())) is not null;
 
+    /// <summary>Whether a reader at a cursor has seen every change up to <see cref="End"/>.</summary>
+    /// <remarks>
+    /// A cursor lacks only groups that have never had slots. One that has none left may be switched off any time.
+    /// </remarks>
+    public bool IsReachedBy(FeedCursor cursor) => Layout.Map.Groups.All(group =>
+    {
+        var clusterId = new Guid(group.ClusterId.Span);
+        bool isEmpty = group.Leaving && Layout.Map.Move?.Target != group.Number && !Layout.SlotsOf(group).Any();
+        return !(cursor.In(clusterId)?.Index.Value < (isEmpty ? group.ReleaseIndex : End.In(clusterId)?.Index.Value));
+    });
+
     /// <summary>Why reading cannot continue after a cursor; null if it can.</summary>
     public WrongClusterException? Objection(FeedCursor cursor)
     {

@@ -28,7 +28,7 @@ internal sealed class StoreListing(string path)
         await WriteAsync(client, stop).ConfigureAwait(false);
         ShardedStore after = await FindAsync(client, stop).ConfigureAwait(false);
         Cursor = before.End;
-        if (HasReached(after))
+        if (after.IsReachedBy(Cursor))
             return;
         var reached = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         var options = new LogSubscriptionOptions
@@ -43,7 +43,7 @@ internal sealed class StoreListing(string path)
             if (reached.Task.IsCompleted)
                 return;
             Note(record);
-            if (HasReached(after))
+            if (after.IsReachedBy(Cursor))
                 reached.SetResult();
         });
         Task ended = await Task.WhenAny(reached.Task, subscription.Completion).WaitAsync(stop).ConfigureAwait(false);
@@ -99,16 +99,6 @@ internal sealed class StoreListing(string path)
     private static async Task<ShardedStore> FindAsync(KvClient client, CancellationToken stop) =>
         await ShardedStore.FindAsync(client.Routed.Groups, stop).ConfigureAwait(false)
         ?? throw new ChangesUnavailableException("the cluster is no longer sharded", "Try again");
-
-    // The cursor lacks only groups that have never had slots. One that has none left may be switched off any time.
-    private bool HasReached(ShardedStore store) => store.Layout.Map.Groups.All(group =>
-    {
-        var clusterId = new Guid(group.ClusterId.Span);
-        bool isEmpty = group.Leaving && store.Layout.Map.Move?.Target != group.Number
-            && !store.Layout.SlotsOf(group).Any();
-        return !(Cursor.In(clusterId)?.Index.Value
-            < (isEmpty ? group.ReleaseIndex : store.End.In(clusterId)?.Index.Value));
-    });
 
     private void Note(in ChangeRecord record)
     {

@@ -25,7 +25,16 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
     private static readonly long PageBytesMax =
         Math.Min(KvListing.BytesMax, MemoryBudget.Process.BytesMax / (2 * Copies));
 
-    /// <summary><c>GET /key?prefix=...&amp;after=...&amp;limit=...</c></summary>
+    private static readonly Problem TooManyKeys = new(
+        StatusCodes.Status400BadRequest, "too_many_keys", "Too many keys for one response",
+        $"these keys do not fit into one response, which holds up to {KvListing.EntriesMax} keys and "
+            + $"{PageBytesMax >> 10} KiB",
+        "Add &limit=1000, and while a response has the header X-Chorus-More, send its value as &after=");
+
+    /// <summary>
+    /// <c>GET /key?prefix=...&amp;after=...&amp;limit=...</c>. The body cannot say that keys are missing, so only a
+    /// caller that names a limit gets a part.
+    /// </summary>
     public async Task ListAsync(HttpContext context)
     {
         bool keysOnly = context.Request.IsOn("keys");
@@ -34,11 +43,12 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         // Only that form can say that a value is incomplete.
         if (shorten is not null && !withDetails)
             throw new ProblemException(Problem.BadRequest("shorten needs details", "Add &details"));
+        int? limit = LimitOf(context);
         var listing = new KeyListing
         {
             Prefix = KeyRequest.PrefixOf(context),
             After = KeyRequest.BytesOf(context, "after"),
-            Limit = LimitOf(context),
+            Limit = limit ?? KvListing.EntriesMax,
             KeysOnly = keysOnly,
             BytesMax = FirstBytes,
             ValueBytesMax = shorten,
@@ -46,13 +56,15 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         KeyQueries queries = await QueriesAsync(context, withDetails && !keysOnly).ConfigureAwait(false);
         KeyPage page = await queries.ListAsync(listing).ConfigureAwait(false);
         // A caller that shortens wants a cheap page. It gets a short one from a replica that sends whole values.
-        while (shorten is null && page.Next is not null && page.Entries.Count < listing.Limit
+        while ((shorten is null || limit is null) && page.Next is not null && page.Entries.Count < listing.Limit
             && listing.BytesMax * Growth <= PageBytesMax)
         {
             listing = listing with { BytesMax = listing.BytesMax * Growth };
             budget.Hold(context, (long)Copies * listing.BytesMax);
             page = await queries.ListAsync(listing).ConfigureAwait(false);
         }
+        if (limit is null && page.Next is not null)
+            throw new ProblemException(TooManyKeys);
         if (keysOnly || !withDetails)
             RefuseUnnamable(page.Entries.Select(entry => (entry.Key, keysOnly ? null : entry)));
         byte[] body = KeyJson.Make(json =>
@@ -131,14 +143,17 @@ internal sealed class KeyListRoutes(KeyDoor door, BodyBudget budget)
         return door.Store.Queries(mode, context.RequestAborted);
     }
 
-    private static int LimitOf(HttpContext context)
+    // A limit that no page can reach asks for all keys, as no limit does.
+    private static int? LimitOf(HttpContext context)
     {
         if (context.Request.Query["limit"].FirstOrDefault() is not { } text)
-            return KvListing.EntriesDefault;
-        return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int limit)
-            ? Math.Clamp(limit, 1, KvListing.EntriesMax)
-            : throw new ProblemException(Problem.BadRequest(
+            return null;
+        if (!int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int limit))
+        {
+            throw new ProblemException(Problem.BadRequest(
                 $"limit must be an integer from 1 to {KvListing.EntriesMax}", "Write ?limit=100"));
+        }
+        return limit > KvListing.EntriesMax ? null : Math.Max(limit, 1);
     }
 
     private static List<ReadOnlyMemory<byte>> KeysOf(byte[] body)

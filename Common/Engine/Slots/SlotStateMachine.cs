@@ -422,7 +422,7 @@ internal static class SlotMessages
     {
         Operation.List =>
             "DiskStorage has no locks, and cannot list its keys; use Kvstore for locks, and read keys by number or "
-            + "print all with 'Client export -consistent'",
+            + "print all with 'Client export'",
         Operation.ReadMany => "DiskStorage cannot read several keys at once; read them one by one, or use Kvstore",
         _ => "DiskStorage has no expiry, flags, versions or transactions; use get, set, delete, cas and incr, or "
             + "use Kvstore",

@@ -21,6 +21,8 @@ internal sealed class StoreExtension : IReplicaExtension
     private readonly VersionSwitch? _versions;
     private readonly JobErrorQuota? _jobErrors;
     private readonly ClientWatchers? _watchers;
+    private readonly ChangeReads? _changes;
+    private readonly LagGuard? _lagGuard;
     private readonly KafkaSessions? _kafkaSessions;
     private readonly LagExpiries? _lagExpiries;
     private readonly TopicMachine? _topicMachine;
@@ -43,8 +45,14 @@ internal sealed class StoreExtension : IReplicaExtension
                 Groups = () => Shards?.Layout.Groups,
             };
         }
+        if (replica.Machine.Find<IKeyValueState>() is not null)
+            _changes = new ChangeReads(replica);
         if (replica.Machine.Find<KeyMachine>() is { } keys)
+        {
             _lagExpiries = new LagExpiries(replica, keys);
+            _lagGuard = new LagGuard(replica, keys);
+            replica.Applier.Reads.CheckAnswer = _lagGuard.CheckAnswer;
+        }
         _topicMachine = replica.Machine.Find<TopicMachine>();
         if (_topicMachine?.State is not { } topics)
             return;
@@ -95,11 +103,12 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool HasRoom => Topics is not { HasRoom: false };
 
-    public bool HasWork => Topics is { HasWork: true } || _compressor is { HasResult: true };
+    public bool HasWork =>
+        Topics is { HasWork: true } || _compressor is { HasResult: true } || _changes is { HasWork: true };
 
     // A write for another group is redirected even while this one is full.
     public IEnumerable<IAdmissionCheck> AdmissionChecks(IAdmissionCheck room) =>
-        new[] { _gate, Topics?.Timers.Admission, room, Topics?.Transactions, _topicAdmission }
+        new[] { _gate, _lagGuard, Topics?.Timers.Admission, room, Topics?.Transactions, _topicAdmission }
             .OfType<IAdmissionCheck>();
 
     public bool TryAppendFirst(in ReplyTarget target, ReadOnlySpan<byte> command) =>
@@ -140,14 +149,20 @@ internal sealed class StoreExtension : IReplicaExtension
             _watchers?.Take(target, body);
             return _watchers is not null;
         }
-        if (Topics is null)
+        if (_changes is null)
             return false;
         KvCommand.Types.Operation operation = KvCommandView.OperationOf(body);
         if (operation != KvCommand.Types.Operation.TopicFetch)
         {
-            return operation == KvCommand.Types.Operation.KafkaHeartbeat
-                && _kafkaSessions?.TryHear(target, body) == false;
+            if (operation == KvCommand.Types.Operation.KafkaHeartbeat)
+                return _kafkaSessions?.TryHear(target, body) == false;
+            if (operation != KvCommand.Types.Operation.Changes)
+                return false;
+            _changes.Take(target, new StoreCommand(body));
+            return true;
         }
+        if (Topics is null)
+            return false;
         var fetch = new StoreCommand(body);
         if (_gate?.AdmitsFetch(target, fetch) ?? true)
             Topics.Fetch(target, fetch);
@@ -178,6 +193,7 @@ internal sealed class StoreExtension : IReplicaExtension
 
     public bool Work(LogIndex applied)
     {
+        _changes?.Work(applied);
         _jobErrors?.Work();
         return (Topics?.Work(applied) ?? false) | (_versions?.Work() ?? false);
     }

@@ -10,6 +10,7 @@ using Chorus.Tests.Topics;
 using Google.Protobuf;
 using CommitKind = Chorus.Common.Protocol.KafkaCommit.Types.Kind;
 using Node = Chorus.Tests.Replica.ResourceWorld.Node;
+using Operation = Chorus.Common.Protocol.KvCommand.Types.Operation;
 
 namespace Chorus.Tests.Replica;
 
@@ -263,10 +264,10 @@ public sealed class SleepTests
     {
         using MessageWorld world = Start(1);
         ResourceWorld cluster = world.Cluster;
-        LetLag(world);
         world.Do(MessageWorld.Publish("orders", 10));
         cluster.Clock.MonotonicMicros += 4 * Day;
         world.Do(MessageWorld.Publish("orders", 10));
+        LetLag(world);
 
         // This round finds the first message expired, and the next one jumps.
         cluster.Clock.MonotonicMicros += 3 * Day;
@@ -301,14 +302,65 @@ public sealed class SleepTests
         Assert.Empty(ReplicaFindings.Of(node.Status()));
     }
 
+    [Theory]
+    [InlineData("trust", true)]
+    [InlineData("trust", false)]
+    [InlineData("correction", true)]
+    public void A_single_voter_that_was_off_for_four_days_serves_nothing_by_the_old_date(string cure, bool wasOff)
+    {
+        using MessageWorld world = Start(1);
+        ResourceWorld cluster = world.Cluster;
+        Node node = cluster.Leader;
+        Assert.Equal(Code.Ok, cluster.Ask(Put("session", TimeSpan.FromDays(1))).Code);
+        Assert.Equal(Code.Ok, cluster.Ask(Put("licence", TimeSpan.FromDays(30))).Code);
+        Request publish = MessageWorld.Write(MessageWorld.Publish("orders", 10));
+
+        cluster.Clock.WallAheadMicros += 4 * Day;
+        if (wasOff)
+            RestartAll(world, runMs: 1_000);
+
+        Request[] refused =
+        [
+            publish, Query(Operation.Get, "session"), Query(Operation.Read, "session"), Query(Operation.List, ""),
+            Query(Operation.ReadMany, "session"), Put("new", TimeSpan.FromMinutes(1)),
+            new() { Write = ByteString.CopyFrom(KvClient.EncodeIncrement("session"u8.ToArray(), 1)) },
+        ];
+        Assert.All(refused.Select(cluster.Ask), response =>
+        {
+            Assert.Equal(Code.Refused, response.Code);
+            Assert.Contains("-trust-clock", response.Cure);
+        });
+        Request[] served = [Query(Operation.Get, "licence"), Query(Operation.List, "l"), ResourceWorld.Set("k", 1)];
+        Assert.All(served.Select(cluster.Ask), response => Assert.Equal(Code.Ok, response.Code));
+
+        if (cure == "trust")
+            node.Replica.Context.Time.TrustsClocks = true;
+        else
+            cluster.Clock.WallAheadMicros -= 4 * Day;
+        cluster.Run(1_500);
+
+        Assert.Equal(cure == "trust" ? Code.NotFound : Code.Ok, cluster.Ask(Query(Operation.Get, "session")).Code);
+        long timeMicros = node.Log.HeaderAt(new(cluster.Ask(publish).Index)).TimeMicros;
+        Assert.InRange(cluster.Clock.UnixMicros - timeMicros, -Minute, Minute);
+
+        static Request Put(string key, TimeSpan lifetime)
+        {
+            var edit = new KeyEdit(ByteString.CopyFromUtf8(key).Memory) { Lifetime = lifetime };
+            return new Request { Write = ByteString.CopyFrom(KvClient.EncodeEdits([edit])) };
+        }
+
+        static Request Query(Operation operation, string key) =>
+            new() { Read = new KvCommand { Operation = operation, Key = ByteString.CopyFromUtf8(key) }.ToByteString() };
+    }
+
     [Fact]
     public void After_a_trusted_jump_the_offsets_of_an_idle_Kafka_group_stay_for_a_week()
     {
         using MessageWorld world = Start(1);
         ResourceWorld cluster = world.Cluster;
         TopicState topics = cluster.Leader.Replica.Context.Machine.Find<TopicMachine>()!.State;
-        LetLag(world);
         world.Do(MessageWorld.Publish("orders", 10));
+        LetLag(world);
         Assert.Equal(Code.Ok, Commit("idle", CommitKind.Store));
 
         cluster.Leader.Replica.Context.Time.TrustsClocks = true;

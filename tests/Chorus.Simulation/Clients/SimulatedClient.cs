@@ -237,6 +237,7 @@ internal sealed class SimulatedClient : IEndpoint
                 Done(operation, response, server);
                 break;
             case Code.NotLeader or Code.Overloaded or Code.DiskFull:
+            case Code.Refused when response.Payload.Span.SequenceEqual(RefusalReason.ClockLag):
             case Code.Refused when RefusalReason.IsMemoryFull(response.Code, response.Payload.Span)
                 && operation.Kind is not (OperationKind.Get or OperationKind.Delete):
                 Again(operation, response);

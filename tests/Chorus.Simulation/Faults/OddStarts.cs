@@ -32,6 +32,7 @@ internal sealed class OddStarts
         {
             Repeat(StartWithAnotherClock);
             CheckLogTime();
+            CorrectSingleClock();
         }
         if (_context.Run.Kind == RunKind.Cluster && _context.Run.Has("lowered election timeouts", 0.2))
             Repeat(LowerElectionTimeout);
@@ -39,7 +40,7 @@ internal sealed class OddStarts
 
     private long ElectionMicros => _context.Plan.ElectionMicros;
 
-    /// <summary>No more nodes are restarted. A clock that is wrong stays so.</summary>
+    /// <summary>No more nodes are restarted. A clock that is wrong stays so, unless it is a single voter's.</summary>
     public void Stop() => _isOver = true;
 
     private void Repeat(Action strike) => After(_random.Exponential(ElectionMicros * 40.0), () =>
@@ -62,6 +63,18 @@ internal sealed class OddStarts
         // If all restart, it may be elected before it has heard a record.
         if (_random.Chance(0.6))
             Restart(_cluster.Nodes.Where(node => node != _withWrongClock));
+    }
+
+    // A single voter refuses publishes until its operator acts.
+    private void CorrectSingleClock()
+    {
+        if (_isOver && _errorMicros > 0 && _withWrongClock.Process is { IsUp: true } process
+            && process.Replica.Context.Time.Voters.IsAlone)
+        {
+            _withWrongClock.Clock.JumpWall(-_errorMicros);
+            _errorMicros = 0;
+        }
+        _context.Events.After(LookMicros, CorrectSingleClock);
     }
 
     // The other clocks are wrong by hours at most, and a run takes minutes.

@@ -84,7 +84,9 @@ internal sealed class PauseTrials(Cluster cluster, TimerWorkload workload, Actio
         long beforeMicros = Publish();
         MachineSleeps.Sleep(cluster, Holiday, _random);
         workload.Pass(HearingMicros);
-        RequireTime(beforeMicros, "a step of over three days is not believed");
+        // A single voter refuses to publish with such a lag.
+        if (Voters.Length > 1)
+            RequireTime(beforeMicros, "a step of over three days is not believed");
 
         cluster.Context.Invariants.MayTimeJump = true;
         workload.Await(() =>

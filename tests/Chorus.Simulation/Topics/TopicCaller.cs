@@ -126,7 +126,7 @@ internal sealed class TopicCaller : IEndpoint
             _cluster.Context.Invariants.Situations.NoteIf(awaitsSwitch, Situation.RefusedBeforeSwitch);
             if (!awaitsMember && !awaitsSwitch && response.Code is not (Code.Ok or Code.ConditionFailed
                 or Code.NotLeader or Code.Overloaded or Code.DiskFull or Code.OutcomeUnknown or Code.Internal)
-                && !Expects(response))
+                && !response.Payload.Span.SequenceEqual(RefusalReason.ClockLag) && !Expects(response))
                 throw new Violation("clients understood", $"{Name}: {response.Code} {response.Message}");
             End(response.Id, response);
         }

@@ -3,7 +3,7 @@ using System.Text.Json.Nodes;
 
 namespace Chorus.SystemTest;
 
-/// <summary><c>Client watch</c>: from the log with a cursor, or from the feed, which may lose changes.</summary>
+/// <summary><c>Client watch</c>: after a cursor, or from its start on, which leaves out what came before.</summary>
 internal sealed class ClientWatcher(Run run, World world, bool fromLog)
     : ProgramWatcher(run, world, fromLog ? "Client watch -cursor" : "Client watch")
 {

@@ -68,6 +68,7 @@ public sealed class AccessTableTests(GuardedServer server)
         Query(Operation.Read, Readers),
         Query(Operation.List, Readers),
         Query(Operation.ReadMany, Readers),
+        Query(Operation.Changes, Readers),
         Request("read", Readers, Limit.OwnKeys, key => new() { Read = Further(Operation.ReadMany, key) }),
         Command(Operation.Set, Writers),
         Command(Operation.Delete, Writers),

@@ -199,6 +199,26 @@ public sealed class GuardedServerTests(GuardedServer server)
     }
 
     [Fact]
+    public async Task A_limited_CURVE_key_reads_every_change_of_its_prefix_and_nothing_else()
+    {
+        await using var client = new ChorusClient(
+            Waiting.PatientOptions(server.Process.Client) with { Keys = server.Keys.Open("limited-reader") });
+        var changes = new PrefixChanges(client.Routed.Groups, "own/c"u8.ToArray(), TimeSpan.FromSeconds(60));
+        Guid cluster = server.Store.Client.ClusterId!.Value;
+        ChangesEnd start = await changes.FindEndAsync(cluster, default);
+        await server.Store.EditAsync([Put("a-secret", "secret"), Put("own/c", "visible"), Put("z-secret", "secret")]);
+        await server.Store.IncrementAsync("secret-count", 1);
+        await server.Store.IncrementAsync("own/count", 7);
+        ChangesEnd end = await changes.FindEndAsync(cluster, default);
+
+        List<ChangeRecord> records = await changes.ReadUntilAsync(start.Cursor, end, default).ToListAsync();
+
+        Assert.Equal(
+            ["visible", "7"],
+            records.SelectMany(record => record.Changes).Select(change => Encoding.UTF8.GetString(change.Value.Span)));
+    }
+
+    [Fact]
     public async Task A_limited_CURVE_key_is_told_why_it_cannot_watch_more()
     {
         Keyring keys = server.Keys.Open("limited-reader");

@@ -31,7 +31,8 @@ public sealed class AccidentTests : IDisposable
         _program.WriteConfiguration(SmallLoad);
         _program.Cluster.Values["3"] = Customer;
         Assert.Equal(0, _program.Run(args));
-        Assert.Equal(isImplied, _program.Cluster.Values["3"] == Customer);
+        Assert.Same(Customer, _program.Cluster.Values["3"]);
+        Assert.Equal(isImplied, !_program.Cluster.Values.ContainsKey("2"));
         Assert.Equal(isImplied, _program.Cluster.Values.ContainsKey(ImpliedLoad.KeyPrefix + "3"));
         Assert.Equal(isImplied, _program.Error.Contains(ImpliedLoad.KeyPrefix, StringComparison.Ordinal));
     }
@@ -46,9 +47,9 @@ public sealed class AccidentTests : IDisposable
         _program.Set("CHORUS_KEY", "5");
         _program.Cluster.Values["3"] = Customer;
         Assert.Equal(0, _program.Run(args));
-        Assert.Equal(isImplied, _program.Cluster.Values["3"] == Customer);
+        Assert.Same(Customer, _program.Cluster.Values["3"]);
         Assert.Contains(
-            isImplied ? ImpliedLoad.KeyPrefix : "overwrites the keys 0 to 4", _program.Error, StringComparison.Ordinal);
+            isImplied ? ImpliedLoad.KeyPrefix : "leaves out 1 key with", _program.Error, StringComparison.Ordinal);
     }
 
     [Theory]
@@ -90,7 +91,7 @@ public sealed class AccidentTests : IDisposable
     }
 
     [Fact]
-    public void An_implied_load_writes_slots_only_while_they_hold_no_data()
+    public void An_implied_load_writes_only_the_slots_that_hold_no_data()
     {
         FakeCluster slots = new();
         using var program = new ProgramRun
@@ -111,7 +112,7 @@ public sealed class AccidentTests : IDisposable
         }
         slots.Values["3"] = Customer;
         Assert.Equal(0, program.Run("-servers", ":1"));
-        Assert.Contains("only reads", program.Error, StringComparison.Ordinal);
+        Assert.Contains("leaves out 1 key with", program.Error, StringComparison.Ordinal);
         Assert.Same(Customer, slots.Values["3"]);
     }
 

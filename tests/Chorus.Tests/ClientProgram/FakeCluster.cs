@@ -5,6 +5,7 @@ using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
+using Google.Protobuf;
 
 namespace Chorus.Tests.ClientProgram;
 
@@ -110,8 +111,10 @@ internal sealed class FakeCluster
 
     private ClientResult Apply(bool write, ReadOnlyMemory<byte> command)
     {
-        long number = Interlocked.Increment(ref _operations);
         KvCommand parsed = KvCommand.Parser.ParseFrom(command.Span);
+        if (parsed.Operation == KvCommand.Types.Operation.List)
+            return List(parsed.Key);
+        long number = Interlocked.Increment(ref _operations);
         string key = ByteText.Decode(parsed.Key.Span);
         if (Commands.Count < 10_000)
             Commands.Enqueue($"{parsed.Operation} {key}");
@@ -129,6 +132,18 @@ internal sealed class FakeCluster
         if (code == Code.Ok || (code == Code.OutcomeUnknown && ApplyUnknown))
             Values[key] = parsed.Value.ToByteArray();
         return new ClientResult(code, default, (ulong)number, code == Code.Ok ? "" : $"refused with {code}", "");
+    }
+
+    // One page, which counts as no operation.
+    private ClientResult List(ByteString prefix)
+    {
+        var page = new KvEntries();
+        foreach ((string key, byte[] value) in Values.OrderBy(pair => pair.Key, StringComparer.Ordinal))
+        {
+            if (ByteText.TryEncode(key, out byte[]? bytes) && bytes.AsSpan().StartsWith(prefix.Span))
+                page.Entries.Add(new KvEntry { Key = ByteString.CopyFrom(bytes), Value = ByteString.CopyFrom(value) });
+        }
+        return new ClientResult(Code.Ok, page.ToByteArray(), 0, "", "");
     }
 
     private ClientResult Read(string key) => Values.TryGetValue(key, out byte[]? value)

@@ -26,7 +26,7 @@ public sealed class ImportTests : IDisposable
     [InlineData("""{"key":"host","flags":0,"value":"ZGIx"}\n{"key":"host","value":"db1"}""", "-format consul")]
     [InlineData("""[{"Key":"host","Flags":0,"Value":"ZGIx","ModifyIndex":7}]""", "Consul")]
     [InlineData("""{"key":"aG9zdA==","create_revision":2,"mod_revision":2,"version":1,"value":"ZGIx"}""", "etcd")]
-    [InlineData("""{"header":{},"kvs":[{"key":"aG9zdA==","mod_revision":"2","value":"ZGIx"}],"more":true}""", "limit")]
+    [InlineData("""{"header":{},"kvs":[{"key":"aG9zdA==","mod_revision":"2","value":"ZGIx"}],"more":false}""", "etcd")]
     [InlineData("""{"key":"aG9zdA==","mod_revision":2,"value":"ZGIx","lease":7}""", "will not expire")]
     [InlineData("""{"key":"host","value":"db1","expiry":5}""", "'expiry' is not imported (first on line 1)")]
     [InlineData("""{"key":"host","value":"old"}\n{"key":"host","value":"db1"}""", "")]
@@ -37,6 +37,17 @@ public sealed class ImportTests : IDisposable
         Assert.Single(_program.Cluster.Values);
         Assert.Contains(note, _program.Error, StringComparison.Ordinal);
         Assert.Equal(note.Length == 0, _program.Error.Length == 0);
+    }
+
+    [Fact]
+    public void A_dump_that_etcd_has_cut_short_fails_the_import()
+    {
+        const string Dump =
+            """{"header":{},"kvs":[{"key":"aG9zdA==","mod_revision":"2","value":"ZGIx"}],"more":true}""";
+
+        Assert.Equal(1, _program.RunWithInput(Dump, "import"));
+
+        Assert.Contains("etcd has more keys than this dump holds; 1 key set", _program.Error, StringComparison.Ordinal);
     }
 
     [Theory]

@@ -126,6 +126,17 @@ public sealed class KeyringCommandTests : IDisposable
     }
 
     [Fact]
+    public void Revoking_a_damaged_grant_fails_because_other_servers_still_admit_its_owner()
+    {
+        Assert.Equal(0, _program.Run("access", "new", "node0,alice", "-role", "member"));
+        File.WriteAllText(Path.Combine(Keys, "trusted", "alice.key"), "no key");
+
+        Assert.Equal(1, _program.Run("access", "revoke", "alice"));
+
+        Assert.Contains("still admit its owner", _program.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_prefix_limit_outlasts_a_rotation_and_revoke_removes_all_files_of_an_owner()
     {
         Assert.Equal(0, _program.Run("access", "new", "alice", "-role", "reader", "-prefix", "a/"));

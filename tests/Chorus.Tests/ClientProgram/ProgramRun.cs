@@ -25,6 +25,9 @@ internal sealed class ProgramRun : IDisposable
     /// <summary>Stands for somebody who types.</summary>
     public Keyboard? Keyboard { get; set; }
 
+    /// <summary>Whether standard output stands for a terminal, and not for a file.</summary>
+    public bool IsOutputTerminal { get; set; }
+
     /// <summary>Whether commands that the line does not need are built, too.</summary>
     public bool BuildsAllCommands { get; init; }
 
@@ -69,6 +72,7 @@ internal sealed class ProgramRun : IDisposable
             Variable = name => _variables.GetValueOrDefault(name),
             Keyboard = Keyboard,
             IsInputTerminal = Keyboard is not null,
+            IsOutputTerminal = IsOutputTerminal,
             IsInputWaiting = () => input.Length > 0,
             Folder = Folder,
         };

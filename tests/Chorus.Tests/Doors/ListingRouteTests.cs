@@ -32,6 +32,26 @@ public sealed class ListingRouteTests(DoorServers servers) : IDisposable
     }
 
     [Fact]
+    public async Task A_listing_without_a_limit_has_all_keys_or_is_refused()
+    {
+        using var own = new RunningServer();
+        await own.AwaitAsync("readyz");
+        await using var kv = new KvClient(Waiting.PatientOptions(own.ClientAddress));
+        await Task.WhenAll(Enumerable.Range(10_000, 10_001).Select(async n => await kv.SetAsync($"k/{n}", "v")));
+        string large = new('v', 1 << 20);
+        await Task.WhenAll(Enumerable.Range(0, 17).Select(async n => await kv.SetAsync($"large/{n}", large)));
+
+        Assert.Equal(10_000, (await own.JsonAsync("key?prefix=k/1")).AsObject().Count);
+        foreach (string query in (string[])["prefix=k/", "prefix=k/&keys", "prefix=k/&limit=50000", "prefix=large/"])
+        {
+            (HttpStatusCode code, string text) = (await own.AskAsync($"key?{query}"))!.Value;
+            Assert.Equal((HttpStatusCode.BadRequest, "too_many_keys"), (code, (string?)JsonNode.Parse(text)!["code"]));
+        }
+        using HttpResponseMessage page = await own.Http.GetAsync("key?prefix=k/&limit=1000");
+        Assert.Equal("k%2F10999", Assert.Single(page.Headers.GetValues("X-Chorus-More")));
+    }
+
+    [Fact]
     public async Task No_read_of_several_keys_shows_half_a_transaction()
     {
         await using var kv = new KvClient(Waiting.PatientOptions(servers.ClientAddress));

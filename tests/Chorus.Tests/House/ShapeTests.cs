@@ -3,6 +3,9 @@ namespace Chorus.Tests.House;
 /// <summary>Names and places of C# files.</summary>
 public sealed class ShapeTests
 {
+    // It uses KeyChangeReader, which does no I/O, but was released in the namespace of the clients.
+    private const string ReaderOfChanges = "Common/Server/Store/Keys/ChangeSearch.cs";
+
     private const int LineColumnsMax = 120;
 
     // The simulator runs all of these, so nothing in them may need sockets or flags.
@@ -67,7 +70,7 @@ public sealed class ShapeTests
         from line in Repository.Lines(file).Index()
         where line.Item.StartsWith("using Chorus.Common.Messaging", StringComparison.Ordinal)
             || line.Item.StartsWith("using Chorus.Common.Hosting", StringComparison.Ordinal)
-            || line.Item.StartsWith("using Chorus.Common.Client", StringComparison.Ordinal)
+            || (line.Item.StartsWith("using Chorus.Common.Client", StringComparison.Ordinal) && file != ReaderOfChanges)
         select $"{file}:{line.Index + 1}: {line.Item}");
 
     private static bool IsReleased(string file, string actual) =>

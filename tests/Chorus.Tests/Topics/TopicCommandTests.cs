@@ -41,7 +41,7 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
     }
 
     [Fact]
-    public void A_message_keeps_its_parts_and_its_value_stays_one_line()
+    public void A_message_keeps_its_parts_and_its_value_stays_one_line_on_a_terminal()
     {
         Assert.Equal("published to partition 0 at offset 0\n", Store.Run("publish", "parts", "a\tb °"));
         Store.Run("publish", "parts", "x\n\u001b[2J\u009b", "-key", "k", "-header", "a=b=c", "-header", "d=");
@@ -51,7 +51,10 @@ public sealed class TopicCommandTests(TopicCommandTests.Server server) : IClassF
         Assert.Equal("""{"a":["1","3"]}""", twice["repeated_headers"]!.ToJsonString());
         Store.Run("publish", "parts", "ff00", "-hex");
 
-        Assert.Equal("a\tb °\nx\ufffd\ufffd[2J\ufffd\n\\xff\ufffd\n", Store.Run("subscribe", "parts", "-stop-at-end"));
+        Program.IsOutputTerminal = true;
+        int exitCode = Store.TryRun("subscribe", "parts", "-stop-at-end");
+        Program.IsOutputTerminal = false;
+        Assert.Equal((0, "a\tb °\nx\ufffd\ufffd[2J\ufffd\n\\xff\ufffd\n"), (exitCode, Program.Out));
         Assert.Contains("-o json", Program.Error, StringComparison.Ordinal);
         JsonNode[] all = Json("consume", "parts", "-from", "1", "-count", "2");
         Assert.Equal([1, 2], all.Select(message => (int)message["offset"]!));

@@ -79,8 +79,16 @@ internal sealed class KeyMachine(KvStore store, ISlots slots, KvStateMachineOpti
             Operation.Read => Read(query.Key, response),
             Operation.List => _listings.List(query.Bytes, query.Key, response),
             Operation.ReadMany => _listings.ReadMany(query.Bytes, query.Key, response, out message),
-            _ => Get(query.Key, response),
+            Operation.Get => Get(query.Key, response),
+            _ => Code.BadRequest,
         };
+    }
+
+    /// <summary>When a key expires, in Unix milliseconds; 0 if it never does, or does not exist.</summary>
+    public long ExpiresMsOf(ReadOnlySpan<byte> key)
+    {
+        int place = store.Entries.Find(key);
+        return place < 0 ? 0 : store.Entries.ReadAttributes(place).ExpiresMs;
     }
 
     /// <summary>Counts the keys that have expired at a time, up to a limit.</summary>

@@ -30,6 +30,12 @@ internal sealed class PendingReads(
     /// <summary>Gives reads their time; null: they have that of the last command.</summary>
     public ReadClock? Clock { get; set; }
 
+    /// <summary>
+    /// Gets a query and its answer, and may refuse the read because the log's time lags. Asked only where the loop
+    /// itself runs the state machine.
+    /// </summary>
+    public Func<ReadOnlySpan<byte>, ReadOnlySpan<byte>, Denial?>? CheckAnswer { get; set; }
+
     /// <summary>Bytes of the queries that wait.</summary>
     public long Bytes { get; private set; }
 
@@ -149,6 +155,12 @@ internal sealed class PendingReads(
             timeMicros ??= Clock?.MicrosAt(applied) ?? 0;
             Code code = stateMachine.QueryAt(timeMicros.Value, read.Query, _answer, out string message);
             _answerBytesLeft -= _answer.WrittenCount;
+            if (code == Code.Ok && CheckAnswer?.Invoke(read.Query, _answer.WrittenSpan) is { } denial)
+            {
+                Free(reads.Dequeue());
+                responder.Refuse(read.Target, denial.Code, RefusalReason.ClockLag, denial.Message, denial.Cure);
+                continue;
+            }
             Answer(read, code, _answer.WrittenSpan, message, applied);
         }
     }

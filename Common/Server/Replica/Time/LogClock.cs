@@ -40,6 +40,9 @@ internal sealed class LogClock
     /// </summary>
     public const long PauseMicrosMax = 3 * DayMicros;
 
+    /// <summary>The largest lag with which a single voter serves everything. Short pauses leave less.</summary>
+    public const long ServedLagMicrosMax = 3_600_000_000;
+
     // The clocks of others seem behind by the travel time of their messages. So where the node's own clock is this
     // close to the majority's time, it is taken as the more exact one: to jump to, and to be drawn towards.
     private const long JumpToleranceMicros = 1_000_000;
@@ -124,6 +127,21 @@ internal sealed class LogClock
     /// How far the time is behind the clocks of a majority; 0 for up to a minute, and null if fewer clocks are known.
     /// </summary>
     public long? LagMicros { get; private set; }
+
+    /// <summary>
+    /// How far the time is behind a single voter's clock, if that exceeds <see cref="ServedLagMicrosMax"/>; else 0.
+    /// </summary>
+    public long UnconfirmedLagMicros
+    {
+        get
+        {
+            if (!Voters.IsAlone)
+                return 0;
+            // Stale reads are answered before the first look at the clock.
+            long lagMicros = LagMicros ?? _clock.UnixMicros - NowMicros;
+            return lagMicros > ServedLagMicrosMax ? lagMicros : 0;
+        }
+    }
 
     /// <summary>
     /// How far the clocks of a majority were ahead of the time at the last look; negative if they were behind it, and 0
@@ -304,6 +322,7 @@ internal sealed class LogClock
         if (stepMicros > PauseMicrosMax || hasLeaderIgnoredIt)
         {
             _steps.TakeAsLag(stepMicros);
+            _lookAt = now;
         }
         else if (leads)
         {
