@@ -14,6 +14,8 @@ RUN apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-ins
 COPY --from=build /source/bin /source/LICENSE /source/NOTICE.md /chorus/
 # Without diagnostics, the programs write nothing outside /data: the root file system may be read-only.
 ENV PATH=/chorus:$PATH DOTNET_EnableDiagnostics=0
+# No container starts without its volumes, and its home directory does not outlast it.
+ENV CHORUS_FOUNDED=none
 USER 1654
 WORKDIR /data
 VOLUME /data

@@ -50,8 +50,8 @@ public sealed record ChorusClientOptions
     public bool UseSession { get; init; } = true;
 
     /// <summary>
-    /// Whether the client moves, with a warning in its log, to a cluster that replaces its own at the same addresses,
-    /// as a restored one does. It never moves to any other cluster. Default true.
+    /// Whether the client moves, with a warning in its log, to a cluster that was restored from its own, and that
+    /// replaces it at one of the <see cref="Servers"/>. It never moves to any other cluster. Default true.
     /// </summary>
     public bool FollowsRestoredCluster { get; init; } = true;
 

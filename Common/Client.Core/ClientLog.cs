@@ -41,7 +41,9 @@ internal static partial class ClientLog
     internal static partial void TwoClusters(
         this ILogger logger, Endpoint server, Guid cluster, Endpoint otherServer, Guid otherCluster);
 
-    [LoggerMessage(841, LogLevel.Warning, "{Server} belongs to cluster {Cluster}, but this client to cluster {Own}")]
+    [LoggerMessage(841, LogLevel.Warning,
+        "{Server} belongs to cluster {Cluster}, but this client to cluster {Own}. To use that cluster, restart the "
+            + "client")]
     internal static partial void OtherCluster(this ILogger logger, Endpoint server, Guid cluster, Guid own);
 
     [LoggerMessage(842, LogLevel.Warning,

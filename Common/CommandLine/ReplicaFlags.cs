@@ -35,7 +35,8 @@ internal sealed class ReplicaFlags
         "data", "FOLDER", "data directory: log, snapshots and votes (default data/NAME)");
     private readonly FlagOption<string?> _founded = Flag.Path(
         "founded", "FILE", "create this file, off the data's volume, once the replica belongs to a cluster; while it "
-            + "exists, an empty replica only joins");
+            + "exists, an empty replica only joins (default: it only joins while its former volume is not mounted; "
+            + "'none': it may found a cluster even then)");
     private readonly FlagOption<bool> _checkFlags = StartCheck.NewFlag();
     private readonly FlagOption<bool> _inMemory = Flag.Switch(
         "inmem", "keep the log in memory only: nothing survives a restart");

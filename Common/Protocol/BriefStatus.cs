@@ -9,6 +9,7 @@ internal static class BriefStatus
         {
             Id = full.Id,
             ClusterId = full.ClusterId,
+            Ancestors = full.Ancestors,
             Role = full.Role,
             Term = full.Term,
             Leader = full.Leader,

@@ -2,7 +2,10 @@ using Microsoft.AspNetCore.Http;
 
 namespace Chorus.Web;
 
-/// <summary>Opens <c>/topic/NAME/messages</c>, and nothing else, to the pages of <c>-http-origin</c> (CORS).</summary>
+/// <summary>
+/// Opens <c>/topic/NAME/messages</c> to the pages of <c>-http-origin</c> (CORS), and <c>/readyz</c>, at which a client
+/// compares the clusters of its servers.
+/// </summary>
 /// <remarks>
 /// It never allows credentials, which a browser would add by itself, or the header <c>X-Requested-With</c>, which marks
 /// the requests of the console.
@@ -12,7 +15,8 @@ internal static class OriginGate
     private const string AllowedMethods = "GET, HEAD, POST";
 
     // Some browsers and libraries add Cache-Control to their requests for events.
-    private const string AllowedHeaders = "Authorization, Cache-Control, Content-Type, Idempotency-Key, Last-Event-ID";
+    private const string AllowedHeaders =
+        $"Authorization, Cache-Control, Content-Type, Idempotency-Key, Last-Event-ID, {ClusterGate.Header}";
     private const string PreflightSeconds = "600";
 
     /// <summary>The middleware. It precedes authentication: a preflight has no token, and pages need errors.</summary>
@@ -20,7 +24,7 @@ internal static class OriginGate
         HttpContext context, RequestDelegate next, IReadOnlyList<string> origins, RefusedOrigins refused)
     {
         HttpRequest request = context.Request;
-        if (!IsForMessages(request))
+        if (!IsForMessages(request) && request.Path != "/readyz")
             return next(context);
         // Also without an origin, or a cache could give this response to a page, which may not read it.
         IHeaderDictionary headers = context.Response.Headers;
@@ -38,7 +42,8 @@ internal static class OriginGate
         headers.AccessControlAllowOrigin = origin;
         if (!isPreflight)
         {
-            headers.AccessControlExposeHeaders = $"Retry-After, {LagHeader.Name}, {LanesHeader.Name}";
+            headers.AccessControlExposeHeaders =
+                $"Retry-After, {LagHeader.Name}, {LanesHeader.Name}, {ClusterGate.Header}";
             context.Features.Set(new AllowedOrigin());
             return next(context);
         }

@@ -47,6 +47,7 @@ internal static class ReplicaWeb
             [
                 routes => LagHeader.AddTo(routes, replica),
                 LanesHeader.AddTo,
+                routes => ClusterGate.AddTo(routes, replica.View),
                 routes => HealthRoutes.Map(routes, health.Live, health.Ready),
                 routes => routes.MapGetAndHead("/status", context => AnswerStatusAsync(context, replica)),
                 routes => MetricRoutes.Map(routes, Collect),

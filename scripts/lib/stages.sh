@@ -5,6 +5,8 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1 DOTNET_SKIP_FIRST_TIME_EXPERIENCE=1 MSBUILDTERMINALLOGGER=off
 # The compiler and MSBuild would profile themselves and keep a heap for each core, which slows a small machine down.
 export DOTNET_TieredPGO=${DOTNET_TieredPGO:-0} DOTNET_gcServer=${DOTNET_gcServer:-0}
+# Servers note the volumes of their data here. Those of the checks must not end up in the user's home directory.
+export XDG_STATE_HOME=$root/artifacts/state
 logs=$root/artifacts/logs
 mkdir -p "$logs"
 

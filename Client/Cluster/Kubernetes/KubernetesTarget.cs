@@ -90,6 +90,7 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
         ClusterPlan plan = rollout.Plan;
         Validate(plan);
         new KubernetesManifests(plan).Check();
+        await RequireClaimsAsync(rollout).ConfigureAwait(false);
         // Flags are tried in a running pod, which says nothing about another image or other manifests.
         if (rollout is not { Kind: RolloutKind.Upgrade, Before: { } before }
             || (before.Image, before.Manifests, before.Kafka) != (plan.Image, plan.Manifests, plan.Kafka))
@@ -294,6 +295,31 @@ internal sealed class KubernetesTarget(LaunchContext context) : ClusterTarget
 
     private string FolderOf(int group) =>
         context.Folder.PathOf(group == 0 ? "kubernetes" : $"kubernetes-{GroupPlan.NameOf(group)}");
+
+    // A StatefulSet would make new claims for its pods, which would then found an empty cluster.
+    private async Task RequireClaimsAsync(Rollout rollout)
+    {
+        if (rollout.Before is not { HasFormed: true } before || FlagList.IsOn(before.Flags, "inmem"))
+            return;
+        Dictionary<string, JsonNode> sets = await SetsAsync(before).ConfigureAwait(false);
+        foreach (IGrouping<string, ServerProcess> nodes in before.InService().Nodes.GroupBy(SetOf))
+        {
+            // The operator's own manifests may keep the data in another way.
+            bool hasClaims = sets.TryGetValue(nodes.Key, out JsonNode? set)
+                ? set["spec"]?["volumeClaimTemplates"] is JsonArray { Count: > 0 }
+                : before.Manifests.Length == 0;
+            if (!hasClaims)
+                continue;
+            Dictionary<string, JsonNode> claims = await Of(before).ListAsync("pvc", Everything).ConfigureAwait(false);
+            if (claims.Keys.Any(claim => nodes.Any(node => claim.EndsWith(NameOf(node), StringComparison.Ordinal))))
+                continue;
+            throw ChorusException.Failed(
+                "data_missing",
+                $"{nodes.Key} would found a new, empty cluster: none of its claims is among {DataPlace(before)}",
+                $"Nothing was started. Bring the claims back. Or move {context.Folder.PathOf("plan")} away, and then "
+                    + "restore a backup with boot -from, or begin an empty cluster with boot");
+        }
+    }
 
     private Task<Dictionary<string, JsonNode>> PodsAsync(ClusterPlan plan) => Of(plan).ListAsync("pods", Everything);
 

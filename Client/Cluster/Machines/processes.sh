@@ -33,8 +33,16 @@ probe() {
   done
 }
 
-# look_at_empty DATA VOLUME: nothing on the machine keeps a plain process from founding a cluster.
+# look_at_empty DATA VOLUME: a plain process does not wait for its volume.
 look_at_empty() { say empty; }
+
+# allow_founding DATA: deletes the mark by which the server knows its former volume.
+allow_founding() {
+  case $1 in /*) data=$1 ;; *) data=$(pwd -P)/$1 ;; esac
+  for mark in "${XDG_STATE_HOME:-${HOME:-}/.local/state}"/chorus/volumes/*; do
+    ! grep -qsxF "data $data" "$mark" || rm -f "$mark"
+  done
+}
 
 # as_server DATA VARIABLES COMMAND...: replaces the subshell that calls it.
 as_server() {

@@ -91,6 +91,7 @@ internal sealed class BucketRestore : IDisposable
             try
             {
                 Write(download, plan.Base, directory);
+                AncestorsFile.Store(directory.Storage, _cluster.ReadAncestors(_root));
                 _downloaded = plan;
                 return directory.Storage.Location;
             }

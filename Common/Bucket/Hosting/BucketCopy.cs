@@ -225,9 +225,15 @@ internal sealed class BucketCopy : IRemoteCopy
         if (_entry is null && extent.First.Value == 1)
             WarnOfOtherCluster(entry);
         if (entry != _entry)
-            entry.Register(_probed, _source.Directory.StateBase);
+            Register(entry, _probed);
         _entry = entry;
         return (_log ?? BeginUpload(extent.ClusterId)).Work(isLast);
+    }
+
+    private void Register(ClusterEntry entry, IBucket root)
+    {
+        entry.Register(root, _source.Directory.StateBase);
+        entry.RegisterAncestors(root, AncestorsFile.Load(_source.Directory.Storage));
     }
 
     private LogUploader BeginUpload(Guid clusterId)
@@ -299,7 +305,7 @@ internal sealed class BucketCopy : IRemoteCopy
         var keeper = new FolderKeeper(
             _counted, _history.Stored!, _source.View, log, archive, _baseSource, _settings.Upload, _clock)
         {
-            Register = () => _entry!.Register(_counted, _source.Directory.StateBase),
+            Register = () => Register(_entry!, _counted),
             IsShortOfSpace = () => ShortageBytes > 0,
         };
         keeper.ReadBack.Found = NoteDamage;

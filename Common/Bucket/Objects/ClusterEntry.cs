@@ -1,5 +1,7 @@
 using System.Text;
 using Chorus.Common.Hosting;
+using Chorus.Common.Log;
+using Google.Protobuf;
 
 namespace Chorus.Bucket;
 
@@ -12,6 +14,8 @@ internal sealed record ClusterEntry(Guid Id, string Group = "")
 {
     private const string Folder = "clusters/";
     private const string Header = "Chorus bucket, format 1\n";
+
+    private string AncestorsKey => $"{Id}/{AncestorsFile.Name}";
 
     private string Key => Group.Length == 0 ? $"{Folder}{Id}" : $"{Folder}{Id}.{Group}";
 
@@ -50,6 +54,19 @@ internal sealed record ClusterEntry(Guid Id, string Group = "")
     /// <summary>Reads what the state machine held before the first record.</summary>
     /// <exception cref="ChorusException">A newer version has written the entry.</exception>
     public string ReadStateBase(IBucket root) => StateBaseOf(root, root.Get(Key) ?? []);
+
+    /// <summary>Writes the ancestors of a restored cluster into its folder, unless they are there.</summary>
+    public void RegisterAncestors(IBucket root, ByteString ancestors)
+    {
+        if (!ancestors.IsEmpty && ancestors.Length > ReadAncestors(root).Length)
+            root.PutVerified(AncestorsKey, SmallFiles.WithChecksum(ancestors.Span));
+    }
+
+    /// <summary>The clusters from which it was restored; empty if the object is missing or damaged.</summary>
+    public ByteString ReadAncestors(IBucket root) =>
+        root.Get(AncestorsKey) is { } bytes && SmallFiles.TryCheck(bytes, out ReadOnlySpan<byte> content)
+            ? ByteString.CopyFrom(content)
+            : ByteString.Empty;
 
     public override string ToString() => Group.Length == 0 ? $"cluster {Id}" : $"cluster {Id} (group {Group})";
 

@@ -9,9 +9,9 @@ namespace Chorus.Common.Client;
 /// requests carry nothing extra and servers of every release are covered. Used by the client's thread only.
 /// </summary>
 /// <remarks>
-/// The client chooses once, when the named servers have answered and agree. It changes only to a cluster that has
-/// replaced its own at an address, as a restored one does, and only if its own no longer answers. Of several groups of
-/// a sharded store it takes the first that has a leader and does not report that it hangs.
+/// The client chooses once, when the named servers have answered and agree. It changes only to a cluster that was
+/// restored from its own, and only if its own no longer answers. Of several groups of a sharded store it takes the
+/// first that has a leader and does not report that it hangs.
 /// </remarks>
 internal sealed class ClusterChoice(Connections connections, ChorusClientOptions options, ILogger logger)
 {
@@ -26,6 +26,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     private volatile object? _shown;
     private volatile bool _isSharded;
     private Guid _store;
+    private Guid[] _ancestors = [];
 
     /// <summary>The cluster; null before it is chosen. Any thread.</summary>
     internal Guid? Shown => (Guid?)_shown;
@@ -62,14 +63,17 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         IsForeign(connection) && !connection.IsGateway && !IsSibling(connection);
 
     /// <summary>Whether a server belongs to a group of the same sharded store.</summary>
-    internal bool IsSibling(Connection connection) => _store != Guid.Empty && connection.Store == _store;
+    /// <remarks>An old server of a restored group still names the store, but is no longer a part of it.</remarks>
+    internal bool IsSibling(Connection connection) =>
+        _store != Guid.Empty && connection.Store == _store && !connection.Ancestors.Contains(Id)
+        && !_ancestors.Contains(connection.Cluster ?? Guid.Empty);
 
     /// <summary>The result of a request that only a server of another cluster could answer.</summary>
     internal ClientResult Foreign(Connection connection, Code code) => new ClientResult(
         code, default, 0,
         $"{connection.Endpoint} belongs to cluster {connection.Cluster}, but this client to cluster {Id}; nothing was "
             + "done",
-        "Start the servers of that cluster, or correct the addresses and start the client again") with
+        "Start the servers of the client's cluster. To use the other one, restart the client") with
     { IsOtherCluster = true };
 
     /// <summary>A server has named its cluster.</summary>
@@ -119,8 +123,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             {
                 _seesOther = true;
                 named = connection.Configured && !IsSibling(connection) ? connection : named;
-                if (connection.Configured && connection.EarlierCluster == Id
-                    && !_rivals.Contains(connection.Cluster!.Value))
+                if (IsSuccessor(connection))
                     successor = connection;
             }
         }
@@ -133,6 +136,15 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         Take(successor);
         return true;
     }
+
+    // An empty cluster succeeds only a lost group of a sharded store, whose operator has rebound it in that place.
+    private bool IsSuccessor(Connection foreign) =>
+        foreign.Configured && !_rivals.Contains(foreign.Cluster!.Value)
+        && (foreign.Ancestors.Contains(Id) || (foreign.EarlierCluster == Id && IsSibling(foreign)));
+
+    private static bool AreGroupsOfOneStore(Connection one, Connection other) =>
+        one.Store != Guid.Empty && one.Store == other.Store
+        && !one.Ancestors.Contains(other.Cluster!.Value) && !other.Ancestors.Contains(one.Cluster!.Value);
 
     private void Choose(long nowMs)
     {
@@ -148,7 +160,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
             first ??= connection;
             if (!connection.Configured || id == first.Cluster)
                 continue;
-            if (connection.Store == Guid.Empty || connection.Store != first.Store)
+            if (!AreGroupsOfOneStore(first, connection))
                 other = connection;
             else if (!first.CanCommit && connection.CanCommit && other is null)
                 first = connection;
@@ -165,6 +177,7 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
     {
         Guid id = chosen.Cluster!.Value;
         (Id, _shown, _store, _isSharded) = (id, id, chosen.Store, chosen.Store != Guid.Empty);
+        _ancestors = chosen.Ancestors;
         _rivals.Clear();
         foreach (Connection connection in connections.All.Where(connection => connection.Cluster == id))
             connection.EarlierCluster = id;
@@ -174,6 +187,6 @@ internal sealed class ClusterChoice(Connections connections, ChorusClientOptions
         Code.Refused, default, 0,
         $"the servers belong to two clusters: {one.Endpoint} to {one.Cluster}, {other.Endpoint} to {other.Cluster}; "
             + "nothing was done",
-        "List servers of one cluster only. A node that was started without -join has created a separate cluster, "
-            + "perhaps because its volume is missing");
+        "List servers of one cluster only. After a restore, stop the servers of the old one. Otherwise a node that was "
+            + "started without -join has created a separate cluster, perhaps because its volume is missing");
 }

@@ -227,6 +227,7 @@ internal sealed class LeaderSearch(
             return null;
 
         connection.Store = ShardSummaries.StoreOf(status);
+        connection.Ancestors = ClusterAncestors.Parse(status.Ancestors);
         connection.CanCommit = status is { Leader.Length: > 0, DiskHangs: false, CommitsHang: false };
         (connection.Via ?? connection).Progress.NoteSlowDisk(status.SlowFlushMicros, Environment.TickCount64);
         cluster.Told(connection, status.ClusterId);

@@ -146,6 +146,7 @@ internal sealed class BackupRun(BackupOptions options, CancellationToken stop)
         bool isNew = directory.ClusterId == Guid.Empty;
         if (isNew)
             directory.SetCluster(sources.ClusterId, stateBase);
+        AncestorsFile.Store(directory.Storage, sources.Ancestors);
         bool isIncremental = !directory.IsLogEmpty;
         long bytes = 0;
         SnapshotInfo? fetched = null;

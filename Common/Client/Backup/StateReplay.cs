@@ -8,6 +8,7 @@ using Chorus.Common.Recovery;
 using Chorus.Common.Replica;
 using Chorus.Common.Snapshots;
 using Chorus.Raft;
+using Google.Protobuf;
 
 namespace Chorus.Common.Backup;
 
@@ -109,6 +110,7 @@ internal sealed class StateReplay
         return new ReplayedState
         {
             ClusterId = snapshot?.ClusterId ?? extent.ClusterId,
+            Ancestors = AncestorsFile.Load(_folder.Storage),
             StateBase = stateBase,
             Store = _store,
             Sessions = state.Sessions,
@@ -237,6 +239,9 @@ internal sealed record ReplayedState
 {
     /// <summary>The cluster that the data is of.</summary>
     public required Guid ClusterId { get; init; }
+
+    /// <summary>The clusters from which that one was restored.</summary>
+    internal ByteString Ancestors { get; init; } = ByteString.Empty;
 
     /// <summary>What the state machine held before the first entry, in words.</summary>
     public required string StateBase { get; init; }

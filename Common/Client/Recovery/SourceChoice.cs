@@ -2,6 +2,7 @@ using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
+using Google.Protobuf;
 
 namespace Chorus.Common.Recovery;
 
@@ -22,6 +23,10 @@ internal sealed record SourceChoice
     /// <summary>What the state machines of the cluster held at first, as the sources say.</summary>
     public string StateBase => Sources
         .Select(source => source.Description!.StateBase).FirstOrDefault(text => text.Length > 0, "");
+
+    /// <summary>The clusters from which this one was restored. Some sources may not know them.</summary>
+    internal ByteString Ancestors =>
+        Sources.Select(source => source.Description!.Ancestors).MaxBy(known => known.Length) ?? ByteString.Empty;
 
     /// <summary>Client addresses of the members that the sources know.</summary>
     public IReadOnlyList<string> ClientAddresses =>

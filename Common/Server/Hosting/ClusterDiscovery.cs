@@ -35,6 +35,9 @@ internal sealed class ClusterDiscovery(
     private long _askAtMs;
     private int _refusals;
 
+    /// <summary>If set, the node has lost its data: it only joins, and ends with this error if it cannot.</summary>
+    public ChorusException? MissingData { get; init; }
+
     /// <summary>Looks for a cluster, until it has found or begun one.</summary>
     /// <param name="self">The node, as it would join.</param>
     /// <param name="request">Its join request.</param>
@@ -43,14 +46,13 @@ internal sealed class ClusterDiscovery(
     /// <exception cref="ChorusException">A cluster refuses the node, or it lacks its data.</exception>
     public FoundingResult? Enter(Member self, JoinRequest request, CancellationToken stop)
     {
-        bool onlyJoins = FoundedFile.Exists(options);
         long giveUpMicros = clock.MonotonicMicros + (long)options.FoundedPatience.TotalMicroseconds;
         var founding = new Bootstrap(
             new FoundingOptions
             {
                 Request = request,
                 Founders = FirstMembers.Founders(options, self),
-                OnlyJoins = onlyJoins,
+                OnlyJoins = MissingData is not null,
                 Question = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
                 QuietMicros = QuietMicros(options),
                 WaitsForLeader = options.Peers.Count > 0,
@@ -70,8 +72,8 @@ internal sealed class ClusterDiscovery(
                 if (options.JoinEndpoint is { } target && AskAt(target, request, founding) is { } joined)
                     return joined;
                 // Only a new start finds a volume that was mounted in the meantime.
-                if (onlyJoins && clock.MonotonicMicros >= giveUpMicros)
-                    throw FoundedFile.DataMissing(options);
+                if (MissingData is not null && clock.MonotonicMicros >= giveUpMicros)
+                    throw MissingData;
                 AnswerOthers(founding);
                 stop.WaitHandle.WaitOne(LookMs);
             }

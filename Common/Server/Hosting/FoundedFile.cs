@@ -9,30 +9,19 @@ namespace Chorus.Common.Hosting;
 /// If all founders start without their volumes, they look exactly like a new cluster. They would found one, and its
 /// writes would vanish when the volumes return. So this file lies outside the data directory. To a replica only its
 /// existence matters. The installers also read whether the data was on another file system, by which they tell a
-/// missing volume from a directory that was emptied on purpose.
+/// missing volume from a directory that was emptied on purpose. Without the flag, a replica has a
+/// <see cref="VolumeMark"/>.
 /// </remarks>
 internal static class FoundedFile
 {
-    /// <summary>Whether the replica must not found a cluster. A file that cannot be looked for counts.</summary>
-    public static bool Exists(ReplicaHostOptions options)
-    {
-        if (options is not { FoundedPath: { } path, InMemory: false })
-            return false;
-        try
-        {
-            _ = File.GetAttributes(path);
-            return true;
-        }
-        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
-        {
-            return error is not (FileNotFoundException or DirectoryNotFoundException);
-        }
-    }
+    /// <summary>The error of an empty replica that no cluster admits; null if it may found one.</summary>
+    public static ChorusException? FindMissingData(ReplicaHostOptions options) =>
+        PathOf(options) is { } path && Exists(path) ? DataMissing(options) : null;
 
     /// <summary>Writes the file durably. A failure must not keep a replica with data from starting.</summary>
     public static void Write(ReplicaHostOptions options, ILogger logger)
     {
-        if (options is not { FoundedPath: { } path, InMemory: false })
+        if (PathOf(options) is not { } path)
             return;
         try
         {
@@ -53,8 +42,25 @@ internal static class FoundedFile
         }
     }
 
-    /// <summary>The error of an empty replica that no cluster has admitted. Its service manager tries again.</summary>
-    public static ChorusException DataMissing(ReplicaHostOptions options) => new(
+    private static string? PathOf(ReplicaHostOptions options) =>
+        options is { InMemory: false, FoundedPath: not VolumeMark.None } ? options.FoundedPath : null;
+
+    // A file that cannot be looked for counts.
+    private static bool Exists(string path)
+    {
+        try
+        {
+            _ = File.GetAttributes(path);
+            return true;
+        }
+        catch (Exception error) when (error is IOException or UnauthorizedAccessException)
+        {
+            return error is not (FileNotFoundException or DirectoryNotFoundException);
+        }
+    }
+
+    // Its service manager tries again after this exit code.
+    private static ChorusException DataMissing(ReplicaHostOptions options) => new(
         ExitCodes.Unreachable, "data_missing",
         $"{options.Id} has belonged to a cluster, but {options.DataDirectory} has no data, and no leader responds",
         "Mount its volume, start the other nodes, or restore a backup. To begin a new, empty cluster instead, delete "

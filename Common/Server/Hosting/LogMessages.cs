@@ -40,9 +40,14 @@ internal static partial class LogMessages
     public static partial void OpenPort(this ILogger logger, string sentence);
 
     [LoggerMessage(4476, LogLevel.Warning,
-        "cannot write {Path}, so a start without the data could found an empty cluster. Create that file, or correct "
-            + "-founded: {Cause}")]
+        "cannot write {Path}, so a start without the data could found an empty cluster. Give -founded a file that "
+            + "can be written, on another volume than the data: {Cause}")]
     public static partial void FoundedFileUnwritten(this ILogger logger, string path, string cause);
+
+    [LoggerMessage(4479, LogLevel.Warning,
+        "{Directory} has no data, although this node has belonged to a cluster. Its volume may be missing, so it "
+            + "founds no other cluster, and serves nothing unless a leader admits it. {Cure}")]
+    public static partial void OnlyJoins(this ILogger logger, string directory, string cure);
 
     [LoggerMessage(106, LogLevel.Information, "stopped")]
     public static partial void Stopped(this ILogger logger);

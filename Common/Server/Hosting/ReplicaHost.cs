@@ -58,6 +58,7 @@ internal sealed class ReplicaHost(
     private SnapshotInfo? _installed;
     private StateInstallation? _installation;
     private IReadOnlyList<CatchUpSource> _sources = [];
+    private ByteString _ancestors = ByteString.Empty;
     private IStateMachine? _inUse;
 
     // These stay while the replica begins anew from a snapshot.
@@ -177,6 +178,8 @@ internal sealed class ReplicaHost(
         CheckStateBase(options, node.ClusterId, node.StateBase);
         Configuration? bootstrap = null;
         bool isNew = node.ClusterId == Guid.Empty;
+        if (!isNew)
+            VolumeMark.Of(options)?.RequireOwnData(node.ClusterId, storage);
         if (isNew)
         {
             if (Enter(context, sockets, node.Incarnation, out bootstrap, stop) is not { } clusterId)
@@ -190,6 +193,7 @@ internal sealed class ReplicaHost(
             bootstrap = FirstConfiguration(node.Incarnation);
         }
         FoundedFile.Write(options, _logger);
+        VolumeMark.Of(options)?.Write(node.ClusterId, _logger);
         if (options is { NonVoter: true, JoinEndpoint: null })
             _logger.NonVoterWithoutJoin(options.Id);
         // A directory that has lost its votes cannot start. Its request would cancel the member's replacement.
@@ -199,6 +203,8 @@ internal sealed class ReplicaHost(
             JoinRequest request = RequestFor(node.Incarnation, node.ClusterId);
             Know(new JoinClient(context, _logger).Confirm(At(target), request, MembersFile.Load(storage)));
         }
+        AncestorsFile.StoreIfRoom(storage, _ancestors);
+        _ancestors = AncestorsFile.Load(storage);
         _node = node;
         return RunLoop(node, bootstrap, directory, storage, sockets, wakeup, stop);
     }
@@ -457,6 +463,7 @@ internal sealed class ReplicaHost(
         // Messages that chaos delays leave with the ticks.
         IdleAfterMicros = options.Chaos ? null : IdleAfterMicros,
         StateBase = options.StateBase,
+        Ancestors = _ancestors,
         IsDurable = !options.InMemory,
         Reads = options.Reads,
         Seed = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))),
@@ -475,6 +482,7 @@ internal sealed class ReplicaHost(
             View = view,
             Storage = storage,
             StateBase = options.StateBase,
+            Ancestors = _ancestors,
             Reports = reports,
             Snapshots = snapshots.View,
         };
@@ -579,12 +587,18 @@ internal sealed class ReplicaHost(
         }
         if (options.NonVoter)
             throw ChorusException.Usage("-nonvoter: a non-voter cannot start a cluster", "Use -join, without -peer");
-        if (FoundedFile.Exists(options))
+        ChorusException? missing = FoundedFile.FindMissingData(options) ?? VolumeMark.Of(options)?.FindMissingData();
+        if (missing is not null)
+        {
+            _logger.OnlyJoins(options.DataDirectory, missing.Cure);
             WaitsFor?.Invoke($"its cluster, because {options.DataDirectory} has no data. Is a volume missing?");
+        }
         else if (options.Peers.Any(peer => peer.Id.Value != options.Id))
+        {
             WaitsFor?.Invoke("the other nodes of -peer");
-        FoundingResult? result = new ClusterDiscovery(options, context, sockets, _clock, _logger).Enter(
-            Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);
+        }
+        var discovery = new ClusterDiscovery(options, context, sockets, _clock, _logger) { MissingData = missing };
+        FoundingResult? result = discovery.Enter(Self(incarnation), RequestFor(incarnation, Guid.Empty), stop);
         if (result is null)
             return null;
         if (result.Outcome == FoundingOutcome.Founded)
@@ -597,12 +611,16 @@ internal sealed class ReplicaHost(
         return result.ClusterId;
     }
 
-    private void Know(JoinReply? reply) => _sources =
-    [
-        .. (reply?.Members ?? []).Select(member => new CatchUpSource(
-            new NodeId(member.Id), member.Kind == Protocol.Member.Types.Kind.Observer,
-            MemberAddresses.TransferOf(member))),
-    ];
+    private void Know(JoinReply? reply)
+    {
+        _ancestors = reply?.Ancestors ?? ByteString.Empty;
+        _sources =
+        [
+            .. (reply?.Members ?? []).Select(member => new CatchUpSource(
+                new NodeId(member.Id), member.Kind == Protocol.Member.Types.Kind.Observer,
+                MemberAddresses.TransferOf(member))),
+        ];
+    }
 
     private ReplicaOptions WithSources(ReplicaOptions own, IStorage storage)
     {

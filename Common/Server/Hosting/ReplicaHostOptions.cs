@@ -129,8 +129,14 @@ public sealed record ReplicaHostOptions
     /// </summary>
     public bool NonVoter { get; init; }
 
-    /// <summary>The path of its <see cref="FoundedFile"/>; null: it has none.</summary>
+    /// <summary>The path of its <see cref="FoundedFile"/>, or <see cref="VolumeMark.None"/>.</summary>
     internal string? FoundedPath { get; init; }
+
+    /// <summary>Where its <see cref="VolumeMark"/> is kept; null: in the user's state directory.</summary>
+    internal string? StateDirectory { get; init; }
+
+    /// <summary>Lets tests mount and unmount volumes.</summary>
+    internal Func<MountPoints> ReadMounts { get; init; } = MountPoints.Read;
 
     /// <summary>How long an empty node that finds that file looks for its cluster.</summary>
     internal TimeSpan FoundedPatience { get; init; } = JoinClient.Patience;

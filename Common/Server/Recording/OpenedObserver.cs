@@ -123,10 +123,12 @@ internal sealed class OpenedObserver : IDisposable
         }
         var clusterId = new Guid(welcome.ClusterId.Span);
         directory.CheckCluster(clusterId);
-        if (directory.ClusterId != Guid.Empty)
-            return;
-        directory.SetCluster(clusterId, welcome.StateBase.ReplaceLineEndings(" "));
-        logger.ClusterJoined(options.Id, clusterId, join.ToString());
+        if (directory.ClusterId == Guid.Empty)
+        {
+            directory.SetCluster(clusterId, welcome.StateBase.ReplaceLineEndings(" "));
+            logger.ClusterJoined(options.Id, clusterId, join.ToString());
+        }
+        AncestorsFile.StoreIfRoom(directory.Storage, welcome.Ancestors);
     }
 
     /// <summary>Opens the record of an observer that has joined. Null when stopped.</summary>

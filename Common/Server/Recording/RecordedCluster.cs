@@ -479,6 +479,7 @@ internal sealed class RecordedCluster : IDisposable
             },
             _logger);
         _source!.StateBase = _directory.StateBase;
+        _source.Ancestors = AncestorsFile.Load(_directory.Storage);
         return HasEntered = true;
     }
 

@@ -1,6 +1,7 @@
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
 using Chorus.Raft;
+using Google.Protobuf;
 
 namespace Chorus.Common.Replica;
 
@@ -40,6 +41,9 @@ internal sealed record ReplicaOptions
     /// What the state machine holds before the first entry, in words; nodes with another base are not let in.
     /// </summary>
     public string StateBase { get; init; } = "";
+
+    /// <summary>The clusters from which this one was restored.</summary>
+    internal ByteString Ancestors { get; init; } = ByteString.Empty;
 
     /// <summary>
     /// Transfer addresses of members, <c>host:port</c>, for a node that no configuration has reached yet: as it was

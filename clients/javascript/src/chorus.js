@@ -75,7 +75,7 @@ export class Chorus {
    */
   constructor(servers, { token, timeoutMs, onError = printError, fetch = globalThis.fetch, ...rest } = {}) {
     refuseUnknown(rest);
-    this.#servers = new Servers(servers, { token, timeoutMs, fetch });
+    this.#servers = new Servers(servers, { token, timeoutMs, fetch, onError });
     this.#onError = onError;
     this.#keyed = messageLanes(this.#servers);
     this.#keyless = messageLanes(this.#servers);

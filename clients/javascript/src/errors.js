@@ -76,8 +76,11 @@ function isConnectFailure(cause) {
 // No response, or what a server or proxy says when another attempt may succeed.
 const OUTAGES = [0, 408, 429, 500, 502, 503, 504];
 
+/** @param {number} status */
+export const isOutageStatus = (status) => OUTAGES.includes(status);
+
 /** @param {unknown} error */
-export const isOutage = (error) => error instanceof ChorusError && OUTAGES.includes(error.status);
+export const isOutage = (error) => error instanceof ChorusError && isOutageStatus(error.status);
 
 /**
  * Whether a worker should wait: for the end of an outage, or for room in a topic, a disk or the memory quota.

@@ -52,10 +52,11 @@ export class Retries {
     if (error.code === "bad_certificate") {
       this.untrusted.add(server);
     } else if (isOutage(error)) {
-      this.mayHaveArrived ||= unsent !== "no_listener";
+      this.mayHaveArrived ||= !unsent;
     }
     error.maybeApplied = this.#isWrite && this.mayHaveArrived;
-    this.lastError = error;
+    // That another server is down says less than that one belongs to another cluster.
+    if (unsent !== "no_listener" || this.lastError?.code !== "other_cluster") this.lastError = error;
     this.failures++;
   }
 }

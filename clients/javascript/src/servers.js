@@ -1,9 +1,11 @@
+import { CLUSTER_HEADER, ClusterChoice } from "./clusters.js";
 import { Clock, Deadline } from "./deadline.js";
 import { ChorusError, connectTimeout, isOutage, lateness, unreachable } from "./errors.js";
 import { Link } from "./link.js";
 import { Pool } from "./pool.js";
 import { readJson } from "./responses.js";
 import { REPEAT_MS_MAX, Retries } from "./retries.js";
+import { survey } from "./survey.js";
 import { backoffMs, nowMs, onAbort, onExpiry, pause } from "./wait.js";
 
 /** @import { Need, Turn } from "./pool.js" */
@@ -80,12 +82,15 @@ export class Servers {
   #lastOutage;
   #link;
   #pool;
+  #cluster;
+  /** @type {Promise<void> | undefined} The survey that is under way, which all callers share. */
+  #comparison;
 
   /**
    * @param {string | string[]} servers
-   * @param {{token?: string, timeoutMs?: number, fetch: typeof fetch}} options
+   * @param {{token?: string, timeoutMs?: number, fetch: typeof fetch, onError: (error: unknown) => void}} options
    */
-  constructor(servers, { token, timeoutMs, fetch }) {
+  constructor(servers, { token, timeoutMs, fetch, onError }) {
     const urls = typeof servers === "string" ? servers.split(",") : (servers ?? []);
     this.#urls = [...new Set(urls.map((url) => resolveInPage(url.trim()).replace(/\/$/, "")))];
     if (urls.length === 0 || !this.#urls.every((url) => /^https?:\/\/[^@\s]+$/.test(url))) {
@@ -102,6 +107,7 @@ export class Servers {
     this.#link = new Link(this.clock, (url, signal) => this.#isReady(url, signal));
     this.#pool = new Pool(this, this.#link.window);
     this.#fetch = fetch;
+    this.#cluster = new ClusterChoice(this.#urls.length, onError);
     this.#current = Math.floor(Math.random() * this.#urls.length);
   }
 
@@ -125,6 +131,30 @@ export class Servers {
   urlExcept(excluded) {
     const others = this.#urls.filter((url) => !excluded.has(url));
     return excluded.has(this.url) ? others[Math.floor(Math.random() * others.length)] : this.url;
+  }
+
+  /**
+   * Precedes each attempt. Returns undefined if there is nothing to wait for.
+   * @param {AbortSignal} [signal]
+   * @param {Deadline} [deadline] Ends the wait without an error.
+   * @returns {Promise<void> | undefined}
+   */
+  compareClusters(signal, deadline) {
+    signal?.throwIfAborted();
+    if (!this.#cluster.needsSurvey || (deadline && deadline.leftMs() <= 0)) return undefined;
+    this.#comparison ??= this.#compare();
+    const comparison = this.#comparison;
+    return new Promise((resolve, reject) => {
+      const stopTimer = deadline && onExpiry(() => deadline.leftMs(), resolve);
+      const stopListening = onAbort(signal, () => reject(signal?.reason));
+      comparison
+        // Each caller gets an error of its own, because `maybeApplied` differs.
+        .then(resolve, (error) => reject(error instanceof ChorusError ? new ChorusError(error.problem) : error))
+        .finally(() => {
+          stopTimer?.();
+          stopListening();
+        });
+    });
   }
 
   /**
@@ -173,7 +203,10 @@ export class Servers {
    */
   async sendOnce(request, patienceMs = PATIENCE_MS) {
     const attempt = (/** @type {{url: string}} */ { url }) => this.#attempt(url, request, { patienceMs });
-    if (!request.isForJob) return attempt(this);
+    if (!request.isForJob) {
+      if (this.#cluster.needsSurvey) await this.compareClusters(request.signal);
+      return attempt(this);
+    }
     const need = { request, isRetry: false, bytes: 0, deadline: new Deadline(this.clock, patienceMs) };
     const reply = await this.#inPool(need, attempt);
     if (!reply) throw this.expiry();
@@ -220,6 +253,16 @@ export class Servers {
     /** @type {{[CLOSE]?: () => void}} */ (this.#fetch)[CLOSE]?.();
   }
 
+  async #compare() {
+    const answers = await survey(this.#fetch, this.#urls, Math.min(FIRST_SILENCE_MS, this.timeoutMs / 4));
+    this.#comparison = undefined;
+    this.#cluster.decide(answers);
+    for (const { url } of answers) this.#answeredAt.set(url, nowMs());
+    if (answers.length > 0 && !answers.some(({ url }) => url === this.url)) {
+      this.#current = this.#urls.indexOf(answers[Math.floor(Math.random() * answers.length)].url);
+    }
+  }
+
   /**
    * Whether a server could use an upload. A proxy that does not pass this route on proves at least that the link works.
    * @param {string} url
@@ -247,6 +290,7 @@ export class Servers {
   async #inPool(need, attempt) {
     const { signal } = need.request;
     signal?.throwIfAborted();
+    if (this.#cluster.needsSurvey) await this.compareClusters(signal, need.deadline);
     const turn = await this.#pool.acquire(need);
     let hasOutcome = false;
     try {
@@ -369,7 +413,7 @@ export class Servers {
     const fetch = this.#fetch;
     const response = await fetch(url + path + lane, {
       method: body === undefined ? "GET" : method,
-      headers: { ...this.#headers, ...headers },
+      headers: { ...this.#headers, ...this.#cluster.headers, ...headers },
       // Node's fetch would make a costly stream even of the empty body of a take.
       body: body || undefined,
       signal,
@@ -377,6 +421,7 @@ export class Servers {
       redirect: "error",
     });
     this.#answeredAt.set(url, nowMs());
+    this.#cluster.note(response.status, response.headers?.get(CLUSTER_HEADER));
     if (response.ok) return response;
     const { status } = response;
     // A proxy sends its own errors as HTML.

@@ -72,8 +72,10 @@ async function* readOverOutages(servers, { resume, accept, ticket, onConnect }, 
   const unsuited = new Set();
   for (let failures = 1; !signal.aborted; failures++) {
     const start = performance.now();
-    const url = servers.urlExcept(unsuited);
+    let url = servers.url;
     try {
+      await servers.compareClusters(signal);
+      url = servers.urlExcept(unsuited);
       const path = resume();
       const headers = ticket && (await headersOf(ticket, signal));
       let isConnected = false;

@@ -18,7 +18,7 @@ import { segmentOf } from "./values.js";
  */
 export async function subscribersOf(servers, topic, signal) {
   const request = { path: `/topic/${segmentOf(topic)}/subscribers`, signal };
-  signal?.throwIfAborted();
+  await servers.compareClusters(signal);
   const names = new Set();
   /** @type {Map<string, ChorusError>} */
   const failures = new Map();

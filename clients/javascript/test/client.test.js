@@ -414,7 +414,8 @@ test("a subscription outlasts bad tickets and the wrong server, and reads any li
     new Response(ReadableStream.from([...bytes].map((byte) => Uint8Array.of(byte)))),
   ];
   const urls = new Set();
-  const client = connect({ fetch: async (url) => urls.add(url) && responses.shift() }, `${URL}/a,${URL}/b`);
+  const scripted = async (url) => (url.endsWith("/readyz") ? new Response() : urls.add(url) && responses.shift());
+  const client = connect({ fetch: scripted }, `${URL}/a,${URL}/b`);
   const tickets = ["Bad Gateway", "Error", "a.b.c", "a.b.c"];
   const [message] = await collect(client.subscribe("t", { ticket: () => tickets.shift() }), 1);
   assert.deepEqual([message.value, message.cursor, tickets, urls.size], ["ü", "1", [], 2]);

@@ -213,7 +213,8 @@ export class World {
       receipts: /extend$|ack$/.test(pathname) ? JSON.parse(body).receipts : [],
       releasedTake: pathname.endsWith("/release") ? JSON.parse(body).take : undefined,
     };
-    this.requests.push(request);
+    // Scenarios find the server in use by the first request, so the survey before that is not among them.
+    if (request.route !== "readyz" || this.requests.length > 0) this.requests.push(request);
     server.openMax = Math.max(server.openMax, ++server.open);
     try {
       const json = await new Promise((resolve, reject) => {
@@ -225,7 +226,8 @@ export class World {
         this.answeredAt = Math.max(this.answeredAt, this.now + (request.route === "readyz" ? PROBE_LAG_MS : 0));
       }
       if (request.route === "readyz") {
-        return new Response("", { status: this.readyStatus ?? (this.leaderless ? 503 : 200) });
+        const status = this.readyStatus ?? (this.leaderless ? 503 : 200);
+        return new Response("", { status, headers: { "X-Chorus-Cluster": "model" } });
       }
       const fields = {
         "Content-Type": "application/json",

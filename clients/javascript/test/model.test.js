@@ -98,8 +98,10 @@ function scenario(name, run, options) {
 }
 
 scenario("a lone call awaits no timer, and a hung server costs three seconds", async (world, client) => {
+  await client.get("k");
+  const start = world.now;
   await client.publish("t", "first");
-  assert.equal(world.requests[0].at, 0);
+  assert.equal(world.requests[1].at, start);
   world.requests[0].server.state = "hung";
   await Promise.all(times(300, (i) => (i % 2 ? client.get("k") : client.publish("t", i))));
   assert.ok(world.now > 3_000 && world.now < 3_500, `${world.now} ms`);
@@ -264,9 +266,11 @@ scenario("a call ends in whichever microtask the other half of its batch is canc
 
 scenario("large messages use all lanes", async (world, client) => {
   const burst = () => Promise.all(times(96, (i) => client.publish("t", `${i}`.padEnd(100_000), { key: `${i}` })));
+  await client.get("k");
+  const connectedAt = world.now;
   await burst();
   const start = world.now;
-  assert.ok(start <= 4 * 1.5 * world.latencyMs, `the window opens in ${start} ms`);
+  assert.ok(start - connectedAt <= 4 * 1.5 * world.latencyMs, `the window opens in ${start - connectedAt} ms`);
   await burst();
   assert.ok(world.now - start <= 3 * 1.5 * world.latencyMs, `${world.now - start} ms`);
 });

@@ -21,6 +21,7 @@ async function post(path, body) {
 function scripted(...responses) {
   const requests = [];
   async function respond(url, { headers }) {
+    if (url.endsWith("/readyz")) return new Response();
     requests.push({ url, headers });
     const response = responses.shift();
     return response instanceof Response ? response : Response.json({ messages: [], cursor: "1_0", ...response });

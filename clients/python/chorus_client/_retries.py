@@ -52,9 +52,11 @@ class Retries:
         if error.code == "bad_certificate":
             self.untrusted.add(error.problem["server"])
         elif is_outage(error):
-            self._may_have_arrived |= unsent != "no_listener"
+            self._may_have_arrived |= not unsent
         error.maybe_applied = self._is_write and self._may_have_arrived
-        self.last_error = error
+        # That another server is down says less than that one belongs to another cluster.
+        if not (unsent == "no_listener" and self.last_error and self.last_error.code == "other_cluster"):
+            self.last_error = error
         self.failures += 1
 
     def note_interruption(self) -> None:

@@ -11,6 +11,10 @@ class Rotation:
     def url(self) -> str:
         return self.urls[self._current]
 
+    def prefer(self, urls: list[str]) -> None:
+        if self.url() not in urls:
+            self._current = self.urls.index(random.choice(urls))
+
     def leave(self, url: str) -> None:
         number = self.urls.index(url)
         # Another request may have left this server already.

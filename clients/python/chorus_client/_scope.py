@@ -13,6 +13,7 @@ from ._link import Link
 from ._pool import Pool
 from ._rotation import Rotation
 from ._runtime import Mailbox, Runtime
+from ._survey import Survey
 
 T = TypeVar("T")
 
@@ -58,6 +59,7 @@ class Scope:
         self.threads_in_lanes: set[int] = set()
         self.lane_names = lane_names
         self.writes = PendingWrites(runtime)
+        self.survey: Survey | None = None
 
 
 class Scopes:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit
 
 from ._clock import CallClock, Deadline, now
+from ._clusters import HEADER, ClusterChoice
 from ._errors import ChorusError, check_type, is_outage
 from ._link import Limits, Transfer
 from ._pool import Need, RequestDeadline, Turn
@@ -19,6 +20,7 @@ from ._retries import REPEAT_SECONDS_MAX, Retries
 from ._rotation import Rotation
 from ._runtime import NotConnected, Request, Response, Runtime, backoff
 from ._scope import Scope, Scopes
+from ._survey import Survey
 
 DEFAULT_TIMEOUT = 30
 
@@ -105,6 +107,7 @@ class Servers:
         self.runtime = runtime
         self.urls = urls
         self._rotation = Rotation(urls)
+        self._cluster = ClusterChoice(len(urls))
         self._headers = {"Accept": "*/*"}
         if token:
             self._headers["Authorization"] = f"Bearer {token.strip()}"
@@ -131,6 +134,26 @@ class Servers:
         """The server that is in use, or any other if that is excluded."""
         url = self._rotation.url()
         return random.choice([other for other in self.urls if other not in excluded]) if url in excluded else url
+
+    async def compare_clusters(self, seconds: float = math.inf) -> bool:
+        """Precedes each attempt. Returns False if the time is over first."""
+        if not self._cluster.needs_survey():
+            return True
+        if not seconds:
+            return False
+        scope = self.scope()
+        survey = scope.survey
+        if not survey or not survey.left():
+            survey = scope.survey = Survey(self.runtime, self.urls, min(FIRST_SILENCE_SECONDS, self.timeout / 4))
+            await survey.start()
+        if not await survey.wait(seconds):
+            return False
+        answers = survey.answers.copy()
+        self._cluster.decide(answers)
+        if answers:
+            self._rotation.prefer([answer.url for answer in answers])
+            self._answered_at.update({answer.url: now() for answer in answers})
+        return True
 
     async def send(self, request: Request) -> Reply:
         """Repeats a request until a server responds or the time is over. It must be safe to repeat."""
@@ -163,6 +186,7 @@ class Servers:
         window, because a renewal must keep its pace.
         """
         if not request.is_for_job:
+            await self.compare_clusters()
             return await self.attempt(self._rotation.url(), request, Limits(patience))
         reply = await self._attempt_in_pool(request, RequestDeadline(self.clock, patience), None)
         if reply is None:
@@ -211,9 +235,11 @@ class Servers:
 
     async def open(self, url: str, request: Request, deadline: Deadline) -> Response:
         """Returns a successful response, which the caller must close. Use it within `noting_failures`."""
-        whole = request._replace(path=request.path + request.lane, headers={**self._headers, **request.headers})
+        headers = {**self._headers, **self._cluster.headers, **request.headers}
+        whole = request._replace(path=request.path + request.lane, headers=headers)
         response = await self.runtime.open(url, whole, deadline)
         self._answered_at[url] = now()
+        self._cluster.note(response.status, response.header(HEADER))
         if response.status < 300:
             return response
         with closing(response):
@@ -239,6 +265,8 @@ class Servers:
         self, request: Request, deadline: RequestDeadline, retries: Retries | None
     ) -> Reply | None:
         """Returns None if the time is over before it has its turn."""
+        if not await self.compare_clusters(deadline.left()):
+            return None
         scope, turn = self.scope(), None
         need = need_of(request, deadline, retries)
         if self.runtime.can_queue():

@@ -138,6 +138,7 @@ class Stream(ABC, Generic[T]):
 
     async def _connect(self, stop: threading.Event | None) -> Connection:
         self._start = time.monotonic()
+        await self._servers.compare_clusters()
         self._url = self._servers.url_except(self._unsuited)
         path = await self._resume()
         headers = await headers_of(self._servers.runtime, self._ticket)

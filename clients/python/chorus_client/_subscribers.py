@@ -21,6 +21,7 @@ class Subscribers(NamedTuple):
 async def subscribers_of(servers: Servers, topic: str) -> Subscribers:
     """No server knows the subscribers of another, so this asks them all."""
     request = Request(f"/topic/{segment_of(topic)}/subscribers")
+    await servers.compare_clusters()
     names: set[str] = set()
     failures: dict[str, ChorusError] = {}
     for url in servers.urls:

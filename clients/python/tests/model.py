@@ -109,7 +109,7 @@ class ModelResponse:
         is_stream = isinstance(content, bytes)
         self.status = content.get("status", 200) if isinstance(content, dict) else 200
         kind = "text/event-stream" if is_stream else "application/problem+json"
-        self.header = {"Content-Type": kind, **request.response_headers}.get
+        self.header = {"Content-Type": kind, "X-Chorus-Cluster": "model", **request.response_headers}.get
         self._rest = content if is_stream else json.dumps(content).encode()
         if request.server.state == "trickling":
             self._rest, link = self._rest.ljust(1000), Link(10)
@@ -231,7 +231,9 @@ class World(TaskRuntime):
             messages=json.loads(request.body) if parts.query.startswith("batch") else None,
             receipts=json.loads(request.body)["receipts"] if parts.path.endswith(("/extend", "/ack")) else [],
         )
-        self.requests.append(sent)
+        # Scenarios find the server in use by the first request, so the survey before that is not among them.
+        if sent.route != "readyz" or self.requests:
+            self.requests.append(sent)
         responses = TaskMailbox()
         asyncio.get_running_loop().call_later(self.latency * (0.5 + self.random.random()), self._dial, sent, responses)
         server.open += 1

@@ -454,6 +454,8 @@ class ClientTests(unittest.TestCase):
     def connect_in_order(self, *urls):
         with patch("random.randrange", return_value=0):
             client = Chorus(urls)
+        # The comparison of the clusters would begin with a server that has named one.
+        self.use(patch.object(client._servers._cluster, "needs_survey", return_value=False))
         self.addCleanup(client.close)
         return client
 

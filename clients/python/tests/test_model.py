@@ -118,8 +118,10 @@ class AsyncioTests(unittest.TestCase):
 
     @scenario()
     async def test_a_lone_call_awaits_no_timer_and_a_hung_server_costs_three_seconds(self, world, client):
+        await client.get("k")
+        start = world.now
         await client.publish("t", "first")
-        self.assertLess(world.requests[0].at, 1e-4)
+        self.assertLess(world.requests[1].at, start + 1e-4)
         world.requests[0].server.state = "hung"
         await asyncio.gather(*(client.get("k") if i % 2 else client.publish("t", i) for i in range(300)))
         self.assertAlmostEqual(world.now, 3.25, delta=0.25)
@@ -204,6 +206,7 @@ class AsyncioTests(unittest.TestCase):
 
     @scenario()
     async def test_calls_that_keep_failing_starve_no_others(self, world, client):
+        await client._servers.compare_clusters()
         world.routes, world.latency = {"keys": {"status": 503, "code": "no_leader"}}, 1
         failing = asyncio.gather(*(client.get("k") for _ in range(300)), return_exceptions=True)
         await asyncio.sleep(0.01)
@@ -223,6 +226,7 @@ class AsyncioTests(unittest.TestCase):
 
     @scenario()
     async def test_large_messages_use_all_lanes(self, world, client):
+        await client._servers.compare_clusters()
         # The first burst opens the window.
         for round_trips in (4, 3):
             start = world.now

@@ -177,6 +177,12 @@ public sealed class BucketTests(SeaweedFixture seaweed) : IClassFixture<SeaweedF
         Assert.Contains(
             "\"offset\":0", await browser.GetStringAsync($"http://{http}/topic/orders/messages?from=1h&limit=1"));
         Assert.Matches("has 2 clusters.* \\(heir of ", Restore(ExitCodes.Failed, ["-dry-run"], "c").Error);
+
+        Status second = await ClaimedAsync(restored, heir);
+        var secondId = new Guid(second.ClusterId.Span);
+        Restore(ExitCodes.Ok, ["-cluster", $"{secondId}"], "c");
+        Guid[] ancestors = ClusterAncestors.Parse(AncestorsFile.Load(new PosixStorage(Folder("c"))));
+        Assert.Equal([ClusterAncestors.Parse(second.Ancestors).Single(), secondId], ancestors);
     }
 
     [Fact]

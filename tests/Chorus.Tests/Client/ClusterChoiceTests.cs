@@ -70,13 +70,40 @@ public sealed class ClusterChoiceTests
         await using var client = new ChorusClient(Options() with { FollowsRestoredCluster = follows }, _events);
         Assert.True((await client.WriteAsync(Command)).IsOk);
         old.Dispose();
-        using FakeServer restored = Leader(Other, _first);
+        using FakeServer restored = RestoredLeader(_first);
         Waiting.Until(() => _events.Has(follows ? 842 : 841), "the new cluster is noticed");
         if (follows)
             Assert.True((await client.WriteAsync(Command)).IsOk);
         else
             Assert.NotNull(await client.StatusAsync(restored.Address));
         Assert.Equal(follows ? Other : Own, client.ClusterId);
+    }
+
+    [Fact]
+    public async Task An_empty_cluster_at_the_same_address_is_refused_with_the_advice_to_restart()
+    {
+        using FakeServer old = Leader(Own, _first);
+        await using var client = new ChorusClient(Options() with { Timeout = TimeSpan.FromSeconds(1) }, _events);
+        await Waiting.UntilAsync(async () => (await client.WriteAsync(Command)).IsOk, "a write");
+        old.Dispose();
+        using FakeServer empty = Leader(Other, _first);
+        Waiting.Until(() => _events.Has(841), "the other cluster is noticed");
+        ClientResult result = await client.WriteAsync(Command);
+        Assert.Equal((Code.NotLeader, 0, Own), (result.Code, empty.Seen, client.ClusterId));
+        Assert.Contains("restart the client", result.Cure);
+    }
+
+    [Fact]
+    public async Task A_returned_server_of_a_restored_group_is_not_taken_for_a_group_of_the_store()
+    {
+        var shards = new ShardSummary { Home = ByteString.CopyFrom(Guid.NewGuid().ToByteArray()) };
+        Status oldStatus = StatusOf(Own, 1), restoredStatus = RestoredStatus();
+        oldStatus.Shards = restoredStatus.Shards = shards.ToByteString();
+        using FakeServer old = new(FakeServer.Ok, _first, oldStatus);
+        using FakeServer restored = new(FakeServer.Ok, _second, restoredStatus);
+        await using var client = new ChorusClient(Options() with { RefusesSecondCluster = true }, _events);
+        Waiting.Until(() => _events.Has(840) || _events.Has(841), "both have answered");
+        Assert.Equal((Code.Refused, 0), ((await client.WriteAsync(Command)).Code, old.Seen));
     }
 
     [Fact]
@@ -93,7 +120,7 @@ public sealed class ClusterChoiceTests
         Task<ClientResult> write = client.WriteAsync(Command).AsTask();
         Waiting.Until(() => old.Seen == 2, "the session is open and the write is sent");
         old.Dispose();
-        using FakeServer restored = Leader(Other, _first);
+        using FakeServer restored = RestoredLeader(_first);
         Assert.Equal((Code.OutcomeUnknown, 0), ((await write).Code, restored.Seen));
         restored.Answer = request => new Response { Id = request.Id, Index = request.Session };
         Assert.Equal((Code.Ok, 0ul), await client.WriteAsync(Command) is var next ? (next.Code, next.Index) : default);
@@ -108,13 +135,13 @@ public sealed class ClusterChoiceTests
         Assert.NotNull(await client.StatusAsync(member.Address));
         Assert.True((await client.WriteAsync(Command)).IsOk);
         member.Dispose();
-        using FakeServer wiped = Leader(Other, _second);
+        using FakeServer drill = RestoredLeader(_second);
         Waiting.Until(() => _events.Has(841), "the other cluster is noticed");
         Assert.True((await client.WriteAsync(Command)).IsOk);
         one.Dispose();
         Waiting.Until(() => client.Leader is null, "the loss is noticed");
-        Assert.NotNull(await client.StatusAsync(wiped.Address));
-        Assert.Equal((Own, 0), (client.ClusterId, wiped.Seen));
+        Assert.NotNull(await client.StatusAsync(drill.Address));
+        Assert.Equal((Own, 0), (client.ClusterId, drill.Seen));
     }
 
     [Fact]
@@ -131,6 +158,11 @@ public sealed class ClusterChoiceTests
 
     private static FakeServer Leader(Guid cluster, Endpoint endpoint, ulong term = 1) =>
         new(FakeServer.Ok, endpoint, StatusOf(cluster, term));
+
+    private static FakeServer RestoredLeader(Endpoint endpoint) => new(FakeServer.Ok, endpoint, RestoredStatus());
+
+    private static Status RestoredStatus() =>
+        new(StatusOf(Other, term: 1)) { Ancestors = ClusterAncestors.OfChild(Own, ByteString.Empty) };
 
     private static Status StatusOf(Guid cluster, ulong term) =>
         new() { Id = "node0", Role = "leader", Term = term, ClusterId = ByteString.CopyFrom(cluster.ToByteArray()) };

@@ -22,6 +22,7 @@ public sealed class KubernetesLaunchTests : IDisposable
           'get statefulsets'*)
             [ ! -e replicas ] ||
               echo '{"items":[{"metadata":{"name":"chorus"},"spec":{"replicas":'"$(cat replicas)"'}}]}' ;;
+          'get pvc'*) cat claims 2>/dev/null ;;
           'get pods'*) cat pods 2>/dev/null ;;
           'scale '*--replicas=0*) rm pods; echo 0 >replicas ;;
           'delete pod'*) echo "$3" >>deleted ;;
@@ -85,6 +86,23 @@ public sealed class KubernetesLaunchTests : IDisposable
         Succeed("boot 1 -on k8s -image right -- -insecure");
         Assert.False(File.Exists(PathOf("chorus-keys")));
         Assert.Equal(2, Run("boot 1 -image other"));
+    }
+
+    [Theory]
+    [InlineData("boot 1")]
+    [InlineData("launch 0")]
+    public void A_cluster_that_has_formed_is_not_started_without_its_claims(string command)
+    {
+        PlanPods(Ready, "chorus-0");
+        Succeed("boot 1 -on k8s");
+        File.Delete(PathOf("pods"));
+        File.Delete(PathOf("replicas"));
+
+        Assert.Equal(1, Run(command));
+        Assert.Contains("boot -from", _program.Error);
+        Assert.False(File.Exists(PathOf("pods")));
+        Write("claims", """{"items":[{"metadata":{"name":"data-chorus-0"}}]}""");
+        Succeed(command);
     }
 
     [Fact]

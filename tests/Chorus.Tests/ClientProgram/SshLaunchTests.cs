@@ -1,5 +1,6 @@
 using System.Runtime.Versioning;
 using Chorus.Client.Cluster;
+using Chorus.Common.Hosting;
 using Chorus.Common.Log;
 
 namespace Chorus.Tests.ClientProgram;
@@ -16,7 +17,7 @@ public sealed class SshLaunchTests : IDisposable
         while [ "$1" != alpha ]; do shift; done
         shift
         printf 'Welcome'
-        PATH=$PWD:$PATH CHORUS_LIBZMQ=unused exec sh -c "$*"
+        PATH=$PWD:$PATH XDG_STATE_HOME=$PWD/state CHORUS_LIBZMQ=unused exec sh -c "$*"
         """;
 
     private const string Kvstore = """
@@ -66,11 +67,15 @@ public sealed class SshLaunchTests : IDisposable
     [Fact]
     public void A_mistyped_flag_changes_neither_the_plan_nor_the_machine()
     {
+        StoreIdentity("node0", Guid.NewGuid());
+
         Assert.Equal(1, Run("upgrade -set snapshto=4G"));
 
         Assert.Contains("node0 on alpha would not start: error: unknown flag", _program.Error);
         Assert.Equal(PlanText.Of(_plan), File.ReadAllText(_folder.PathOf("plan")));
-        Assert.Equal([PathOf("chorus-launch/programs")], Directory.GetFileSystemEntries(PathOf("chorus-launch")));
+        Assert.Equal(
+            [PathOf("chorus-launch/node0"), PathOf("chorus-launch/programs")],
+            Directory.GetFileSystemEntries(PathOf("chorus-launch")).Order());
     }
 
     [Fact]
@@ -146,8 +151,60 @@ public sealed class SshLaunchTests : IDisposable
         Assert.Contains("node0 on alpha had its data on /mnt/my data", _program.Error);
         Assert.Empty(Directory.GetFiles(PathOf("chorus-launch"), "*.log"));
 
+        // The server's own mark would refuse a second time.
+        string mark = PathOf("state/chorus/volumes/mark");
+        Directory.CreateDirectory(Path.GetDirectoryName(mark)!);
+        File.WriteAllText(mark, $"data {MountPoints.Resolve(PathOf("chorus-launch/node0"))}\n");
         Directory.Delete(_folder.PathOf("volumes"), recursive: true);
-        AssertStarts(command, foundsAnew: true);
+        AssertStarts("boot 2", foundsAnew: true);
+        Assert.False(File.Exists(mark));
+    }
+
+    [Theory]
+    [InlineData("launch 0")]
+    [InlineData("upgrade")]
+    public void Only_boot_founds_a_cluster_on_new_disks(string command)
+    {
+        ShutDownOnVolume("node0", "node1");
+        Wipe("node0", "node1");
+
+        Assert.Equal(1, Run(command));
+        Assert.Contains("boot -from", _program.Error);
+        Assert.Empty(Directory.GetFiles(PathOf("chorus-launch"), "*.log"));
+    }
+
+    [Fact]
+    public void An_empty_founder_only_joins_while_another_founder_cannot_be_asked()
+    {
+        _folder.Write(_plan.With(new PlannedServer(ServerProcess.Node(1), new("down", "127.0.0.78"), 1)));
+
+        AssertStarts("launch 0", foundsAnew: false);
+        Assert.DoesNotContain("-peer", File.ReadAllText(PathOf("chorus-launch/node0.log")));
+    }
+
+    [Theory]
+    [InlineData("node2")]
+    [InlineData("log0")]
+    public void Wiped_founders_do_not_begin_anew_while_the_volume_of_another_server_is_missing(string server)
+    {
+        _folder.Write(_plan.With(ServerProcess.Node(2)).With(ServerProcess.Logger(0)));
+        ShutDownOnVolume("node0", "node1", "node2");
+        Wipe("node0", "node1", "node2");
+        File.WriteAllText(_folder.PathOf($"volumes/{server}"), "/mnt/history\n");
+
+        Assert.Equal(1, Run("boot 3"));
+        Assert.Contains($"{server} on alpha had its data on /mnt/history", _program.Error);
+    }
+
+    [Fact]
+    public void The_volume_on_which_a_cluster_has_begun_anew_is_known_without_a_shutdown()
+    {
+        Mount("/mnt/my data");
+        AssertStarts("boot 2", foundsAnew: true);
+        Mount("/");
+
+        Assert.Equal(1, Run("boot 2"));
+        Assert.Contains("had its data on /mnt/my data", _program.Error);
     }
 
     [Fact]

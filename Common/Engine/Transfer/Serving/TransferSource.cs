@@ -26,6 +26,9 @@ internal sealed record TransferSource
     /// </summary>
     public string StateBase { get; set; } = "";
 
+    /// <summary>The <see cref="ClusterAncestors"/>. An observer learns them in the same way.</summary>
+    internal ByteString Ancestors { get; set; } = ByteString.Empty;
+
     /// <summary>Takes what observers report; null: reports are ignored.</summary>
     public ObserverReports? Reports { get; init; }
 
@@ -65,6 +68,7 @@ internal sealed record TransferSource
             LastChain = extent.Limit.Chain,
             LastTimeMicros = extent.Limit.TimeMicros,
             StateBase = StateBase,
+            Ancestors = Ancestors,
             Leaderless = View.IsLeaderless,
             Leads = View.Leads,
             Members = { View.Configuration.All.Select(MemberMessage.Of) },

@@ -42,6 +42,7 @@ internal sealed class StatusReport(
         {
             Id = _options.Id.Value,
             ClusterId = ByteString.CopyFrom(_options.ClusterId.ToByteArray()),
+            Ancestors = _options.Ancestors,
             Incarnation = _options.Incarnation,
             Role = RoleName(),
             Term = _node.Term.Value,

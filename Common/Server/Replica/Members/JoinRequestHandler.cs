@@ -206,6 +206,7 @@ internal sealed class JoinRequestHandler(
         {
             Code = Code.Ok,
             ClusterId = ByteString.CopyFrom(options.ClusterId.ToByteArray()),
+            Ancestors = options.Ancestors,
             StateBase = options.StateBase,
             Founding = isFounding,
         };
