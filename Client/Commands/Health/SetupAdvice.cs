@@ -145,7 +145,7 @@ internal static class SetupAdvice
         double[] quotas =
             [.. measured.Select(node => node.MemoryQuotaBytes > 0 ? node.MemoryQuotaBytes : double.MaxValue)];
         if (quotas.Length == 0 || quotas.Min() >= QuotaLikeness * quotas.Max()
-            || nodes.Max(node => node.StateBytes) < ReplicaFindings.QuotaNearShare * quotas.Min())
+            || nodes.Max(node => node.StateBytes) < StatusFindings.QuotaNearShare * quotas.Min())
             yield break;
         string? variants = Variants(measured.Select(
             node => (node.Id, node.MemoryQuotaBytes > 0 ? FindingText.Size(node.MemoryQuotaBytes) : "none")));

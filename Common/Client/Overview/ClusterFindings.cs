@@ -54,7 +54,7 @@ internal static class ClusterFindings
         HashSet<FindingKind> ofCluster = [];
         foreach (NodeStatus node in status.Answered)
         {
-            foreach (Finding finding in ReplicaFindings.Of(node.Status!))
+            foreach (Finding finding in StatusFindings.Of(node.Status!))
             {
                 // The leader speaks for the cluster and its members: a replica that is cut off knows only its past.
                 bool isOwn = finding.Node == node.Status!.Id;
@@ -245,7 +245,7 @@ internal static class ClusterFindings
         .SelectMany(node => TopicFindings.Of(node.Status!))
         .DistinctBy(finding => (finding.Topic, finding.Kind == FindingCatalogue.TopicNearLimit));
 
-    private static bool IsReady(Status replica) => ReplicaFindings.Of(replica).All(one => one.Kind.ReadyCheck is null);
+    private static bool IsReady(Status replica) => StatusFindings.Of(replica).All(one => one.Kind.ReadyCheck is null);
 
     private static bool Answers(ClusterStatus status, string id) => status.Answered.Any(node => node.Status!.Id == id);
 

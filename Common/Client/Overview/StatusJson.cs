@@ -58,7 +58,7 @@ internal static class StatusJson
             json["group"] = shards.Group;
         if (TopicStatus.Json(state) is { } topics)
             json["topics"] = topics;
-        json["findings"] = Finding.Json(ReplicaFindings.Of(state));
+        json["findings"] = Finding.Json(StatusFindings.Of(state));
         json["members"] = new JsonArray([.. state.Members.Select(member => Of(state, member))]);
         json["counters"] = new JsonObject(state.Counters.OrderBy(pair => pair.Key, StringComparer.Ordinal)
             .Select(pair => KeyValuePair.Create<string, JsonNode?>(pair.Key, pair.Value)));

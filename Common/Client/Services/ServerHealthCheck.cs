@@ -37,7 +37,7 @@ internal sealed class ServerHealthCheck(ChorusClient client, ChorusClientOptions
             answers++;
             if (status.Leader.Length == 0)
                 continue;
-            if (status.Id == status.Leader && ReplicaFindings.WriteObstacleOf(status) is { } writes)
+            if (status.Id == status.Leader && StatusFindings.WriteObstacleOf(status) is { } writes)
             {
                 await enough.CancelAsync().ConfigureAwait(false);
                 return HealthCheckResult.Degraded($"{status.Leader} leads, but {writes.Message}");
@@ -74,7 +74,7 @@ internal sealed class ServerHealthCheck(ChorusClient client, ChorusClientOptions
     }
 
     // Such a member cannot vouch for the cluster, but another one still may.
-    private static string ObstacleOf(Status member) => ReplicaFindings.Of(member)
+    private static string ObstacleOf(Status member) => StatusFindings.Of(member)
         .FirstOrDefault(finding => finding.Kind.ReadyCheck is not (null or ReadyChecks.Applied))?.Message ?? "";
 
     private async Task<string> TroubleOfGroupsAsync(CancellationToken stop)

@@ -187,7 +187,7 @@ internal sealed class ShardOverview
             // The group has just responded. Most likely its leader is changing.
             return null;
         }
-        return ReplicaFindings.WriteObstacleOf(leader) is { } finding
+        return StatusFindings.WriteObstacleOf(leader) is { } finding
             ? new($"group {group.Name}: {finding.Message}", $"See Client doctor -group {group.Name}")
             : null;
     }

@@ -61,7 +61,7 @@ internal static class ReplicaMetrics
         FindingMetrics.AddTo(
             set,
             [
-                .. ReplicaFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow),
+                .. StatusFindings.Of(status), .. ConsumerFindings.Of(status, DateTimeOffset.UtcNow),
                 .. TimerFindings.Of(status), .. TopicFindings.Of(status),
             ]);
         AddCounters(set, status);

@@ -42,7 +42,7 @@ internal sealed class ReplicaHealth(ReplicaView view, IClock clock, Cancellation
         }
         long silence = clock.MonotonicMicros - figures.AtMicros;
         yield return new HealthCheck("loop", silence < HangMicros ? null : $"has been stalled for {Seconds(silence)}");
-        IReadOnlyList<Finding> findings = ReplicaFindings.Of(figures.Status);
+        IReadOnlyList<Finding> findings = StatusFindings.Of(figures.Status);
         foreach (string check in ReadyChecks.OfReplica)
         {
             Finding? failure = findings.FirstOrDefault(finding => finding.Kind.ReadyCheck == check);

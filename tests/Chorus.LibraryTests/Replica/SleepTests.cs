@@ -299,7 +299,7 @@ public sealed class SleepTests
         node.Replica.Context.Time.TrustsClocks = true;
         world.Cluster.Run(1_500);
         Assert.Contains(node.Heard.Warnings, line => line.Contains("has let 2 keys expire"));
-        Assert.Empty(ReplicaFindings.Of(node.Status()));
+        Assert.Empty(StatusFindings.Of(node.Status()));
     }
 
     [Theory]

@@ -59,7 +59,7 @@ public sealed class LargeBatchTests : IDisposable
 
         Assert.True(IsWhole);
         Assert.Empty(Named(".places"));
-        IEnumerable<FindingKind> findings = ReplicaFindings.Of(_node.Status()).Select(finding => finding.Kind);
+        IEnumerable<FindingKind> findings = StatusFindings.Of(_node.Status()).Select(finding => finding.Kind);
         Assert.Equal(!Disk.CanLink, findings.Contains(FindingCatalogue.HardLinksRefused));
         Assert.Equal(Disk.CanLink ? 0 : 1, _node.Heard.Warnings.Count(line => line.Contains("hard links")));
     }

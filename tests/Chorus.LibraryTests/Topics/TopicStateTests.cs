@@ -147,7 +147,9 @@ public sealed class TopicStateTests
             var summary = new TopicSummary();
             DateTimeOffset now = DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000).AddMinutes(passedMinutes);
             TopicSummaries.AddShortenedWindows(summary, _store.Topics.Producers, now);
-            return ReplicaFindings.Of(new Status { Role = "leader", Leader = "a", Topics = summary.ToByteString() });
+            var status = new Status { Role = "leader", Leader = "a", Topics = summary.ToByteString() };
+            status.Findings = ReplicaFindings.Encode(status, new ReplicaFacts());
+            return StatusFindings.Of(status);
         }
     }
 
@@ -159,7 +161,7 @@ public sealed class TopicStateTests
         for (int i = 0; i < Producers.FreeCount; i++)
             world.Do(Publish($"p{i}", 1));
 
-        world.RunUntil(() => ReplicaFindings.Of(world.Cluster.Leader.Status())
+        world.RunUntil(() => StatusFindings.Of(world.Cluster.Leader.Status())
             .Any(finding => finding.Kind == FindingCatalogue.DeduplicationShortened));
     }
 

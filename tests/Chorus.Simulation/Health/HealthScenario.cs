@@ -114,7 +114,7 @@ internal sealed class HealthScenario
         Finding[] left =
         [
             .. ClusterFindings.Of(status, default)
-                .Concat(status.Answered.SelectMany(node => ReplicaFindings.Of(node.Status!)))
+                .Concat(status.Answered.SelectMany(node => StatusFindings.Of(node.Status!)))
                 .Where(finding => finding.Kind != FindingCatalogue.ClockDiffers
                     && finding.Kind != FindingCatalogue.LogTimeDiffers),
         ];

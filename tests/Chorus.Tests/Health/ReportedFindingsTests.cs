@@ -44,7 +44,7 @@ public sealed partial class ReportedFindingsTests
         scene.ReportToLeader(FindingCatalogue.DiskSlow);
         scene.Start();
 
-        Assert.Empty(ReplicaFindings.Of(scene.Leader));
+        Assert.Empty(StatusFindings.Of(scene.Leader));
     }
 
     [Fact]
@@ -95,7 +95,7 @@ public sealed partial class ReportedFindingsTests
         await replica.UntilAsync(status => !Warnings(status).Any(), "it is over");
 
         static IEnumerable<string> Warnings(Status status) =>
-            ReplicaFindings.Of(status).Where(finding => finding.Kind.FailsCheck).Select(finding => finding.Message);
+            StatusFindings.Of(status).Where(finding => finding.Kind.FailsCheck).Select(finding => finding.Message);
     }
 
     [GeneratedRegex(@"FindingCatalogue\.\w+")]

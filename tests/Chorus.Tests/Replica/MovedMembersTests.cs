@@ -148,7 +148,7 @@ public sealed class MovedMembersTests : IDisposable
 
         Assert.True((await new KvClient(_replicas["b"].Caller).GetAsync("key/0"u8.ToArray())).IsOk);
         await empty.UntilAsync(
-            status => ReplicaFindings.Of(status).Any(finding => finding.Kind == FindingCatalogue.OtherClusterCalls
+            status => StatusFindings.Of(status).Any(finding => finding.Kind == FindingCatalogue.OtherClusterCalls
                 && finding.Message.Contains($"b at {before["b"][1]}, c at {before["c"][1]}")),
             "it names both");
     }
@@ -168,7 +168,7 @@ public sealed class MovedMembersTests : IDisposable
         Waiting.Poll(() => (refusal = StartAgain()) is not null, "a refusal");
 
         Assert.Contains("without its volume", Assert.IsType<ChorusException>(refusal).Cure);
-        Assert.Contains(ReplicaFindings.Of(StatusOf("a")!), one => one.Kind == FindingCatalogue.OtherClusterCalls);
+        Assert.Contains(StatusFindings.Of(StatusOf("a")!), one => one.Kind == FindingCatalogue.OtherClusterCalls);
 
         Exception? StartAgain()
         {

@@ -12,9 +12,6 @@ internal static class ReplicaFindings
     /// <summary>After this long without applying what is committed, reads have reached their default timeout.</summary>
     public const long ApplyStallMicrosMax = 5_000_000;
 
-    /// <summary>From this share of a memory quota on, the quota is near.</summary>
-    public const double QuotaNearShare = 0.8;
-
     /// <summary>What to do at a node that is called by another cluster.</summary>
     public const string OtherClusterCure =
         "If this node has started without its volume, stop it and start it with its data; what clients have written to "
@@ -27,15 +24,6 @@ internal static class ReplicaFindings
     private const long MemberStallMicrosMax = 10_000_000;
     private const long DiskRefusalMicrosMax = 10_000_000;
     private const ulong LagMsMax = 30_000;
-
-    /// <summary>What a replica has found. One that repairs its log sends no findings, so its status is examined here.
-    /// </summary>
-    public static IReadOnlyList<Finding> Of(Status status) => FindingCodec.Decode(status.Findings)
-        ?? Examine(status, new ReplicaFacts { LeaderlessMicros = status.Leader.Length == 0 ? long.MaxValue : 0 });
-
-    /// <summary>Why a leader's cluster cannot store writes; null if it can.</summary>
-    public static Finding? WriteObstacleOf(Status leader) =>
-        Of(leader).FirstOrDefault(finding => finding is { Severity: Severity.Critical, Node: "" });
 
     /// <summary>The value of <see cref="Status.Findings"/> for an otherwise complete status.</summary>
     public static ByteString Encode(Status status, ReplicaFacts facts) => FindingCodec.Encode(Examine(status, facts));
@@ -64,10 +52,7 @@ internal static class ReplicaFindings
     {
         string id = status.Id;
         if (facts.LeaderlessMicros >= LeaderlessMicrosMax)
-        {
-            yield return FindingCatalogue.LeaderUnknown.At(
-                id, $"{id} knows no leader", "Check that a majority of the voters runs, and that it reaches them");
-        }
+            yield return StatusFindings.LeaderUnknown(id);
         if (facts.ForeignCallers.Count > 0)
         {
             yield return FindingCatalogue.OtherClusterCalls.At(
@@ -89,10 +74,7 @@ internal static class ReplicaFindings
                 "If it is joining, wait. If it was removed, stop it");
         }
         if (status.Repair.Length > 0)
-        {
-            yield return FindingCatalogue.LogUnderRepair.At(
-                id, $"{id}: {status.Repair}", $"Keep the other members running, and see the log of {id}");
-        }
+            yield return StatusFindings.UnderRepair(status);
         if (ShardSummaries.FenceOf(status) is { } fence)
             yield return FindingCatalogue.ClusterFenced.Of($"{id} {fence}", ShardSummaries.FenceCure);
         else if (ShardSummaries.Of(status) is { Home.IsEmpty: true })
@@ -168,7 +150,7 @@ internal static class ReplicaFindings
             yield break;
         }
         double share = ShareOf(status.StateBytes, status.MemoryQuotaBytes);
-        if (share < QuotaNearShare)
+        if (share < StatusFindings.QuotaNearShare)
             yield break;
         yield return FindingCatalogue.MemoryQuotaNear.At(
             status.Id,
