@@ -1,4 +1,3 @@
-using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;

@@ -5,7 +5,6 @@ using Chorus.Common.Protocol;
 using Chorus.Kafka.Groups;
 using Chorus.Kafka.Topics;
 using Chorus.Raft;
-using Chorus.Simulation.Checks;
 using Chorus.Simulation.Nodes;
 using Chorus.Simulation.Shards;
 using Chorus.Simulation.World;

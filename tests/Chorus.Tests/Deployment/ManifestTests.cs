@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.RegularExpressions;
-using Chorus.Client.Cluster;
 using Chorus.Tests.House;
 using Chorus.Tests.Log;
 using k8s;

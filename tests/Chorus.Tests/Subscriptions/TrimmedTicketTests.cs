@@ -2,7 +2,6 @@ using System.Net;
 using Chorus.Common.Client;
 using Chorus.Common.Hosting;
 using Chorus.Common.Messaging;
-using Chorus.Common.Protocol;
 using Chorus.Tests.Keys;
 using Chorus.Tests.Log;
 

@@ -4,7 +4,6 @@ using Chorus.Tests.Log;
 using Chorus.Tests.Replica;
 using Chorus.Tests.Shards;
 using Chorus.Tests.Topics;
-using Google.Protobuf;
 using Kind = Chorus.Common.Protocol.TopicStep.Types.Kind;
 
 namespace Chorus.Tests.Timers;
