@@ -83,7 +83,7 @@ class ModelQueue:
         return {"messages": messages}
 
     def _refund(self, request):
-        receipts = request.released_take.split(",")
+        receipts = request.released_take.split(",") if request.released_take else []
         held = [job for offset, job in enumerate(self.jobs) if f"{offset} {job.attempt}" in receipts]
         for job in held:
             job.attempt -= 1

@@ -133,7 +133,7 @@ class AsyncioTests(unittest.TestCase):
                 stop.set()
                 await working
 
-            # Only a new server can keep a take small whose jobs are larger than the last ones.
+            # Only the server can keep a take small whose jobs are larger than the last ones.
             is_mixed = pick([True, False])
             size = pick([300, 20_000, 100_000])
             sizes = [10 if is_mixed and i < 8 else size for i in range(40)]

@@ -115,7 +115,7 @@ internal sealed class MemoryGroups : IShardNetwork
             ClusterQuotaBytes = found.QuotaBytes,
             ClockAheadMs = found.WallAheadMs - found.ClockAheadMs,
             StateBytes = (ulong)((Chorus.Common.State.IStateSize)found.Machine).UsedBytes,
-        }.ToByteArray(),
+        }.Examined().ToByteArray(),
         0, "", ""));
 
     public Task DelayAsync(long ms, CancellationToken cancellation)

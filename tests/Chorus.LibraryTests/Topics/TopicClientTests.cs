@@ -152,7 +152,7 @@ public sealed class TopicClientTests : IAsyncLifetime
         Assert.True(await Orders.CreateAsync(new TopicOptions { Partitions = 4 }));
         Assert.False(await Orders.CreateAsync());
 
-        await Task.WhenAll(Enumerable.Range(0, 60).Select(i => Orders.PublishAsync(i, new() { Key = $"k{i % 12}" })));
+        await Task.WhenAll(Enumerable.Range(0, 60).Select(i => Orders.PublishAsync(i, new() { Key = $"k{i % 20}" })));
         await _store.TryCommitAsync(new KeyValueTransaction().Publish("orders", 60, new() { Key = "k0" }));
 
         var messages = await Orders.ReadAsync<int>(TopicPosition.Beginning, ToEnd).ToListAsync();

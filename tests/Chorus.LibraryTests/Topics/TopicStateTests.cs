@@ -148,8 +148,7 @@ public sealed class TopicStateTests
             DateTimeOffset now = DateTimeOffset.FromUnixTimeMilliseconds(_timeMicros / 1_000).AddMinutes(passedMinutes);
             TopicSummaries.AddShortenedWindows(summary, _store.Topics.Producers, now);
             var status = new Status { Role = "leader", Leader = "a", Topics = summary.ToByteString() };
-            status.Findings = ReplicaFindings.Encode(status, new ReplicaFacts());
-            return StatusFindings.Of(status);
+            return StatusFindings.Of(status.Examined());
         }
     }
 

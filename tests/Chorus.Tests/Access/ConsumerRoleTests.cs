@@ -104,7 +104,8 @@ public sealed class ConsumerRoleTests(GuardedServer server)
         const string Name = "{own/early}.c.dead";
         await using KvClient writer = As("writer");
         await using KvClient consumer = As("limited-consumer");
-        await new TopicRequests(writer.Routed).ApplyAsync(new TopicStep { Kind = Kind.Create, Topic = Name }, default);
+        var create = new TopicStep { Kind = Kind.Create, Topic = Name, Settings = new() { AgeMs = 7 * 86_400_000 } };
+        await new TopicRequests(writer.Routed).ApplyAsync(create, default);
         var letters = new DeadLetterTopic(new TopicRequests(consumer.Routed), Name, "own/early", "c");
 
         var error = await Assert.ThrowsAsync<ClientException>(async () => await letters.CreateAsync(default));

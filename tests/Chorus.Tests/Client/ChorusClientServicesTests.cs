@@ -48,8 +48,9 @@ public sealed class ChorusClientServicesTests
     public async Task A_cluster_that_cannot_store_writes_is_degraded(bool commitsHang, string refusal, string cause)
     {
         var status = new Status { Id = "a", Leader = "a", CommitsHang = commitsHang, WritesRefused = refusal };
-        using var leader = new FakeServer(FakeServer.Ok, status: status);
-        using var hung = new FakeServer(FakeServer.Ok, status: new Status { Id = "b", Leader = "a", DiskHangs = true });
+        using var leader = new FakeServer(FakeServer.Ok, status: status.Examined());
+        var follower = new Status { Id = "b", Leader = "a", DiskHangs = true };
+        using var hung = new FakeServer(FakeServer.Ok, status: follower.Examined());
         string dead = $"127.0.0.1:{FreePorts.Take(1)[0]}";
         await using ServiceProvider services =
             Provide(("Servers", $"{hung.Address},{dead},{leader.Address}"), ("Timeout", "00:10:00"));

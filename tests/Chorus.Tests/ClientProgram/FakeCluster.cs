@@ -79,7 +79,7 @@ internal sealed class FakeCluster
                     ExitCodes.Unreachable, "wrong_port", "for replicas", "Name 127.0.0.1:11000, the -port of a"))
                 : Silent.Contains(address)
                 ? new TaskCompletionSource<Status?>().Task
-                : Task.FromResult(Statuses.GetValueOrDefault(address)),
+                : Task.FromResult(Statuses.GetValueOrDefault(address)?.Examined()),
             Describe = addresses => Task.FromResult<IReadOnlyList<SurveyedSource>>(
                 [.. addresses.Select(at => new SurveyedSource(at, Descriptions.GetValueOrDefault(at))
                 {

@@ -50,6 +50,7 @@ public sealed class RestoreCommandTests : IDisposable
             await using var store = new KeyValueStore($"{replica.Client}");
             await store.Topic("brief").CreateAsync(new() { Age = TimeSpan.FromMinutes(10) });
             await store.Topic("brief").PublishAsync("soon too old");
+            await store.Topic("lasting").CreateAsync(new() { Age = TimeSpan.FromDays(7) });
             await store.Topic("lasting").PublishAsync("good for a week");
         }
 

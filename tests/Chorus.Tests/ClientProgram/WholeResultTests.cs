@@ -95,7 +95,7 @@ public sealed class WholeResultTests(WholeResultTests.Server server) : IClassFix
     public void A_load_spares_the_slots_of_a_DiskStorage_which_can_be_exported_and_watched()
     {
         using var folder = new TemporaryDirectory();
-        using var replica = new RunningReplica("d", folder.Path, slots: new SlotGeometry(10, 256));
+        using var replica = new RunningReplica("d", folder.Path, slots: new SlotGeometry(10, 512));
         string[] at = ["-servers", replica.ClientAddress];
         Store.Run(["set", "7", "hello", .. at]);
 

@@ -68,6 +68,7 @@ internal static class FormatsWriter
             folder, TransactionFormats.FingerprintDirectory, TransactionFormats.WithFingerprints());
         SideFileFormats.Write(Path.Combine(folder, SideFileFormats.Directory));
         groups += WriteGroup(folder, FifoFormats.Directory, FifoFormats.Commands());
+        groups += WriteGroup(folder, DefaultsFormats.Directory, DefaultsFormats.Commands());
         File.WriteAllText(
             Path.Combine(folder, StoredFormats.ExpectedName),
             $"last {last.Index}\nchain {last.Chain:x16}\nstate {state.Machine.Digest:x16}\n"
@@ -91,7 +92,7 @@ internal static class FormatsWriter
         if (name is TopicFormats.Directory or TopicFormats.RetentionDirectory or KafkaProducerFormats.Directory
             or SettingsFormats.Directory or JobFormats.Directory or CompactionFormats.Directory
             or JobErrorFormats.Directory or TimerFormats.Directory or PlaceFormats.Directory
-            or ReopenFormats.Directory or FifoFormats.Directory)
+            or ReopenFormats.Directory or FifoFormats.Directory or DefaultsFormats.Directory)
         {
             TopicFormats.WriteFiles(
                 new PosixStorage(Path.Combine(folder, name)), LogTestOptions.Cluster,

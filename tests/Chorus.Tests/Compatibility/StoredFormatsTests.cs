@@ -148,6 +148,18 @@ public sealed class StoredFormatsTests : IDisposable
     }
 
     [Fact]
+    public void A_stored_topic_of_version_10_has_no_limits_and_its_repeated_message_once()
+    {
+        string data = StoredFormats.Copy(10, DefaultsFormats.Directory, _folder.Path);
+        KvStateMachine store = StateReplay.Run(data, null, withUncommitted: false, default).Store;
+
+        Assert.Equal(StoredFormats.Expected(10, DefaultsFormats.Directory), $"{store.Digest:x16}");
+        Topic topic = store.Topics.Find("jobs")!;
+        Assert.Equal((0ul, 0ul, 1ul), (topic.Settings.AgeMs, topic.Settings.Bytes, topic.Partitions[0].End));
+        Assert.Equal(1u, topic.Consumers["ledger"].Info.Positions[0].OpenJobs);
+    }
+
+    [Fact]
     public void A_stored_jump_over_a_lag_and_a_stored_hole_are_read()
     {
         string data = StoredFormats.Copy(8, SideFileFormats.Directory, _folder.Path);

@@ -149,8 +149,9 @@ public sealed class AppliedLogHistoryTests : IDisposable
         Directory.Delete(data, recursive: true);
         await ServeAsync(writes: 1, "-logfolder", _folder.Path);
         string second = FirstFile.Replace("0001.log", "0002.log", StringComparison.Ordinal);
-        Assert.Equal(2, Describe(FirstFile).Split(' ').Length);
-        Assert.Single(Describe(second).Split(' '));
+        // Each cluster begins with the switch to its command version.
+        Assert.Equal(3, Describe(FirstFile).Split(' ').Length);
+        Assert.Equal(2, Describe(second).Split(' ').Length);
 
         await ServeAsync(writes: 3, "-snapshot", "1M");
         await ServeAsync(writes: 1, "-logfolder", _folder.Path);

@@ -49,7 +49,7 @@ public sealed class LogSubscriptionTests : IDisposable
         Waiting.Until(() => subscription.Status.State == FollowerState.Live, "it is live");
         await cluster.SetAsync(50, 60);
         Waiting.Until(() => Count >= 10, "what is new");
-        Assert.Equal(Enumerable.Range(53, 10).Select(i => (ulong)i), _seen);
+        Assert.Equal(Enumerable.Range(54, 10).Select(i => (ulong)i), _seen);
     }
 
     [Fact]

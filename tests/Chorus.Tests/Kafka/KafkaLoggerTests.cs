@@ -175,7 +175,7 @@ public sealed class KafkaLoggerTests : IDisposable
     [Theory]
     [InlineData("-kafka :9592,:9593", "-kafka has 2 values")]
     [InlineData("-kafka :14003", "-kafka: another flag uses port 14003")]
-    [InlineData("-kafka 192.0.2.1:9592", "-auth with TLS")]
+    [InlineData("-kafka 192.0.2.1:9592", "-keyring and TLS")]
     [InlineData("-kafka 0.0.0.0:9592 -insecure", "-kafka-advertise")]
     [InlineData("-kafka-advertise :9592", "requires -kafka")]
     public void Flags_that_cannot_work_are_refused(string flags, string message)

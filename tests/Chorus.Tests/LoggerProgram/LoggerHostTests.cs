@@ -24,29 +24,29 @@ public sealed class LoggerHostTests : IDisposable
         {
             await first.SetAsync(0, 200);
             await second.SetAsync(0, 100);
-            // The first configuration, a no-op, the observer's own admission, and the commands.
-            logger.WaitFor("log0", 203);
-            logger.WaitFor("log1", 103);
+            // The first configuration, a no-op, the observer's own admission, the command version, and the writes.
+            logger.WaitFor("log0", 204);
+            logger.WaitFor("log1", 104);
             await first.SetAsync(200, 250);
-            logger.WaitFor("log0", 253);
+            logger.WaitFor("log0", 254);
             Assert.Equal(ExitCodes.Ok, logger.Stop());
         }
         await first.SetAsync(250, 300);
         using (var logger = new RunningLogger(log0 with { JoinEndpoint = null }, log1))
         {
-            logger.WaitFor("log0", 303);
+            logger.WaitFor("log0", 304);
             await first.SetAsync(300, 310);
-            logger.WaitFor("log0", 313);
-            logger.WaitFor("log1", 103);
+            logger.WaitFor("log0", 314);
+            logger.WaitFor("log1", 104);
             Assert.Equal(ExitCodes.Ok, logger.Stop());
         }
         Assert.Equal(0, ToolRun.Of("verify", Folder("log0"), Folder("log1")).Code);
         ToolRun diff = ToolRun.Of("diff", Folder("a"), Folder("log0"), "-o", "json");
         Assert.True(diff.Json.GetProperty("equal").GetBoolean());
-        Assert.Equal(313ul, diff.Json.GetProperty("to").GetUInt64());
-        Assert.Equal(Enumerable.Range(1, 313).Select(i => (ulong)i), TextIndexes("log0"));
-        Assert.Equal(Enumerable.Range(1, 103).Select(i => (ulong)i), TextIndexes("log1"));
-        Assert.Equal(310, Commands("log0"));
+        Assert.Equal(314ul, diff.Json.GetProperty("to").GetUInt64());
+        Assert.Equal(Enumerable.Range(1, 314).Select(i => (ulong)i), TextIndexes("log0"));
+        Assert.Equal(Enumerable.Range(1, 104).Select(i => (ulong)i), TextIndexes("log1"));
+        Assert.Equal(311, Commands("log0"));
         Assert.Contains("state-base preload 3,4", File.ReadAllText(Path.Combine(Folder("log1"), "node")));
     }
 
@@ -56,7 +56,7 @@ public sealed class LoggerHostTests : IDisposable
         using var cluster = new RunningReplica("a", Folder("a"));
         using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 1);
-        logger.WaitFor("log0", 4);
+        logger.WaitFor("log0", 5);
         File.Delete(Assert.Single(Directory.GetFiles(Folder("log0"), "segment-*.log")));
         Assert.Equal(ExitCodes.Corruption, logger.Stop());
     }
@@ -94,7 +94,7 @@ public sealed class LoggerHostTests : IDisposable
         await cluster.SetAsync(0, 5);
         using var logger = new RunningLogger(taken, nameless, silent, good);
         await cluster.SetAsync(5, 10);
-        logger.WaitFor("log0", 13);
+        logger.WaitFor("log0", 14);
         Assert.Equal(ExitCodes.Failed, logger.Stop());
         Assert.Equal(0, ToolRun.Of("verify", Folder("log0")).Code);
     }
@@ -105,13 +105,13 @@ public sealed class LoggerHostTests : IDisposable
         using var cluster = new RunningReplica("a", Folder("a"));
         using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 10);
-        logger.WaitFor("log0", 13);
+        logger.WaitFor("log0", 14);
         using (var other = new RunningLogger(RunningLogger.Cluster("log0", Folder("other"), cluster.Join)))
             Assert.Equal(ExitCodes.Failed, other.WaitForEnd());
         using (var same = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join)))
             Assert.Equal(ExitCodes.Failed, same.WaitForEnd());
         await cluster.SetAsync(10, 20);
-        logger.WaitFor("log0", 23);
+        logger.WaitFor("log0", 24);
         Assert.Equal(ExitCodes.Ok, logger.Stop());
     }
 
@@ -129,11 +129,11 @@ public sealed class LoggerHostTests : IDisposable
         using var cluster = new RunningReplica("a", Folder("a"));
         using var upstream = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
         await cluster.SetAsync(0, 50);
-        upstream.WaitFor("log0", 53);
+        upstream.WaitFor("log0", 54);
         LoggerCluster below = RunningLogger.Cluster("log1", Folder("log1"), cluster.Join);
         using var logger = new RunningLogger(below with { Upstream = "log0" });
         await cluster.SetAsync(50, 100);
-        logger.WaitFor("log1", 104);
+        logger.WaitFor("log1", 105);
         Assert.Equal(ExitCodes.Ok, logger.Stop());
         Assert.Equal(ExitCodes.Ok, upstream.Stop());
         Assert.True(ToolRun.Of("diff", Folder("log0"), Folder("log1"), "-o", "json").Json
@@ -147,15 +147,15 @@ public sealed class LoggerHostTests : IDisposable
         LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
         using var logger = new RunningLogger(log0);
         await cluster.SetAsync(0, 10);
-        logger.WaitFor("log0", 13);
+        logger.WaitFor("log0", 14);
         await using ClusterAccess access = ClusterAccess.Connect(
             ["127.0.0.1:1"], TimeSpan.FromSeconds(5), completeInline: false, session: false, default,
             CancellationToken.None);
         Following? following = null;
         Waiting.Until(
             () => (following = Ask().Description?.Following) is { State: "live" }, "the logger says that it is live");
-        Assert.Equal(("a", 13ul), (following!.Source, following.CommitIndex));
-        Assert.Equal(13ul, following.Counters["chorus_follower_records_total"]);
+        Assert.Equal(("a", 14ul), (following!.Source, following.CommitIndex));
+        Assert.Equal(14ul, following.Counters["chorus_follower_records_total"]);
         Assert.Equal(ExitCodes.Ok, logger.Stop());
 
         SurveyedSource Ask() =>

@@ -33,6 +33,9 @@ public sealed class LoggerReadTableTests : IDisposable
     private static readonly string Topic = Enumerable.Range(0, 100).Select(i => $"orders{i}")
         .First(name => ShardSlots.Of(Encoding.ASCII.GetBytes(name)) >= ShardSlots.Count / 2);
 
+    // A replica passes these on to the cluster's Logger, if there is one.
+    private static readonly string[] ReadsAtTrimmedOffset = ["the last since an offset", "Kafka's fetch of history"];
+
     private static readonly Row[] Table =
     [
         // The replica; then a Logger that is live, new, behind, cut off, diverged, and without the shard.
@@ -109,7 +112,7 @@ public sealed class LoggerReadTableTests : IDisposable
     public async Task A_live_logger_has_a_longer_history()
     {
         using RunningLogger logger = await RecordFirstTwoAsync();
-        await PublishLastAndCheckReplicaAsync();
+        await PublishLastAndCheckReplicaAsync(atTrimmedOffset: row => row.Live);
         AwaitCopy(logger, 3);
 
         await CheckLoggerAsync(logger.View, row => row.Live);
@@ -140,7 +143,7 @@ public sealed class LoggerReadTableTests : IDisposable
             (_, request) => isHeldUp && request.Read is not null ? null : record.Topics!.Answer(request));
         ArchiveWorker worker = sources.NewWorker("log0", archive, clock);
         sources.Poll(worker, clock, new(["upstream"], []));
-        await PublishLastAndCheckReplicaAsync();
+        await PublishLastAndCheckReplicaAsync(atTrimmedOffset: row => row.Live);
         AwaitCopy(logger, 3);
         isHeldUp = true;
         sources.Poll(worker, clock, new(["upstream"], []));
@@ -156,7 +159,7 @@ public sealed class LoggerReadTableTests : IDisposable
     public async Task A_logger_that_is_cut_off_serves_its_history_with_its_age()
     {
         (await RecordFirstTwoAsync()).Dispose();
-        await PublishLastAndCheckReplicaAsync();
+        await PublishLastAndCheckReplicaAsync(atTrimmedOffset: _ => null);
         Home.Stop();
         using var logger = new RunningLogger(_log0 with { JoinEndpoint = null });
         AwaitState(logger, ArchiveState.CutOff);
@@ -174,7 +177,7 @@ public sealed class LoggerReadTableTests : IDisposable
             await PublishAsync("abandoned");
             AwaitCopy(logger, 3);
             await RestartHomeAsync(() => CopyFolder(snapshot, Home.Folder));
-            await PublishLastAndCheckReplicaAsync();
+            await PublishLastAndCheckReplicaAsync(atTrimmedOffset: _ => null);
             Waiting.Poll(() => File.Exists(Path.Combine(_log0.Folder, ArchiveDivergence.FileName)), "it has diverged");
 
             await CheckLoggerAsync(logger.View, row => row.Diverged);
@@ -243,11 +246,13 @@ public sealed class LoggerReadTableTests : IDisposable
     }
 
     // All at once, because several reads wait for seconds before they give up.
-    private static async Task CheckAsync(ReadingPorts ports, Func<Row, string> column)
+    private static async Task CheckAsync(ReadingPorts ports, Func<Row, string?> column)
     {
         string? Check(Row row)
         {
-            string expected = column(row) == Same ? row.Replica : column(row);
+            if (column(row) is not { } cell)
+                return null;
+            string expected = cell == Same ? row.Replica : cell;
             string answer = row.Read(ports);
             // On a busy machine any Logger may be cut off for a moment. It must say so then, and is asked again.
             bool IsPassing() => answer != expected && ((string[])["cut", "retry", "lagging"]).Any(answer.Contains);
@@ -283,13 +288,15 @@ public sealed class LoggerReadTableTests : IDisposable
         return logger;
     }
 
-    private async Task PublishLastAndCheckReplicaAsync(RunningServer? owner = null)
+    private async Task PublishLastAndCheckReplicaAsync(
+        RunningServer? owner = null, Func<Row, string?>? atTrimmedOffset = null)
     {
         await PublishAsync("c");
         await Home.Http.PostAsync($"topic/{Topic}/trim", new StringContent("""{"before":"1"}""")).JsonAsync();
         string address = (owner ?? Home).ClientAddress;
         var ports = new ReadingPorts(Topic, Home.Http, $"{_kafka}", frame => AskByWire(address, frame));
-        await CheckAsync(ports, row => row.Replica);
+        atTrimmedOffset ??= row => row.Replica;
+        await CheckAsync(ports, row => ReadsAtTrimmedOffset.Contains(row.Name) ? atTrimmedOffset(row) : row.Replica);
     }
 
     private async Task PublishAsync(params string[] keys)

@@ -59,56 +59,6 @@ public sealed class NewCommandTests
         Task<Status?> StatusOf(RunningReplica replica) => client.StatusAsync(replica.ClientAddress);
     }
 
-    [Fact]
-    public async Task Beside_a_member_with_the_old_retention_only_a_size_that_could_empty_a_topic_is_refused()
-    {
-        using var folder = new TemporaryDirectory();
-        using var leader = new RunningReplica("a", Path.Combine(folder.Path, "a"));
-        using var old = new RunningReplica("b", Path.Combine(folder.Path, "b"), leader, make: () => new Letters(3));
-        await using var client = new ChorusClient(
-            new ChorusClientOptions { Servers = [$"{leader.Client}"], Timeout = TimeSpan.FromSeconds(60) });
-        await Waiting.UntilAsync(async () => (await client.StatusAsync($"{leader.Client}"))?.Members.Count(
-            member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 2, "two voters");
-        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
-        TopicClient topic = new KeyValueStore(client).Topic("t");
-        await topic.CreateAsync(new() { Bytes = 2 << 20 });
-        await topic.PublishAsync(new byte[100_000]);
-        await topic.PublishAsync(new byte[200_000]);
-
-        ChorusClientException refusal = await Assert.ThrowsAnyAsync<ChorusClientException>(
-            async () => await topic.ConfigureAsync(new() { Bytes = 1 << 20 }));
-
-        Assert.Contains("could empty the topic, and b does not support", refusal.Message, StringComparison.Ordinal);
-        await topic.ConfigureAsync(new() { Bytes = 3 << 20 });
-        Assert.Equal(2, (await topic.PublishAsync("more")).Offset);
-    }
-
-    [Fact]
-    public async Task A_member_that_is_down_and_has_not_answered_the_leader_keeps_the_old_retention_in_force()
-    {
-        using var folder = new TemporaryDirectory();
-        using var a = new RunningReplica("a", Path.Combine(folder.Path, "a"));
-        using var b = new RunningReplica("b", Path.Combine(folder.Path, "b"), a);
-        await using var client = new ChorusClient(
-            new ChorusClientOptions { Servers = [$"{a.Client}", $"{b.Client}"], Timeout = TimeSpan.FromSeconds(60) });
-        using (new RunningReplica("c", Path.Combine(folder.Path, "c"), a))
-        {
-            await Waiting.UntilAsync(async () => (await client.StatusAsync($"{a.Client}"))?.Members.Count(
-                member => member.Member.Kind == Common.Protocol.Member.Types.Kind.Voter) == 3, "three voters");
-        }
-        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("a")).Code == Code.Ok, "a leads");
-        await Waiting.UntilAsync(async () => (await client.TransferLeadershipAsync("b")).Code == Code.Ok, "b leads");
-        TopicClient topic = new KeyValueStore(client).Topic("t");
-        await topic.CreateAsync(new() { Bytes = 2 << 20 });
-        await topic.PublishAsync(new byte[100_000]);
-        await topic.PublishAsync(new byte[200_000]);
-
-        ChorusClientException refusal = await Assert.ThrowsAnyAsync<ChorusClientException>(
-            async () => await topic.ConfigureAsync(new() { Bytes = 1 << 20 }));
-
-        Assert.Contains("could empty the topic, and c does not answer", refusal.Message, StringComparison.Ordinal);
-    }
-
     /// <summary>Sums letters; the command "new" came with version 1.</summary>
     private sealed class Letters(byte version) : IStateMachine
     {

@@ -196,7 +196,7 @@ public sealed partial class MetricTests
             status.Durations.Add(name, counters.FlushDuration.Describe());
         var set = new MetricSet();
         set.Add("chorus_ready", true);
-        ReplicaMetrics.AddTo(set, new ReplicaFigures { Status = status, AtMicros = 1 });
+        ReplicaMetrics.AddTo(set, new ReplicaFigures { Status = status.Examined(), AtMicros = 1 });
         ProcessMetrics.AddTo(set, ".");
         return set;
     }

@@ -34,6 +34,7 @@ public sealed class PictureTests
         ClusterStatus status = Status("b", "bc");
         status.Nodes[1].Status!.CommitsHang = true;
         status.Nodes[2].Status!.DiskHangs = true;
+        Examine(status);
 
         ClusterPicture picture = ClusterPicture.Of(status, null, Start);
 
@@ -125,6 +126,7 @@ public sealed class PictureTests
             Largest = { new TopicUsage { Name = "orders", Messages = 70, Published = 80 } },
             Lags = { new ConsumerLag { Topic = "orders", Consumer = "billing", Lag = 41 } },
         }.ToByteString();
+        Examine(status);
 
         string top = PictureText.Of(ClusterPicture.Of(status, null, Start), [], TopicStatus.Of(status));
         Finding[] findings = [.. ClusterFindings.Of(status, Start), .. SetupAdvice.Of(status)];
@@ -137,6 +139,12 @@ public sealed class PictureTests
 
     private static ClusterPicture Picture(string leader, string answering, string follows = "") =>
         ClusterPicture.Of(Status(leader, answering, follows), null, Start);
+
+    private static void Examine(ClusterStatus cluster)
+    {
+        foreach (NodeStatus node in cluster.Answered)
+            node.Status!.Findings = node.Status.Examined().Findings;
+    }
 
     private static ClusterStatus Status(string leader, string answering, string follows = "")
     {
