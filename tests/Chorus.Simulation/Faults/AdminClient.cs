@@ -131,7 +131,7 @@ internal sealed class AdminClient(Cluster cluster, SeededRandom random, int firs
     }
 
     private static bool IsForLogger(Response response) =>
-        response.Message.Contains("that the Logger", StringComparison.Ordinal);
+        response.Message.Contains("the Logger", StringComparison.Ordinal);
 
     // The operator does not wait for a Logger, which must then report what it has missed.
     private static void Insist(Requests frame, IEnumerable<MemberChange> changes) =>

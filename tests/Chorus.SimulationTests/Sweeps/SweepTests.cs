@@ -12,7 +12,7 @@ public sealed class SweepTests
     [InlineData(RunKind.Slow, 8)]
     [InlineData(RunKind.Scripted, 40, Situation.SubscriberSkippedCutRecords, Situation.LoggerBeginsAfterSnapshot)]
     [InlineData(
-        RunKind.Topics, 14, Situation.BatchAcknowledged, Situation.BatchesCopiedOut, Situation.JobFinishedInOrder)]
+        RunKind.Topics, 24, Situation.BatchAcknowledged, Situation.BatchesCopiedOut, Situation.JobFinishedInOrder)]
     [InlineData(RunKind.Compaction, 8, Situation.TableRestored)]
     [InlineData(RunKind.Timers, 12, Situation.TimerHeld)]
     [InlineData(RunKind.ShardedTopics, 2)]
