@@ -50,7 +50,7 @@ internal static partial class HostFile
     private static ClusterHost HostOf(string[] fields, string place)
     {
         string host = fields[0];
-        if (host.StartsWith('-') || host.Any(char.IsControl))
+        if (!ClusterHost.IsPlain(host))
             throw ChorusException.Usage($"{place}: '{host}' is not a machine", Form);
         string address = fields.Length > 1 ? fields[1]
             : host.StartsWith("ssh://", StringComparison.Ordinal) && Uri.TryCreate(host, UriKind.Absolute, out Uri? uri)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using Chorus.Client.Commands;
 
 namespace Chorus.Client.Cluster;
 
@@ -85,6 +86,13 @@ internal sealed class PlanText
     private static ServerProcess ProcessOf(string name) =>
         ServerProcess.Parse(name) ?? throw new FormatException($"'{name}' is not the name of a server");
 
+    // A plan may come from one of its machines. The operator's ssh gets the host, and may hand it to a shell through
+    // %h or %r. The address names a file in the launch folder.
+    private static ClusterHost HostOf(string host, string address) =>
+        ClusterHost.IsPlain(host) && ClusterHost.IsPlain(address) && !address.Contains('/')
+            ? new ClusterHost(host, address)
+            : throw new FormatException($"'{KeyText.Printable($"{host} {address}")}' is not a machine and its address");
+
     private static (string Name, string[] Words) AssignmentOf(List<string> line)
     {
         if (line[0].Split('=', 2) is not [var name, var value] || (line.Count > 1 && line[^1] != ")"))
@@ -95,7 +103,7 @@ internal sealed class PlanText
     }
 
     private static PlannedServer ServerOf(string[] words) => words is [var name, var offset, var host, var address]
-        ? new PlannedServer(ProcessOf(name), host.Length > 0 ? new ClusterHost(host, address) : null, Number(offset))
+        ? new PlannedServer(ProcessOf(name), host.Length > 0 ? HostOf(host, address) : null, Number(offset))
         : throw new FormatException("a server needs its name, port offset, machine and address");
 
     private static string[] WordsOf(GuestRecording one) =>
@@ -109,7 +117,7 @@ internal sealed class PlanText
         if (words is not [var name, var logger, var host, var address, var port, var kafka, var join, var certificate,
             var key, var folder] || !GuestRecording.IsName(name))
             throw new FormatException("the line of a guest or an attachment is damaged");
-        return new GuestRecording(name, ProcessOf(logger), new ClusterHost(host, address), Number(port))
+        return new GuestRecording(name, ProcessOf(logger), HostOf(host, address), Number(port))
         {
             Kafka = Number(kafka),
             Join = join,
@@ -129,7 +137,7 @@ internal sealed class PlanText
     private GroupPlan ReadGroup(string prefix) => new(
         Number(Required($"{prefix}founders")),
         [.. Words($"{prefix}machines").Zip(
-            Words($"{prefix}addresses"), (host, address) => new ClusterHost(host, address.Trim('[', ']')))])
+            Words($"{prefix}addresses"), (host, address) => HostOf(host, address.Trim('[', ']')))])
     {
         ClusterId = Optional($"{prefix}cluster_id"),
     };
@@ -168,6 +176,8 @@ internal sealed class PlanText
         });
         if (!plan.Nodes.Select(node => node.Group).Distinct().SequenceEqual(plan.GroupNumbers))
             throw new FormatException("its nodes and its groups do not match");
+        if (plan.Program is not (ClusterPlan.Kvstore or ClusterPlan.DiskStorage))
+            throw new FormatException($"'{KeyText.Printable(plan.Program)}' is neither Kvstore nor DiskStorage");
         if (isSecure && plan.Target is not (TargetKind.Local or TargetKind.Systemd))
             throw new FormatException($"this version does not know the target '{plan.On}'");
         if (plan.UsesSsh && plan.Servers.Any(one => one.Host is null || plan.Groups[one.Process.Group].Hosts is []))

@@ -28,7 +28,12 @@ internal enum ServerStanding
 /// <summary>A machine of a host file.</summary>
 /// <param name="Host">The destination for ssh.</param>
 /// <param name="Address">Where peers and clients reach the machine.</param>
-internal sealed record ClusterHost(string Host, string Address);
+internal sealed record ClusterHost(string Host, string Address)
+{
+    /// <summary>Whether a word is no option to ssh, and no command to a shell.</summary>
+    public static bool IsPlain(string word) => word is [not '-', ..] && !word.Contains("@-", StringComparison.Ordinal)
+        && !word.Any(letter => char.IsControl(letter) || char.IsWhiteSpace(letter) || "`$;&|<>()'\"".Contains(letter));
+}
 
 /// <summary>A replica or a Logger of a plan. A Logger joins the first group, and finds the others.</summary>
 internal readonly partial record struct ServerProcess(bool IsLogger, int Number, int Group = 0)

@@ -51,7 +51,10 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
     {
         try
         {
-            return PlanText.Parse(Newest.Files["plan"]) with { Rsh = rsh };
+            // With another target, later commands would run a machine's choice of programs on this one.
+            return PlanText.Parse(Newest.Files["plan"]) is { Target: TargetKind.Systemd, IsSecure: true } plan
+                ? plan with { Rsh = rsh, Keyring = "" }
+                : throw new FormatException("its target is not systemd");
         }
         catch (Exception error) when (error is FormatException or OverflowException)
         {

@@ -21,7 +21,7 @@ public sealed class PlanChangeTests
             plan = random.Next(4) switch
             {
                 0 when plan.Without(server).Nodes.Any() => plan.Without(server),
-                1 => ServerPlacement.With(plan, server, new($"it's{step % 5}", $"h{step % 5}")),
+                1 => ServerPlacement.With(plan, server, new($"me@h#{step % 5}", $"h{step % 5}")),
                 2 => plan.WithStanding(server, (ServerStanding)random.Next(3)),
                 _ => plan.With(server),
             };

@@ -362,6 +362,28 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.NotNull(_folder.Read());
     }
 
+    [Theory]
+    [InlineData("'beta'", "'-oPort=2222'")]
+    [InlineData("'beta'", "'root@-oPort=2222'")]
+    [InlineData("'beta'", "'`true`'")]
+    [InlineData("'shared'", "'-oPort=2222'")]
+    [InlineData("'127.0.0.83'", "'../../outside'")]
+    [InlineData("'systemd:hosts'", "'local'")]
+    [InlineData("'Kvstore'", "'sh'")]
+    public void Collect_asks_nobody_else_if_a_machine_has_changed_the_plan(string word, string changed)
+    {
+        _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
+        Assert.Equal(0, Run("push"));
+        File.WriteAllText(_folder.PathOf("plan"), File.ReadAllText(_folder.PathOf("plan")).Replace(word, changed));
+        Keep("alpha", ["plan"]);
+        Directory.Delete(_folder.Path, recursive: true);
+
+        Assert.Equal(1, Collect("-yes"));
+
+        Assert.Contains("the plan on alpha is not valid", _program.Error);
+        Assert.Equal("alpha", _machines.MachinesThatGot("pack_folder"));
+    }
+
     private int Collect(params string[] more) =>
         _program.Run(["cluster", "collect", "-dir", "prod", "-host", "alpha", "-rsh", _machines.Rsh, .. more]);
 
