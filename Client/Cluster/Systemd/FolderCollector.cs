@@ -11,9 +11,11 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
 {
     private readonly Dictionary<(ClusterHost Host, string Path), MachineCopy?> _copies = [];
 
-    // Not that of a shared Logger, which another cluster's operator can change.
-    private MachineCopy Newest => _copies.Where(copy => copy.Key.Path == ServiceFiles.Folder)
-        .Select(copy => copy.Value).OfType<MachineCopy>().MaxBy(copy => copy.Revisions.Length)!;
+    // The newest first. Not those of shared Loggers, which another cluster's operator can change.
+    private IEnumerable<MachineCopy> OwnCopies => _copies.Where(copy => copy.Key.Path == ServiceFiles.Folder)
+        .Select(copy => copy.Value).OfType<MachineCopy>().OrderByDescending(copy => copy.Revisions.Length);
+
+    private MachineCopy Newest => OwnCopies.First();
 
     /// <summary>Begins with one machine, whose plan names the others.</summary>
     public async Task RunAsync(ClusterHost first)
@@ -102,12 +104,10 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
             "Name another machine of the cluster with -host");
     }
 
-    // The grants come from the newest copy alone, because an older one may still have some that were revoked. The
-    // secrets of a server come only from its present machine, because a former one has a revoked key of that name.
+    // The secrets of a server come only from its present machine, because a former one has a revoked key of that name.
     private void Write()
     {
-        string[] shared =
-            ["keys/trusted/", $"keys/{Keyring.ServerName}.", FolderRevisions.FileName, ClusterCertificates.TrustedFile];
+        string[] shared = [$"keys/{Keyring.ServerName}.", ClusterCertificates.TrustedFile];
         Dictionary<string, string> files = Newest.Files
             .Where(file => shared.Any(start => file.Key.StartsWith(start, StringComparison.Ordinal))).ToDictionary();
         foreach (FolderPart part in NewestParts())
@@ -135,6 +135,7 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
             Directory.CreateDirectory(Path.GetDirectoryName(made.PathOf(name))!);
             KeyFile.Write(made.PathOf(name), text);
         }
+        CollectedGrants.Write(made, [.. OwnCopies], context.Warn);
         foreach (ServerProcess server in NewestPlan().Processes)
             new ClusterKeys(made.Keys).ForgetIfReplaced(server.Name);
         made.Write(NewestPlan());
@@ -144,12 +145,5 @@ internal sealed class FolderCollector(LaunchContext context, string rsh)
             Directory.Delete(context.Folder.Path);
         }
         Directory.Move(made.Path, context.Folder.Path);
-    }
-
-    /// <summary>The files of one folder on a machine, by their relative paths.</summary>
-    private sealed record MachineCopy(ClusterHost Host, Dictionary<string, string> Files)
-    {
-        public string[] Revisions =>
-            Files.GetValueOrDefault(FolderRevisions.FileName, "").Split('\n', StringSplitOptions.RemoveEmptyEntries);
     }
 }

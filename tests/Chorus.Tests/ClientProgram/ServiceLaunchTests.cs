@@ -21,6 +21,7 @@ public sealed class ServiceLaunchTests : IDisposable
         new("prod-log0", ServerProcess.Logger(0), new("shared", "127.0.0.82"), 1_571) { OtherFolder = "/other" };
 
     private readonly ProgramRun _program = new();
+    private readonly Dictionary<string, string[]> _revisions = [];
     private readonly CannedMachines _machines;
     private readonly ClusterFolder _folder;
     private readonly ClusterKeys _keys;
@@ -362,6 +363,34 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.NotNull(_folder.Read());
     }
 
+    [Fact]
+    public void After_a_fork_collect_keeps_what_either_copy_has_withdrawn_or_admitted()
+    {
+        _folder.Write(_plan.With(_plan.Find(ServerProcess.Logger(0))! with { Host = new("beta", "127.0.0.83") }));
+        Assert.Equal(0, Run("admit shop -role writer"));
+        Assert.Equal(0, Run("admit till -role writer"));
+        Dictionary<string, string> before = Directory.GetFiles(_keys.Folder, "*", SearchOption.AllDirectories)
+            .ToDictionary(path => path, File.ReadAllText);
+        _keys.Discard("shop");
+        Assert.Equal(0, Run("admit till -role reader"));
+        KeepWithRevisions("alpha");
+        Directory.Delete(_keys.TrustedFolder, recursive: true);
+        Directory.CreateDirectory(_keys.TrustedFolder);
+        foreach ((string path, string text) in before)
+            KeyFile.Write(path, text);
+        Assert.Equal(0, Run("admit one -role reader"));
+        Assert.Equal(0, Run("admit two -role reader"));
+        KeepWithRevisions("beta");
+        Directory.Delete(_folder.Path, recursive: true);
+        RespondWithRevisions();
+
+        Assert.Equal(0, Collect());
+
+        Assert.DoesNotContain([_keys.TrustedOf("shop"), _keys.TrustedOf("till"), _keys.TokenOf("till")], File.Exists);
+        Assert.All([_keys.TrustedOf("two"), Path.Combine(_keys.TrustedFolder, "shop.revoked")], AssertExists);
+        Assert.Contains("beta and alpha were changed from different copies", _program.Error);
+    }
+
     [Theory]
     [InlineData("'beta'", "'-oPort=2222'")]
     [InlineData("'beta'", "'root@-oPort=2222'")]
@@ -386,6 +415,21 @@ public sealed class ServiceLaunchTests : IDisposable
 
     private int Collect(params string[] more) =>
         _program.Run(["cluster", "collect", "-dir", "prod", "-host", "alpha", "-rsh", _machines.Rsh, .. more]);
+
+    private static void AssertExists(string path) => Assert.True(File.Exists(path), path);
+
+    private void KeepWithRevisions(string host)
+    {
+        Keep(host, ["plan"]);
+        _revisions[host] = File.ReadAllLines(_folder.PathOf(FolderRevisions.FileName));
+    }
+
+    // From now on the machines refuse a folder that lacks their last revision.
+    private void RespondWithRevisions()
+    {
+        foreach ((string host, string[] lines) in _revisions)
+            _machines.Respond($"{host}.look_at_folder", lines[0], lines[^1]);
+    }
 
     // Gives a machine the present grants, and some further files.
     private void Keep(string host, string[] names)
