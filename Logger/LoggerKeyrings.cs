@@ -66,7 +66,7 @@ internal sealed partial class LoggerKeyrings : IDisposable
                 $"there is no CURVE key for '{choice.KeyName}' in {choice.Folder}, but there is one in {holder}",
                 "List -keyring in the order of -id, because each keyring opens its recording to its callers. If the "
                     + $"order is right, create the key (Client access new {choice.KeyName} -role observer "
-                    + $"-keyring {choice.Folder})");
+                    + $"-keyring {ShellWord.Of(choice.Folder)})");
         }
     }
 

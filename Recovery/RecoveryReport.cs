@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json.Nodes;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 using Chorus.Common.Shards;
 using Chorus.Common.Transfer;
@@ -83,7 +84,8 @@ internal static class RecoveryReport
             lines.Add("");
             lines.Add($"{path} holds the log of node {options.NodeName}. Start it, with the -hjoin address of any "
                 + "member and its own ports:");
-            lines.Add($"  {Program(result.StateBase)} -id {options.NodeName} -data {path} -join HOST:PORT");
+            lines.Add(
+                $"  {Program(result.StateBase)} -id {options.NodeName} -data {ShellWord.Of(path)} -join HOST:PORT");
         }
         return string.Join('\n', lines);
     }

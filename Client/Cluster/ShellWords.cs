@@ -1,14 +1,12 @@
 using System.Text;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
 /// <summary>Quoting as in a POSIX shell, without any expansion.</summary>
 internal static class ShellWords
 {
-    /// <summary>Makes a text one word.</summary>
-    public static string Quote(string text) => $"'{text.Replace("'", @"'\''", StringComparison.Ordinal)}'";
-
-    public static string Join(IEnumerable<string> words) => string.Join(' ', words.Select(Quote));
+    public static string Join(IEnumerable<string> words) => string.Join(' ', words.Select(ShellWord.Quoted));
 
     /// <summary>Splits a text into lines of words, leaving out comments and empty lines.</summary>
     /// <exception cref="FormatException">A quote is not closed.</exception>

@@ -120,7 +120,8 @@ internal sealed partial class ApplicationFolder(ClusterFolder cluster, string na
         {
             throw ChorusException.Failed(
                 "key_exists", $"{name} is already admitted, with a key or token that is not in {path}",
-                $"Give -out its folder, use another name, or run Client access revoke {name} -keyring {cluster.Keys}");
+                $"Give -out its folder, use another name, or run Client access revoke {name} "
+                    + $"-keyring {ShellWord.Of(cluster.Keys)}");
         }
     }
 

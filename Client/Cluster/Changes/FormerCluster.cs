@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -78,10 +79,10 @@ internal sealed class FormerCluster(LaunchContext context, ClusterPlan former)
         foreach (GuestRecording one in former.Attachments)
         {
             context.Warn($"{one.Name} on {one.Host.Host} has recorded the former cluster, and still serves that. Run "
-                + $"attach {one.Logger.Name} -of {one.OtherFolder}, or remove {one.Name}");
+                + $"attach {one.Logger.Name} -of {ShellWord.Of(one.OtherFolder)}, or remove {one.Name}");
         }
         foreach (GuestRecording one in former.Guests)
-            context.Warn($"{one.Name} records nothing until you repeat attach with -dir {one.OtherFolder}");
+            context.Warn($"{one.Name} records nothing until you attach it with -dir {ShellWord.Of(one.OtherFolder)}");
         return _left.Length > _running.Length;
     }
 

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
@@ -136,8 +137,8 @@ internal sealed class RollingUpgrade(Launcher launcher)
         }
         foreach (GuestRecording attachment in Plan.Attachments.Where(one => last[0].IsLoggerOlder(one.Name)))
         {
-            Context.Warn($"{attachment.Name} runs an older version. Its owner upgrades it: Client cluster upgrade -dir "
-                + $"{attachment.OtherFolder} -programs FOLDER");
+            Context.Warn($"{attachment.Name} runs an older version. Its owner upgrades it: Client cluster upgrade "
+                + $"-dir {ShellWord.Of(attachment.OtherFolder)} -programs FOLDER");
         }
         return [.. done.Select(
             one => new RestartedProcess(Target.NameOf(one), last[one.Group].VersionOf(Target.NameOf(one))))];

@@ -1,4 +1,5 @@
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 using Chorus.Common.Protocol;
 
 namespace Chorus.Client.Cluster;
@@ -58,7 +59,7 @@ internal sealed class ServerChanges(Launcher launcher)
             foreach (GuestRecording guest in Plan.GuestsOf(server))
             {
                 Context.Warn($"if {name} has lost its data, {guest.Name} records nothing until you run attach {name} "
-                    + $"-of {Context.Folder.Path} -dir {guest.OtherFolder}");
+                    + $"-of {ShellWord.Of(Context.Folder.Path)} -dir {ShellWord.Of(guest.OtherFolder)}");
             }
         }
         return starts;
@@ -130,7 +131,10 @@ internal sealed class ServerChanges(Launcher launcher)
         foreach (ServerProcess one in move.IsOnlyContact ? staying.Loggers.Except(rollout.Servers) : [])
             Context.Warn($"{one.Name} finds the cluster only after you give it its new address, or kill and launch it");
         foreach (GuestRecording one in move.IsOnlyContact ? plan.Attachments : [])
-            Context.Warn($"{one.Name} records nothing until you run attach {one.Logger.Name} -of {one.OtherFolder}");
+        {
+            Context.Warn($"{one.Name} records nothing until you run attach {one.Logger.Name} "
+                + $"-of {ShellWord.Of(one.OtherFolder)}");
+        }
     }
 
     private void CheckRemoval(ServerProcess server)
@@ -153,7 +157,8 @@ internal sealed class ServerChanges(Launcher launcher)
         {
             throw ChorusException.Failed(
                 "refused", $"{server.Name} also records the cluster of {guest.OtherFolder}",
-                $"First run remove {guest.Name} -of {Context.Folder.Path} -dir {guest.OtherFolder} -yes");
+                $"First run remove {guest.Name} -of {ShellWord.Of(Context.Folder.Path)} "
+                    + $"-dir {ShellWord.Of(guest.OtherFolder)} -yes");
         }
     }
 

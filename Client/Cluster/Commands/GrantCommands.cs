@@ -95,7 +95,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
         GrantPush push = await GrantPush.PrepareAsync(launcher, renews).ConfigureAwait(false);
         (string Name, string Path)[] outdated = [.. new Admissions(context.Folder).Outdated(launcher.Plan)];
         foreach ((string name, string path) in outdated)
-            context.Warn($"the folder of {name} is out of date. Run admit {name} -out {path}, and hand it out");
+            context.Warn($"the folder of {name} is out of date. Run admit {name} -out {ShellWord.Of(path)}");
         await push.RunAsync().ConfigureAwait(false);
         string summary = "all machines have the grants";
         if (push.Confirmed.Count > 0)

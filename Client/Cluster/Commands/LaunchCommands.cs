@@ -3,6 +3,7 @@ using System.Text.Json.Nodes;
 using Chorus.Client.CommandLine;
 using Chorus.Client.Commands;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -65,7 +66,7 @@ internal sealed class LaunchCommands(CommandContext commands)
                     string application = await UpCommand.AdmitAsync(context).ConfigureAwait(false);
                     context.Report($"your application connects with {application}; a browser must trust its ca.crt");
                     context.Report($"sign in to the console with the token in {Path.Combine(application, "token")}");
-                    variable = $"CHORUS_KEYRING={ShellWords.Quote(application)}";
+                    variable = $"CHORUS_KEYRING={ShellWord.Of(application)}";
                 }
                 context.Report(
                     UpCommand.NextSteps(hasBin ? "bin/Client" : "Client", variable, parsed.GetValue(_verbs.Folder)));

@@ -63,7 +63,7 @@ internal sealed class UpCommand
     /// <param name="folder">The value of -dir; null if it was not given.</param>
     public static string NextSteps(string client, string variable, string? folder)
     {
-        string dir = folder is null ? "" : $" -dir {ShellWords.Quote(folder)}";
+        string dir = folder is null ? "" : $" -dir {ShellWord.Of(folder)}";
         return $"""
 
             Try next:

@@ -1,5 +1,6 @@
 using System.Globalization;
 using Chorus.Client.Commands;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -24,7 +25,7 @@ internal sealed class PlanText
     {
         using var text = new StringWriter { NewLine = "\n" };
         void One(string name, object value) =>
-            text.WriteLine($"{name}={ShellWords.Quote(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
+            text.WriteLine($"{name}={ShellWord.Quoted(Convert.ToString(value, CultureInfo.InvariantCulture)!)}");
         void Many(string name, IEnumerable<string> words) => text.WriteLine($"{name}=( {ShellWords.Join(words)} )");
 
         text.WriteLine("# Made by Client cluster; describes what it started here.");

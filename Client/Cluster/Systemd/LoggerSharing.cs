@@ -50,7 +50,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         launcher.Target.Confirm($"removes {recording.Name}. Without -of, {rest}");
         await launcher.Target.RequireOwnAsync(launcher.Plan, needed: []).ConfigureAwait(false);
         await (isOwner ? EvictAsync(launcher, recording) : LeaveAsync(launcher, recording.Name)).ConfigureAwait(false);
-        launcher.Context.Warn($"{rest}. To end that, run remove {recording.Name} -dir {recording.OtherFolder} too");
+        launcher.Context.Warn(
+            $"{rest}. To end that, run remove {recording.Name} -dir {ShellWord.Of(recording.OtherFolder)} too");
     }
 
     /// <summary>Returns when the Logger records the guest.</summary>
@@ -62,7 +63,7 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
         IReadOnlyList<Observation> seen = await guest.LookAsync().ConfigureAwait(false);
         Require(
             owner.Plan.InService().Loggers.Contains(logger), $"the cluster of {OwnerPath} has no Logger {logger.Name}",
-            $"Add it with launch {logger.Name} -dir {OwnerPath}");
+            $"Add it with launch {logger.Name} -dir {ShellWord.Of(OwnerPath)}");
         Observation.RequireLeader(seen, 0, $"the cluster of {GuestPath} has no leader that could add the Logger");
         Status leader = Observation.LeaderOf(seen, 0)!;
         GuestRecording recording = Describe(logger, name, seen.First(one => one.Status?.Id == leader.Id).Process);
@@ -260,7 +261,8 @@ internal sealed class LoggerSharing(Launcher owner, Launcher guest)
     {
         var waiter = new Waiter(guest.Context, guest.Target.PollInterval);
         ClusterPlan service = owner.Plan.Where(server => server.Process == recording.Logger);
-        string cure = $"Correct that and repeat the command, or undo it with remove {recording.Name} -of {OwnerPath}";
+        string cure = $"Correct that and repeat the command, or undo it with remove {recording.Name} "
+            + $"-of {ShellWord.Of(OwnerPath)}";
         string address = recording.EndpointOf(recording.Ports.Transfer);
         while (true)
         {

@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using Chorus.Common.Hosting;
+using Chorus.Common.Messaging;
 
 namespace Chorus.Client.Cluster;
 
@@ -94,7 +95,8 @@ internal sealed class ServiceFiles(LaunchContext context, ClusterPlan plan)
                 continue;
             absent.Add(guest);
             context.Warn($"{guest.Host.Host} lacks the keys of {guest.Name}, which records nothing until you run "
-                + $"attach {logger.Name} -of {context.Folder.Path} -dir {guest.OtherFolder}");
+                + $"attach {logger.Name} -of {ShellWord.Of(context.Folder.Path)} "
+                + $"-dir {ShellWord.Of(guest.OtherFolder)}");
         }
         return plan with { Guests = [.. plan.Guests.Except(absent)] };
     }

@@ -240,11 +240,12 @@ internal sealed class KeyringCommands
         string path = Path.Combine(Folder(), owner);
         if (Array.Find([path + KeyFile.SecretEnd, path + KeyFile.PublicEnd], File.Exists) is { } existing)
         {
-            string cure = $"Replace it with Client access rotate {owner} -keyring {Folder()}";
+            string cure = $"Replace it with Client access rotate {owner} -keyring {ShellWord.Of(Folder())}";
             if (isTrusted)
             {
-                cure += $". To change only its rights, run Client access trust {path}{KeyFile.PublicEnd} -keyring "
-                    + $"{Folder()} with the same -role and -prefix flags";
+                cure += ". To change only its rights, run "
+                    + $"Client access trust {ShellWord.Of(path + KeyFile.PublicEnd)} "
+                    + $"-keyring {ShellWord.Of(Folder())} with the same -role and -prefix flags";
             }
             throw ChorusException.Failed("key_exists", $"{existing} already exists", cure);
         }

@@ -1,6 +1,7 @@
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 using Chorus.Raft;
 using Plural = Chorus.Common.Protocol.Plural;
 
@@ -32,8 +33,8 @@ internal static class CutWarning
         if (doubt is null)
             return null;
         string cure = bucket is null
-            ? $"find the first unwanted write with Logger dump {RecordArchive.FolderOf(folder, last)}, and pass the "
-                + "index before it to -to"
+            ? $"find the first unwanted write with Logger dump {ShellWord.Of(RecordArchive.FolderOf(folder, last))}, "
+                + "and pass the index before it to -to"
             : "restore again with another time or index";
         return $"around -to {time.Text}, {doubt}. Check the restored data, which ends at index {last}. If it is not "
             + $"what you want, {cure}";

@@ -1,10 +1,10 @@
 using System.Buffers.Text;
 using System.Text.Json.Nodes;
-using Chorus.Client.Cluster;
 using Chorus.Common.Backup;
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
 using Chorus.Common.Log;
+using Chorus.Common.Messaging;
 using Plural = Chorus.Common.Protocol.Plural;
 
 namespace Chorus.Client.Commands;
@@ -53,6 +53,8 @@ internal sealed class LoggerRestore
 
     private string HeirName => _heirName ?? Name;
 
+    private string HeirFolderFlag => $"-logfolder {ShellWord.Of(Path.GetDirectoryName(_heir)!)}";
+
     /// <summary>Returns null if a folder is a backup.</summary>
     public static LoggerRestore? Of(string path, Terminal terminal, CancellationToken stop)
     {
@@ -72,9 +74,8 @@ internal sealed class LoggerRestore
     /// <summary>How to start the Logger that inherits.</summary>
     public string HeirAdvice(bool isShard) => isShard
         ? "when all shards are restored and bound again, start one Logger with -shards, the -id of the home's "
-            + $"recording, -logfolder {Path.GetDirectoryName(_heir)}, and -join naming a node of the home"
-        : $"then start the Logger with -id {HeirName} -logfolder {Path.GetDirectoryName(_heir)}, and -join naming "
-            + "that node";
+            + $"recording, {HeirFolderFlag}, and -join naming a node of the home"
+        : $"then start the Logger with -id {HeirName} {HeirFolderFlag}, and -join naming that node";
 
     /// <summary>Chooses the folder of the Logger that inherits, and refuses one that is in use.</summary>
     /// <param name="logFolder">The value of <c>-logfolder</c>; null: beside the data directory.</param>
@@ -179,7 +180,7 @@ internal sealed class LoggerRestore
         string source = _folder.Location;
         if (_endsAtGap || _archive is null)
             Warn(Shortfall(state)!);
-        string salvage = $"Client salvage {Quote(source)} -to {state.Last.Index}";
+        string salvage = $"Client salvage {ShellWord.Of(source)} -to {state.Last.Index}";
         if (_unrestored.Newer.Count > 0 && _isCutOnPurpose)
         {
             _terminal.Error.WriteLine(
@@ -221,9 +222,6 @@ internal sealed class LoggerRestore
     private static bool IsWithin(string path, string folder) =>
         $"{NewFolder.FullPathOf(path)}{Path.DirectorySeparatorChar}"
             .StartsWith($"{NewFolder.FullPathOf(folder)}{Path.DirectorySeparatorChar}", StringComparison.Ordinal);
-
-    private static string Quote(string path) =>
-        path.All(one => char.IsAsciiLetterOrDigit(one) || "/._-".Contains(one)) ? path : ShellWords.Quote(path);
 
     private static string Describe(IReadOnlyList<TopicCount> counts, string noun)
     {

@@ -352,7 +352,11 @@ internal sealed class RestoreCommands(CommandContext context)
         ? id
         : throw ChorusException.Usage($"-cluster: '{text}' is not the id of a cluster", "Logger verify shows the ids");
 
-    private static string Given(string name, string value) => value.Length > 0 ? $" {name} {value}" : "";
+    private static string Given(string name, string value) => value.Length > 0 ? $" {name} {ShellWord.Of(value)}" : "";
+
+    private static string ProgramOf(ReplayedState state) => SlotGeometry.TryParse(state.StateBase, out var slots)
+        ? $"DiskStorage -slots {slots.Slots} -slotsize {slots.SlotBytes}"
+        : "Kvstore";
 
     // Nodes on other machines cannot join at a loopback address, and a server opens no other one without keys.
     private static string JoinFlags(Member founder)
@@ -360,7 +364,8 @@ internal sealed class RestoreCommands(CommandContext context)
         HostEndpoint raft = HostEndpoint.Parse(founder.PeerAddress, "-raft");
         return raft.IsLoopback
             ? $"-hjoin :{JoinPort}{Given("-keyring", Keyring.ChosenFolder ?? "")}"
-            : $"-hjoin {raft with { Port = JoinPort }} -keyring {Keyring.ChosenFolder ?? KeyringFolder.Default}";
+            : $"-hjoin {ShellWord.Of($"{raft with { Port = JoinPort }}")}"
+                + Given("-keyring", Keyring.ChosenFolder ?? KeyringFolder.Default);
     }
 
     private static string Text(
@@ -375,14 +380,13 @@ internal sealed class RestoreCommands(CommandContext context)
             ? $"{Plural.Grouped(state.LeftOut, "record")} after it left out\n"
             : "";
         bool inherits = heirAdvice == BucketAdvice || (heirAdvice is not null && state.Store.Topics.LastId > 0);
-        string remark = inherits ? "" : " (or DiskStorage with its -slots and -slotsize)";
-        if (part is not null)
-            remark = " (each group needs its own port)";
+        // The line of the command has nothing else, so that it can be pasted.
+        string remark = part is null ? "" : "\neach group needs its own -hjoin port";
         string made = clusterId is { } id
-            ? $"{data}: cluster {id}, member {founder.Id}\nstart it: Kvstore -id {founder.Id} "
-                + $"-port {founder.ClientAddress} -raft {founder.PeerAddress}"
+            ? $"{data}: cluster {id}, member {founder.Id}\nstart it: {ProgramOf(state)} -id {founder.Id}"
+                + Given("-port", founder.ClientAddress) + Given("-raft", founder.PeerAddress)
                 + Given("-hrecov", founder.TransferAddress) + Given("-feed", founder.FeedAddress)
-                + $" -data {data} {JoinFlags(founder)}{(inherits ? " -history" : "")}{remark}"
+                + $"{Given("-data", data)} {JoinFlags(founder)}{(inherits ? " -history" : "")}{remark}"
             : "nothing was made";
         if (state.IsCustom && clusterId is not null)
         {

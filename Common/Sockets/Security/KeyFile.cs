@@ -124,7 +124,8 @@ public sealed class KeyFile
         if (new FileInfo(path).LinkTarget?.StartsWith("..data", StringComparison.Ordinal) == true)
             return ForSecret;
         bool isInPod = Environment.GetEnvironmentVariable("KUBERNETES_SERVICE_HOST") is not null;
-        return isInPod ? $"{ForSecret}. For a file that is not from a Secret: chmod 600 {path}" : $"chmod 600 {path}";
+        string command = $"chmod 600 {ShellWord.Of(path)}";
+        return isInPod ? $"{ForSecret}. For a file that is not from a Secret: {command}" : command;
     }
 
     private static byte[]? Decode(string? text)

@@ -187,7 +187,8 @@ public sealed class Keyring
             throw new KeyringException(
                 $"there is no CURVE key for '{Name}' in {Folder}",
                 $"Name another one with -as or the variable {NameVariable}, or create it (Client access new {Name} "
-                    + $"-keyring {Folder}). Add -role observer for a Logger, and -role member for a replica");
+                    + $"-keyring {ShellWord.Of(Folder)}). Add -role observer for a Logger, and -role member for a "
+                    + "replica");
         }
         string[] servers =
             [.. Directory.EnumerateFiles(Folder, ServerName + "*" + KeyFile.PublicEnd).Order(StringComparer.Ordinal)];
@@ -196,7 +197,7 @@ public sealed class Keyring
             throw new KeyringException(
                 $"there is no public CURVE key for the servers in {Folder}",
                 $"Copy {ServerName}{KeyFile.PublicEnd} of the cluster there, or create it for a new cluster (Client "
-                    + $"access new {ServerName} -keyring {Folder})");
+                    + $"access new {ServerName} -keyring {ShellWord.Of(Folder)})");
         }
         return new Held(KeyFile.Read(own).Keys, [.. servers.Select(file => KeyFile.Read(file).Keys.PublicKey)]);
     }

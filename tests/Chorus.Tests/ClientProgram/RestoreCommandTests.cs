@@ -30,8 +30,8 @@ public sealed class RestoreCommandTests : IDisposable
     }
 
     [Theory]
-    [InlineData(":12000", "-hjoin :13000 (")]
-    [InlineData("host0:12000", "-hjoin host0:13000 -keyring keys (")]
+    [InlineData(":12000", "-hjoin :13000\n")]
+    [InlineData("host0:12000", "-hjoin host0:13000 -keyring keys\n")]
     public void The_suggested_start_lets_the_other_nodes_join(string raft, string flags)
     {
         MakeReplica("old");

@@ -62,6 +62,16 @@ public sealed class BannedCallTests
         file => !Repository.IsIn(file, "tests") && Path.GetFileName(file) != "ReleasedTexts.cs");
 
     [Fact]
+    public void A_path_in_a_printed_command_is_quoted() => Repository.Expect(
+        "Write it with ShellWord.Of, so that the command can be pasted.",
+        Repository.Sources.Where(file => !Repository.IsIn(file, "tests", "examples", "bench")).SelectMany(
+            file => Repository.Find(
+                file, string.Join('\n', Repository.Lines(file)),
+                new Regex(
+                    @"(-(data|dir|of|out|keyring|logfolder|programs|config)|\b(chmod|chown|mv|rm|cp) [-\w:]+"
+                        + @"|Logger (dump|verify|stat)|Client (restore|salvage|backup)) \{(?!ShellWord)"))));
+
+    [Fact]
     public void No_method_is_async_void() => Expect(
         "An exception in it ends the process: return a Task.", @"\basync\s+void\b", _ => true);
 

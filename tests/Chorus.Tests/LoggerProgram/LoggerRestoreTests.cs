@@ -264,6 +264,17 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task The_line_that_starts_a_restored_node_can_be_pasted()
+    {
+        await RecordFilesAsync(1);
+
+        Assert.Equal(ExitCodes.Ok, _program.Run("restore", "log0", "-data", "R&D's disk/n0", "-id", "n0"));
+
+        string line = _program.Out.Split('\n').Single(one => one.StartsWith("start it: ", StringComparison.Ordinal));
+        Assert.Equal(["-data", Folder("R&D's disk/n0"), "-hjoin", ":13000"], ShellWords.Split(line)[0][^4..]);
+    }
+
+    [Fact]
     public async Task An_inherited_folder_is_never_overwritten_and_joins_no_other_cluster()
     {
         await RecordFilesAsync(1);
