@@ -13,20 +13,30 @@ namespace Chorus.Common.Messaging;
 /// and it receives only what <see cref="CurveHandshake"/> has checked on this very connection. The relay has no keys.
 /// <para>
 /// Each direction has a thread of its own, because a client must renew its leases while the thread pool is starved.
+/// Any local process can connect to the port, and the relay cannot tell which connection is NetMQ's before it has
+/// passed the handshake. So no connection waits for another.
 /// </para>
 /// </remarks>
 internal sealed class CurveRelay : IDisposable
 {
     private const int BufferBytes = 64 * 1024;
 
+    // Beyond this, the oldest connection that has not passed the handshake is closed. NetMQ would connect again.
+    private const int ConnectionsMax = 16;
+
+    private const byte GreetingStart = 0xFF;
+
     private readonly IPEndPoint _server;
     private readonly RelaySettings _settings;
     private readonly Action<SocketEvent> _report;
     private readonly Socket _listener;
     private readonly CancellationTokenSource _stop = new();
-    private readonly Lock _reporting = new();
+    private readonly Lock _gate = new();
+    private readonly List<LocalConnection> _connections = [];
     private bool _isDisposed;
-    private volatile bool _isConnected;
+
+    // The connection that has passed the handshake, and has not ended. While there is one, only it reports events.
+    private volatile LocalConnection? _carried;
 
     /// <summary>Listens for NetMQ.</summary>
     /// <param name="server">Where its connections lead.</param>
@@ -57,12 +67,12 @@ internal sealed class CurveRelay : IDisposable
     public string Address { get; }
 
     /// <summary>Whether a connection to the server has completed its handshake, and has not ended.</summary>
-    public bool IsConnected => _isConnected;
+    public bool IsConnected => _carried is not null;
 
     /// <summary>Closes the port and the connections. No event is reported after this.</summary>
     public void Dispose()
     {
-        lock (_reporting)
+        lock (_gate)
             _isDisposed = true;
         // On macOS, closing a socket waits for its connect to end, so another thread does that.
         _ = _stop.CancelAsync();
@@ -75,36 +85,81 @@ internal sealed class CurveRelay : IDisposable
         {
             try
             {
-                using Socket local = _listener.Accept();
-                using CancellationTokenRegistration closing = _stop.Token.Register(local.Dispose);
-                local.NoDelay = true;
-                Serve(local);
+                Admit(new LocalConnection(_listener.Accept(), _stop.Token));
             }
-            // The second is thrown if the process can have no further thread.
-            catch (Exception error) when (IsBroken(error) || error is OutOfMemoryException)
+            catch (Exception error) when (IsBroken(error))
             {
-                Pause(_settings.ReconnectIntervalMaxMs);
+                Pause(_settings.ReconnectIntervalMaxMs, _stop.Token);
             }
         }
     }
 
+    private void Admit(LocalConnection connection)
+    {
+        LocalConnection? oldest = null;
+        lock (_gate)
+        {
+            _connections.Add(connection);
+            if (_connections.Count > ConnectionsMax)
+            {
+                oldest = _connections.First(other => other != _carried);
+                _connections.Remove(oldest);
+            }
+        }
+        oldest?.Close();
+        try
+        {
+            Start(() => Attend(connection));
+        }
+        catch (OutOfMemoryException)
+        {
+            // The process can have no further thread.
+            End(connection);
+        }
+    }
+
+    private void Attend(LocalConnection connection)
+    {
+        try
+        {
+            connection.Socket.NoDelay = true;
+            // NetMQ greets at once. Whoever is silent, or speaks another protocol, never reaches the server.
+            byte[] first = new byte[1];
+            if (connection.Socket.Receive(first, SocketFlags.Peek) > 0 && first[0] == GreetingStart)
+                Serve(connection);
+        }
+        catch (Exception error) when (IsBroken(error) || error is OutOfMemoryException)
+        {
+            // NetMQ connects again.
+        }
+        End(connection);
+    }
+
+    private void End(LocalConnection connection)
+    {
+        lock (_gate)
+            _connections.Remove(connection);
+        connection.Close();
+    }
+
     // NetMQ waits for a greeting without a limit, so its connection is kept while the server cannot be reached.
-    private void Serve(Socket local)
+    private void Serve(LocalConnection connection)
     {
         int pauseMs = _settings.ReconnectIntervalMs;
-        while (!_stop.IsCancellationRequested && !TryCarry(local))
+        while (!connection.Closed.IsCancellationRequested && !TryCarry(connection))
         {
-            Report(SocketEventKind.ConnectRetried, pauseMs);
-            Pause(pauseMs);
+            Report(connection, SocketEventKind.ConnectRetried, pauseMs);
+            Pause(pauseMs, connection.Closed);
             pauseMs = Math.Max(pauseMs, Math.Min(2 * pauseMs, _settings.ReconnectIntervalMaxMs));
         }
     }
 
     // Returns false if no connection to the server was made, and otherwise when that connection has ended.
-    private bool TryCarry(Socket local)
+    private bool TryCarry(LocalConnection connection)
     {
+        Socket local = connection.Socket;
         using Socket server = Open(_server.AddressFamily);
-        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(_stop.Token);
+        using var deadline = CancellationTokenSource.CreateLinkedTokenSource(connection.Closed);
         using CancellationTokenRegistration closing = deadline.Token.Register(server.Dispose);
         int descriptor;
         try
@@ -118,7 +173,7 @@ internal sealed class CurveRelay : IDisposable
         {
             return false;
         }
-        Report(SocketEventKind.Connected, descriptor);
+        Report(connection, SocketEventKind.Connected, descriptor);
 
         deadline.CancelAfter(_settings.HandshakeTimeoutMs);
         Thread sending = Start(() =>
@@ -128,19 +183,21 @@ internal sealed class CurveRelay : IDisposable
         });
         SocketEventKind outcome = CurveHandshake.Forward(server, local);
         deadline.CancelAfter(Timeout.Infinite);
-        _isConnected = outcome == SocketEventKind.HandshakeSucceeded;
-        Report(outcome);
-        if (_isConnected)
+        bool hasPassed = outcome == SocketEventKind.HandshakeSucceeded;
+        if (hasPassed)
+            _carried = connection;
+        Report(connection, outcome);
+        if (hasPassed)
             Copy(server, local);
         else
             local.Dispose();
 
         // NetMQ reads the server's last messages, and then closes its end, which ends the other thread.
-        _isConnected = false;
+        Interlocked.CompareExchange(ref _carried, null, connection);
         server.Dispose();
         EndStream(local);
         sending.Join();
-        Report(SocketEventKind.Disconnected);
+        Report(connection, SocketEventKind.Disconnected);
         return true;
     }
 
@@ -171,20 +228,20 @@ internal sealed class CurveRelay : IDisposable
         }
     }
 
-    private void Report(SocketEventKind kind, int value = 0)
+    private void Report(LocalConnection connection, SocketEventKind kind, int value = 0)
     {
-        lock (_reporting)
+        lock (_gate)
         {
-            if (!_isDisposed)
+            if (!_isDisposed && (_carried ?? connection) == connection)
                 _report(new SocketEvent(kind, value));
         }
     }
 
-    private void Pause(int milliseconds)
+    private static void Pause(int milliseconds, CancellationToken stop)
     {
         using var stopped = new ManualResetEventSlim();
-        using CancellationTokenRegistration waking = _stop.Token.Register(stopped.Set);
-        stopped.Wait(Math.Max(1, milliseconds));
+        using CancellationTokenRegistration waking = stop.Register(stopped.Set);
+        stopped.Wait(Math.Max(1, milliseconds), CancellationToken.None);
     }
 
     private static Thread Start(ThreadStart work)
@@ -198,4 +255,32 @@ internal sealed class CurveRelay : IDisposable
         new(family, System.Net.Sockets.SocketType.Stream, ProtocolType.Tcp);
 
     private static bool IsBroken(Exception error) => error is SocketException or ObjectDisposedException;
+
+    private sealed class LocalConnection
+    {
+        private readonly CancellationTokenRegistration _stopping;
+        private readonly Action _cancel;
+
+        public LocalConnection(Socket socket, CancellationToken stop)
+        {
+            // It has no timer and no link, so it needs no disposal.
+            var closing = new CancellationTokenSource();
+            Socket = socket;
+            Closed = closing.Token;
+            Closed.Register(socket.Dispose);
+            _cancel = closing.Cancel;
+            _stopping = stop.Register(_cancel);
+        }
+
+        public Socket Socket { get; }
+
+        public CancellationToken Closed { get; }
+
+        /// <summary>Any thread, and any number of times.</summary>
+        public void Close()
+        {
+            _stopping.Unregister();
+            _cancel();
+        }
+    }
 }
