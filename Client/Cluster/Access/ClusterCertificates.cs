@@ -18,6 +18,12 @@ internal sealed class ClusterCertificates(LaunchContext context, DateTimeOffset 
     private const int AuthorityYears = 10;
     private const int MachineYears = 2;
 
+    /// <summary>How far this machine's clock may differ from those of the servers.</summary>
+    public static readonly TimeSpan ClockErrorMax = TimeSpan.FromHours(12);
+
+    /// <summary>Why the time cannot be trusted, so that no certificate may be issued; null if it can.</summary>
+    public string? ClockError { get; init; }
+
     // The clock of a client may be behind.
     private DateTimeOffset ValidFrom => now.AddDays(-1);
 
@@ -38,7 +44,8 @@ internal sealed class ClusterCertificates(LaunchContext context, DateTimeOffset 
         {
             string path = context.Folder.PathOf(FileOf(address));
             bool exists = File.Exists(path);
-            if (exists && !renewsAll && !IsDue(path, authority))
+            // A certificate that is only due must not hold up a revocation.
+            if (exists && !renewsAll && (ClockError is not null || !IsDue(path, authority)))
                 continue;
             Issue(address, path, authority);
             if (exists)
@@ -94,6 +101,7 @@ internal sealed class ClusterCertificates(LaunchContext context, DateTimeOffset 
         string path = context.Folder.PathOf(AuthorityFile);
         if (!File.Exists(path))
         {
+            RequireClock();
             Directory.CreateDirectory(Path.GetDirectoryName(path)!);
             using var key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
             string name = $"Chorus authority {RandomNumberGenerator.GetHexString(8, lowercase: true)}";
@@ -107,6 +115,16 @@ internal sealed class ClusterCertificates(LaunchContext context, DateTimeOffset 
         if (!trusted.Contains(own, StringComparison.Ordinal))
             KeyFile.Write(context.Folder.PathOf(TrustedFile), $"{own}\n{trusted}", isPrivate: false);
         return authority;
+    }
+
+    private void RequireClock()
+    {
+        if (ClockError is not null)
+        {
+            throw ChorusException.Failed(
+                "wrong_clock", $"{ClockError}, so clients could refuse a new certificate",
+                "No machine was changed. Set the clock that is wrong, and repeat the command");
+        }
     }
 
     private bool IsDue(string path, X509Certificate2 authority)
@@ -124,6 +142,7 @@ internal sealed class ClusterCertificates(LaunchContext context, DateTimeOffset 
 
     private void Issue(string address, string path, X509Certificate2 authority)
     {
+        RequireClock();
         string cure = $"To replace it, remove {context.Folder.PathOf(AuthorityFile)} and run push (docs/production.md)";
         if (now < authority.NotBefore || now >= authority.NotAfter)
         {

@@ -8,6 +8,7 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
 {
     private readonly ClusterKeys _keys = new(context.Folder.Keys);
     private IReadOnlyList<MachineFailure> _leftOut = [];
+    private string? _clockError;
 
     /// <summary>
     /// The machines on which the command may create the cluster's folder. Any other machine without one has been erased
@@ -25,6 +26,8 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
         _keys.RequireReadable(plan);
         _keys.RequireTrustedClient();
         MachineFailure.ThrowIfAmong(_leftOut, needed);
+        if (plan.MakesCertificates)
+            _clockError = await CompareClocksAsync().ConfigureAwait(false);
     }
 
     /// <summary>Creates what the folder lacks, after <see cref="CheckAsync"/>. Changes no machine.</summary>
@@ -42,7 +45,10 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
                 || File.Exists(context.Folder.PathOf(ClusterCertificates.FileOf(host.Address))));
             IEnumerable<string> addresses =
                 plan.Processes.Select(plan.AddressOf).Union(shared.Select(one => one.Address));
-            new ClusterCertificates(context, DateTimeOffset.UtcNow).Ensure(addresses, renews);
+            var certificates = new ClusterCertificates(context, DateTimeOffset.UtcNow) { ClockError = _clockError };
+            certificates.Ensure(addresses, renews);
+            if (_clockError is not null)
+                context.Warn($"{_clockError}, so no certificate is renewed");
         }
         PrometheusFolder.Write(context.Folder, plan.InService());
         // An operator's commands, such as members, concern the group that responds.
@@ -64,5 +70,20 @@ internal sealed class CredentialCopier(LaunchContext context, MachineTarget targ
         IReadOnlyList<MachineFailure> failures = await CopyAsync().ConfigureAwait(false);
         MachineFailure.ThrowIfAmong(failures, needed);
         MachineFailure.WarnOfOldKeys(failures, context);
+    }
+
+    // One machine that agrees is enough, because any other may have the wrong clock itself.
+    private async Task<string?> CompareClocksAsync()
+    {
+        string? error = null;
+        foreach (ClusterHost host in plan.Machines.Except(_leftOut.Select(failure => failure.Host)))
+        {
+            if (await target.ReadClockAsync(plan, host).ConfigureAwait(false) is not { } time)
+                continue;
+            if ((DateTimeOffset.UtcNow - time).Duration() <= ClusterCertificates.ClockErrorMax)
+                return null;
+            error = $"the clock of this machine says {DateTimeOffset.UtcNow:u}, and that of {host.Host} {time:u}";
+        }
+        return error;
     }
 }

@@ -84,6 +84,18 @@ internal abstract class MachineTarget(LaunchContext context) : ClusterTarget
     public virtual Task<IReadOnlyList<MachineFailure>> InspectKeysAsync(ClusterPlan plan) =>
         Task.FromResult<IReadOnlyList<MachineFailure>>([]);
 
+    /// <summary>The time on a machine; null if it does not tell.</summary>
+    public async Task<DateTimeOffset?> ReadClockAsync(ClusterPlan plan, ClusterHost host)
+    {
+        string[] lines = [];
+        await MachineFailure.CollectAsync(
+            [host], async _ => lines = await ShellOf(plan, host).CallAsync(["say_time"]).ConfigureAwait(false))
+            .ConfigureAwait(false);
+        return lines is [var text] && uint.TryParse(text, out uint seconds)
+            ? DateTimeOffset.FromUnixTimeSeconds(seconds)
+            : null;
+    }
+
     /// <summary>Gives each machine its keys, except for some. Returns those where that has failed.</summary>
     public virtual Task<IReadOnlyList<MachineFailure>> CopyKeysAsync(
         ClusterPlan plan, IEnumerable<ClusterHost> except) => Task.FromResult<IReadOnlyList<MachineFailure>>([]);

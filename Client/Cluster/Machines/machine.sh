@@ -5,6 +5,7 @@
 say() { printf 'chorus: %s\n' "$1"; }
 say_input() { while IFS= read -r said || [ -n "$said" ]; do say "$said"; done; }
 fail() { echo "$1" >&2; exit 1; }
+say_time() { say "$(date +%s)"; }
 
 # say_revisions FOLDER: the first and the last one, if there are any.
 say_revisions() { [ ! -s "$1/keys/revisions" ] || sed -n -e 1p -e '$p' "$1/keys/revisions" | say_input; }

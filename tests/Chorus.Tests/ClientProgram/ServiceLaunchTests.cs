@@ -109,6 +109,24 @@ public sealed class ServiceLaunchTests : IDisposable
         Assert.True(File.Exists(certificate));
     }
 
+    [Theory]
+    [InlineData(-72, false)]
+    [InlineData(72, false)]
+    [InlineData(-2, true)]
+    public void No_certificate_is_issued_by_a_clock_that_the_machines_contradict(int hours, bool renews)
+    {
+        Assert.Equal(0, Run("push"));
+        string certificate = _folder.PathOf(ClusterCertificates.FileOf(Alpha.Address));
+        string before = File.ReadAllText(certificate);
+        _machines.Respond("say_time", $"{DateTimeOffset.UtcNow.AddHours(hours).ToUnixTimeSeconds()}");
+
+        Assert.Equal(renews ? 0 : 1, Run("push -renew"));
+
+        Assert.Equal(renews, File.ReadAllText(certificate) != before);
+        Assert.Equal(!renews, _program.Error.Contains("the clock of this machine"));
+        Assert.Equal(0, Run("push"));
+    }
+
     [Fact]
     public void A_push_names_the_folders_of_applications_until_they_are_admitted_again()
     {
