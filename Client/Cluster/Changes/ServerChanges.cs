@@ -13,6 +13,8 @@ internal sealed class ServerChanges(Launcher launcher)
 
     private ClusterTarget Target => launcher.Target;
 
+    private Admissions Applications => new(Context.Folder);
+
     /// <summary>
     /// Restarts, adds or moves a server. Then gives up the exclusive access, and waits until the server responds.
     /// </summary>
@@ -30,6 +32,7 @@ internal sealed class ServerChanges(Launcher launcher)
             && await services.IsNewAddressAsync(Plan, server, host).ConfigureAwait(false))
         {
             await ChangeAddressAsync(services, server, host).ConfigureAwait(false);
+            Applications.WarnOfOutdated(Plan, Context.Warn);
             return true;
         }
         IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
@@ -56,6 +59,7 @@ internal sealed class ServerChanges(Launcher launcher)
             await launcher.UpdateAsync(plan => plan.WithStanding(server, ServerStanding.Expected))
                 .ConfigureAwait(false);
             await launcher.LookAsync().ConfigureAwait(false);
+            Applications.WarnOfOutdated(Plan, Context.Warn);
             foreach (GuestRecording guest in Plan.GuestsOf(server))
             {
                 Context.Warn($"if {name} has lost its data, {guest.Name} records nothing until you run attach {name} "
@@ -97,6 +101,7 @@ internal sealed class ServerChanges(Launcher launcher)
         // The plan is stored last, so that the command can be repeated until the server's key is revoked everywhere.
         await Target.PublishAsync(Plan.Without(server)).ConfigureAwait(false);
         launcher.Store(Plan.Without(server));
+        Applications.WarnOfOutdated(Plan, Context.Warn);
         if (endsBackup && Plan.Attachments is [var attached, ..])
             Context.Warn($"{attached.Name} continues the backup only if {attached.OtherFolder} has a bucket");
         else if (endsBackup)
@@ -148,6 +153,7 @@ internal sealed class ServerChanges(Launcher launcher)
                 : "Use shutdown to stop it");
         RequireNoGuests(server);
         Target.Validate(smaller);
+        Applications.RequireAddresses(Plan, smaller);
     }
 
     // Their keys are only on its present machine, and in their own folders.

@@ -93,9 +93,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
     {
         await using Launcher launcher = await Launcher.OpenExclusiveAsync(context).ConfigureAwait(false);
         GrantPush push = await GrantPush.PrepareAsync(launcher, renews).ConfigureAwait(false);
-        (string Name, string Path)[] outdated = [.. new Admissions(context.Folder).Outdated(launcher.Plan)];
-        foreach ((string name, string path) in outdated)
-            context.Warn($"the folder of {name} is out of date. Run admit {name} -out {ShellWord.Of(path)}");
+        string[] outdated = new Admissions(context.Folder).WarnOfOutdated(launcher.Plan, context.Warn);
         await push.RunAsync().ConfigureAwait(false);
         string summary = "all machines have the grants";
         if (push.Confirmed.Count > 0)
@@ -108,7 +106,7 @@ internal sealed class GrantCommands(Terminal terminal, LaunchVerbs verbs)
             {
                 ["confirmed"] = new JsonArray([.. push.Confirmed.Select(one => (JsonNode)one)]),
                 ["unconfirmed"] = new JsonArray([.. push.Unconfirmed.Select(one => (JsonNode)one)]),
-                ["outdated"] = new JsonArray([.. outdated.Select(one => (JsonNode)one.Name)]),
+                ["outdated"] = new JsonArray([.. outdated.Select(one => (JsonNode)one)]),
             });
         return ExitCodes.Ok;
     }

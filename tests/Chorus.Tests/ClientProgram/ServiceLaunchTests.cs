@@ -145,6 +145,22 @@ public sealed class ServiceLaunchTests : IDisposable
     }
 
     [Fact]
+    public void The_last_node_that_an_application_knows_is_not_removed()
+    {
+        Assert.Equal(0, Run("admit till -role writer"));
+        ClusterPlan grown = ServerPlacement.With(_plan, ServerProcess.Node(1), new("beta", "127.0.0.83"));
+        _folder.Write(grown.WithStanding(ServerProcess.Node(1), ServerStanding.Member));
+
+        int code = Run("remove 0");
+        Assert.Contains($"Run admit till -out {PathOf("till-keys")}", _program.Error);
+        Assert.Equal(1, code);
+
+        Assert.Equal(0, Run("admit till"));
+        Assert.Equal(2, Run("remove 0"));
+        Assert.Contains("repeat it with -yes", _program.Error);
+    }
+
+    [Fact]
     public void A_restore_keeps_the_shared_logger_and_revokes_the_keys_of_a_lost_machine()
     {
         string former = File.ReadAllText(_keys.TrustedOf("node0"));
