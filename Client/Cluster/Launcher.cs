@@ -89,33 +89,46 @@ internal sealed class Launcher(LaunchContext context, ClusterPlan plan) : IAsync
     }
 
     /// <summary>Looks at all servers, and records whether the cluster has formed and which are its members.</summary>
-    public async Task<IReadOnlyList<Observation>> LookAsync()
+    /// <param name="adoptsOther">See <see cref="Standings.Update"/>.</param>
+    public async Task<IReadOnlyList<Observation>> LookAsync(bool adoptsOther = true)
     {
         IReadOnlyList<Observation> seen = await Target.ObserveAsync(Plan).ConfigureAwait(false);
         try
         {
-            if (Standings.Update(Plan, seen) != Plan)
-                await UpdateAsync(stored => Standings.Update(stored, seen)).ConfigureAwait(false);
+            if (Standings.Update(Plan, seen, adoptsOther) != Plan)
+                await UpdateAsync(stored => Standings.Update(stored, seen, adoptsOther)).ConfigureAwait(false);
         }
         catch (Exception error) when (error is IOException or UnauthorizedAccessException)
         {
             // Looking at a cluster, and stopping it, must work from a read-only folder and with a full disk.
             context.Warn($"the plan in {context.Folder.Path} was not updated: {error.Message}");
-            Plan = Standings.Update(Plan, seen);
+            Plan = Standings.Update(Plan, seen, adoptsOther);
         }
         return seen;
     }
 
     /// <summary>The same for a command that must work without the operator's key, or that replaces it.</summary>
-    public async Task<IReadOnlyList<Observation>> TryLookAsync()
+    public async Task<IReadOnlyList<Observation>> TryLookAsync(bool adoptsOther = true)
     {
         try
         {
-            return await LookAsync().ConfigureAwait(false);
+            return await LookAsync(adoptsOther).ConfigureAwait(false);
         }
         catch (KeyringException) when (Plan.HasFormed)
         {
             return [];
+        }
+    }
+
+    /// <summary>Names the nodes that belong to another cluster than the plan's.</summary>
+    public void WarnOfOtherClusters(IEnumerable<Observation> seen)
+    {
+        foreach (Observation one in seen.Where(one => one.ClusterId.Length > 0))
+        {
+            if (Plan.Groups[one.Process.Group].ClusterId is not { Length: > 0 } known || known == one.ClusterId)
+                continue;
+            context.Warn($"{Target.NameOf(one.Process)} belongs to cluster {one.ClusterId}, and not to {known}. If its "
+                + "data is missing, stop it. If you have restored it, run boot");
         }
     }
 

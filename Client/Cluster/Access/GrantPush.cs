@@ -54,7 +54,7 @@ internal sealed class GrantPush
             "Replace the files of -tls-cert and -tls-key on the machines");
         // The servers refuse a new key of the operator until this push has reached them.
         KeyWarnings.Disable();
-        await launcher.TryLookAsync().ConfigureAwait(false);
+        await launcher.TryLookAsync(adoptsOther: false).ConfigureAwait(false);
         var push = new GrantPush(launcher, target);
         await push._copier.CheckAsync(needed: []).ConfigureAwait(false);
         push._copier.Complete(renews);

@@ -59,8 +59,6 @@ internal sealed class ClusterBoot(LaunchContext context, BootRequest request)
     // Only a leader shows that the data is that of another cluster, from which no server was removed.
     private async Task StartFormerOutsidersAsync(Launcher launcher, Rollout first)
     {
-        if (first.Plan.Servers.All(server => server.Standing != ServerStanding.Outside))
-            return;
         await launcher.LookAsync().ConfigureAwait(false);
         if (!launcher.Plan.InService().Processes.Except(first.Servers).Any())
             return;

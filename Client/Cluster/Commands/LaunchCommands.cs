@@ -218,7 +218,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             await launcher.ConfirmStopAsync($"stops and disables all of them{string.Concat(guests)}")
                 .ConfigureAwait(false);
             // The next boot has no leader to ask which servers are members, and whether their data is of value.
-            await launcher.TryLookAsync().ConfigureAwait(false);
+            await launcher.TryLookAsync(adoptsOther: false).ConfigureAwait(false);
             await launcher.Target.StopAllAsync(launcher.Plan).ConfigureAwait(false);
             string place = launcher.Target.DataPlace(launcher.Plan);
             answer.Tell($"all nodes have stopped; their data is in {place}", () => new JsonObject { ["data"] = place });
@@ -229,7 +229,7 @@ internal sealed class LaunchCommands(CommandContext commands)
 
     private static async Task<int> ShowAsync(Launcher launcher, Answer answer)
     {
-        IReadOnlyList<Observation> seen = await launcher.LookAsync().ConfigureAwait(false);
+        IReadOnlyList<Observation> seen = await launcher.LookAsync(adoptsOther: false).ConfigureAwait(false);
         string table = answer.IsJson ? "" : await launcher.Target.TableAsync(launcher.Plan, seen).ConfigureAwait(false);
         answer.Tell(table, () => new JsonObject
         {
@@ -253,6 +253,7 @@ internal sealed class LaunchCommands(CommandContext commands)
             launcher.Context.Warn(reason);
         if (!answer.IsJson)
             launcher.WarnOfIdleServers();
+        launcher.WarnOfOtherClusters(seen);
         return ExitCodes.Ok;
     }
 }

@@ -3,30 +3,35 @@ namespace Chorus.Client.Cluster;
 /// <summary>Keeps what a plan says of its servers' membership in step with what their leaders say.</summary>
 /// <remarks>
 /// A server counts as removed only if the cluster that no longer lists it once did. A restored cluster has another id
-/// and begins with one member. If the tool took the other servers for removed ones, it would never start them.
+/// and begins with one member. If the tool took the other servers for removed ones, it would never start them. But
+/// another id may also be that of a node which has lost its data for a while, so only a command that changes the
+/// servers takes that cluster for the plan's.
 /// </remarks>
 internal static class Standings
 {
     /// <summary>The plan with what follows from some observations; the same plan if nothing does.</summary>
-    public static ClusterPlan Update(ClusterPlan plan, IReadOnlyList<Observation> seen)
+    /// <param name="plan">The plan.</param>
+    /// <param name="seen">The observations.</param>
+    /// <param name="adoptsOther">Whether a cluster with another id becomes the plan's.</param>
+    public static ClusterPlan Update(ClusterPlan plan, IReadOnlyList<Observation> seen, bool adoptsOther = true)
     {
         if (!plan.HasFormed && seen.Any(one => one.ShowsLeader))
             plan = plan with { HasFormed = true };
         foreach (Observation[] group in seen.GroupBy(one => one.Process.Group, (_, same) => same.ToArray()))
         {
             if (group[0].Process.Group <= plan.JoinedGroups)
-                plan = UpdateGroup(plan, group[0].Process.Group, group);
+                plan = UpdateGroup(plan, group[0].Process.Group, group, adoptsOther);
         }
         return plan;
     }
 
-    private static ClusterPlan UpdateGroup(ClusterPlan plan, int group, Observation[] seen)
+    private static ClusterPlan UpdateGroup(ClusterPlan plan, int group, Observation[] seen, bool adoptsOther)
     {
         // A node that has founded a cluster by mistake does not speak for the servers of the known one.
         string known = plan.Groups[group].ClusterId;
-        bool isKnownThere = known.Length > 0 && seen.Any(one => one.ClusterId == known);
+        bool needsKnown = known.Length > 0 && (!adoptsOther || seen.Any(one => one.ClusterId == known));
         Observation? leader = seen
-            .Where(one => one is { ShowsLeader: true, Status: not null } && (!isKnownThere || one.ClusterId == known))
+            .Where(one => one is { ShowsLeader: true, Status: not null } && (!needsKnown || one.ClusterId == known))
             .MaxBy(one => one.Status!.Term);
         if (leader is null)
             return plan;

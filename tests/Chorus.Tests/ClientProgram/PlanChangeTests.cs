@@ -97,6 +97,15 @@ public sealed class PlanChangeTests
         Assert.Same(plan, Standings.Update(plan, [known with { ShowsLeader = false }, stray]));
     }
 
+    [Fact]
+    public void A_mere_look_at_another_cluster_forgets_no_removal()
+    {
+        ClusterPlan plan = Standings.Update(Formed, [NodeOf(1, 0, [.. Formed.Processes])])
+            .WithStanding(ServerProcess.Node(2), ServerStanding.Outside);
+
+        Assert.Same(plan, Standings.Update(plan, [NodeOf(2, 0, ServerProcess.Node(0))], adoptsOther: false));
+    }
+
     [Theory]
     [InlineData("-nice 5 -history -format text", "-history", "-nice=5 -format=text")]
     [InlineData("-keep 1G --logger-keep:2G -logger-v", "-keep 1G", "-keep=2G -v")]
