@@ -52,13 +52,16 @@ look_at_empty() {
   else say empty; fi
 }
 
+# open_parent DATA: root's umask may have closed it when a mount point was made. systemd opens only DATA itself.
+open_parent() { [ ! -d "${1%/*}" ] || chmod a+x "${1%/*}"; }
+
 # configure DATA VARIABLES PROGRAM ARGUMENTS UNIT-TEXT VOLUME-UNIT-TEXT
 #
 # The drop-in names the folder to which the link "current" leads now, and is written only while the server is stopped.
 # Otherwise a server that crashed during an upgrade would get the new programs or flags out of turn.
 configure() {
   choose "$1"
-  program=$(readlink -e "$3") && mkdir -p "${drop_in%/*}" || exit 1
+  program=$(readlink -e "$3") && mkdir -p "${drop_in%/*}" && open_parent "$1" || exit 1
   printf %s "$5" | put "$units/$template.service" && printf %s "$6" | put "$units/chorus-volume@.service" || exit 1
   {
     echo '# Client cluster rewrites this file. Put your own settings into another one, with systemctl edit.'
