@@ -249,6 +249,36 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task Inheriting_takes_from_the_log_what_the_archive_lacks_of_deleted_topics()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        LoggerCluster log0 = RunningLogger.Cluster("log0", Folder("log0"), cluster.Join);
+        await store.Topic("known").PublishAsync("copied");
+        using (var first = new RunningLogger(log0))
+            AwaitCopy(first, "a", "known", 1);
+        string[] archive = [Folder("log0/archive"), .. Directory.GetFiles(Folder("log0/topics"))];
+        Dictionary<string, byte[]> lagging = archive.ToDictionary(path => path, File.ReadAllBytes);
+        foreach (string name in (string[])["known", "unknown"])
+        {
+            await store.Topic(name).PublishAsync("only in the log");
+            await store.Topic(name).DeleteAsync();
+        }
+        using (var second = new RunningLogger(log0))
+            second.WaitFor("log0", LastIndexOf("a"));
+        Array.ForEach(Directory.GetFiles(Folder("log0/topics")), File.Delete);
+        foreach ((string path, byte[] bytes) in lagging)
+            File.WriteAllBytes(path, bytes);
+
+        Assert.True((bool)Restore("log0", "-data", "new/n0", "-id", "n0", "-inherit")["complete"]!);
+
+        var inherited = FolderArchive.Open(new PosixStorage(Folder("new/log0")), default);
+        Assert.Equal(
+            ["known 2", "unknown 1"],
+            inherited.ReadablePartitions.Select(one => $"{inherited.NameOf(one.Files)} {one.Tail?.Content.End}"));
+    }
+
+    [Fact]
     public async Task Boot_from_a_loggers_folder_gives_the_history_to_the_first_logger_and_lets_the_nodes_serve_it()
     {
         await RecordFilesAsync(1);

@@ -22,6 +22,8 @@ internal sealed class FolderArchive
         Files = files;
         ArchiveIndex? index = ArchiveFile.LoadIndex(directory);
         Erased = new HashSet<ulong>(index?.Erased ?? []);
+        LastId = index?.LastId ?? 0;
+        SinceId = index is { Version: > 0 } ? index.SinceId : ulong.MaxValue;
         _loader = new ArchiveLoader(files, index, stop);
         // After the files, because a running Logger stores the name of a topic before its first message.
         foreach (TopicInfo topic in (index?.Topics ?? []).Concat(ArchiveFile.LoadCatalog(files)?.Topics ?? []))
@@ -38,6 +40,12 @@ internal sealed class FolderArchive
 
     /// <summary>See <see cref="TopicArchive.Erased"/>.</summary>
     public IReadOnlySet<ulong> Erased { get; }
+
+    /// <summary>See <see cref="TopicArchive.LastId"/>; 0 without an index.</summary>
+    public ulong LastId { get; }
+
+    /// <summary>See <see cref="TopicArchive.SinceId"/>.</summary>
+    public ulong SinceId { get; }
 
     /// <summary>The partitions of the topics that are not erased, including those of companions.</summary>
     public IEnumerable<ArchivedPartition> Partitions => _loader.Partitions.Where(one => !Erased.Contains(one.Files));

@@ -53,6 +53,7 @@ internal sealed class InheritedArchive : IMessageSink
         using var writer = new ExtentWriter(files);
         var heir = new InheritedArchive(old, restored.Offsets, restored.State, writer);
         heir.TakeFiles(stop);
+        heir.AddDeletedTopics();
         // The Logger copies the log and the messages separately, so the log may have some that the archive lacks.
         if (heir._partitions.Values.Any(partition => heir.CountLacking(partition, heir.EndOf(partition)) > 0))
             restored.Replay(heir);
@@ -125,6 +126,24 @@ internal sealed class InheritedArchive : IMessageSink
         }
     }
 
+    // The archive may not have heard of a topic, or of some partitions, that the log has created and deleted. One that
+    // it has heard of and no longer names was removed for its limit.
+    private void AddDeletedTopics()
+    {
+        foreach (TopicInfo topic in _offsets.Deletions.Values.Where(one => !_old.Erased.Contains(one.Files)))
+        {
+            if (Companions.IsName(topic.Name) || (topic.Files <= _old.LastId && _old.TopicOf(topic.Files) is null))
+                continue;
+            ulong? owedFrom = topic.Files > _old.SinceId ? 0 : null;
+            for (int number = 0; number < topic.Partitions.Count; number++)
+            {
+                _partitions.TryAdd(
+                    (topic.Files, number),
+                    new(topic.Files, number) { IsDeleted = true, OwedFrom = owedFrom, KeptFrom = owedFrom });
+            }
+        }
+    }
+
     private ArchivedPartition Continue(ArchivedPartition old, ulong end)
     {
         Partition? kept = _state.PartitionOf(new ExtentKey(old.Files, old.Number, 0));
@@ -190,9 +209,18 @@ internal sealed class InheritedArchive : IMessageSink
         }
     }
 
-    private ulong EndOf(ArchivedPartition partition) => partition.IsDeleted
-        ? Math.Max(partition.Next, partition.Extents.LastOrDefault()?.Content.End ?? 0)
-        : _offsets.EndOf(partition.Files, partition.Number);
+    private ulong EndOf(ArchivedPartition partition)
+    {
+        if (!partition.IsDeleted)
+            return _offsets.EndOf(partition.Files, partition.Number);
+        ulong archived = Math.Max(partition.Next, partition.Extents.LastOrDefault()?.Content.End ?? 0);
+        TopicInfo? deleted = _offsets.Deletions.GetValueOrDefault(partition.Files);
+        return Math.Max(archived, deleted?.Partitions.ElementAtOrDefault(partition.Number)?.End ?? 0);
+    }
+
+    private TopicInfo? DescribeDeleted(ulong files) => _offsets.Deletions.GetValueOrDefault(files) is { } topic
+        ? new TopicInfo { Name = topic.Name, Id = topic.Id, Files = files, Settings = topic.Settings }
+        : _old.TopicOf(files);
 
     // The messages before an offset that the Logger should have, and that are in no valid part of a file.
     private ulong CountLacking(ArchivedPartition partition, ulong until)
@@ -212,7 +240,8 @@ internal sealed class InheritedArchive : IMessageSink
         List<TopicCount> lost = [];
         foreach (ArchivedPartition partition in _partitions.Values.Where(one => one.KeptFrom is not null))
         {
-            string name = _state.FindByFiles(partition.Files)?.Name ?? _old.NameOf(partition.Files);
+            string name = _state.FindByFiles(partition.Files)?.Name ?? DescribeDeleted(partition.Files)?.Name
+                ?? _old.NameOf(partition.Files);
             ulong until = Math.Min(EndOf(partition), _offsets.FirstOf(partition.Files, partition.Number));
             ulong lacking = CountLacking(partition, until);
             if (!Companions.IsName(name) && lacking > partition.AcceptedLoss)
@@ -234,7 +263,7 @@ internal sealed class InheritedArchive : IMessageSink
         index.Topics.Add(_state.StoredTopics.Select(
             one => new TopicInfo { Name = one.Name, Id = one.Id, Files = one.Files, Settings = one.Settings }));
         IEnumerable<ulong> deleted = _partitions.Values.Where(one => one.IsDeleted).Select(one => one.Files).Distinct();
-        index.Topics.Add(deleted.Select(_old.TopicOf).OfType<TopicInfo>());
+        index.Topics.Add(deleted.Select(DescribeDeleted).OfType<TopicInfo>());
         foreach (ArchivedPartition partition in _partitions.Values)
         {
             partition.Next = Math.Max(partition.Next, partition.Extents.LastOrDefault()?.Content.End ?? 0);

@@ -1,4 +1,5 @@
 using Chorus.Common.KeyValue;
+using Chorus.Common.Protocol;
 
 namespace Chorus.Common.Hosting;
 
@@ -15,9 +16,13 @@ internal sealed class RestoredOffsets
     public RestoredOffsets(TopicState state)
     {
         _lastId = state.LastId;
+        Deletions = state.Deleted.After(0).Topics.ToDictionary(topic => topic.Files);
         foreach (Partition partition in state.StoredTopics.SelectMany(topic => topic.Partitions))
             _kept[(partition.Topic.Files, partition.Number)] = (partition.FirstOriginal, partition.End);
     }
+
+    /// <summary>The last topics that the replayed log has deleted, as they were at their end, by their files.</summary>
+    public IReadOnlyDictionary<ulong, TopicInfo> Deletions { get; }
 
     /// <summary>Whether a topic was deleted before the state.</summary>
     public bool IsDeleted(ulong files) => files <= _lastId && !_kept.ContainsKey((files, 0));
