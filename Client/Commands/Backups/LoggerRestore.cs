@@ -29,6 +29,7 @@ internal sealed class LoggerRestore
     private string? _heir;
     private string? _heirName;
     private string _listingError = "";
+    private FolderArchive? _archiveBeforeReplay;
     private FolderArchive? _archive;
     private RestoredOffsets? _offsets;
     private UnrestoredMessages _unrestored = new([], []);
@@ -107,21 +108,24 @@ internal sealed class LoggerRestore
             NewFolder.RefuseUsed(_heir, "-inherit");
     }
 
+    /// <summary>Notes which messages the Logger has. Call it before the log is replayed.</summary>
+    /// <remarks>Those that a running Logger gets during the replay are no sign that its log is behind.</remarks>
+    public void ListMessages() => _archiveBeforeReplay = TryOpenArchive();
+
     /// <summary>Compares the archive with a state, before that becomes the state of a new cluster.</summary>
     public void Compare(ReplayedState state)
     {
         _isCutOnPurpose = state.Last.Index < _folder.Extent.Limit.Index;
         _endsAtGap = !_isCutOnPurpose && GapMark.EndsAtGap(_folder, state.Last.Index);
         _offsets = new RestoredOffsets(state.Store.Topics);
-        try
+        // The Logger's limit may have removed files meanwhile, and it may have copied older ones.
+        _archive = _archiveBeforeReplay is null ? null : TryOpenArchive();
+        if (_archive is not null)
         {
-            _archive = FolderArchive.Open(_archiveFolder, _stop);
-            _unrestored = UnrestoredMessages.Of(_archive, _offsets);
-        }
-        catch (Exception error) when (_heir is null && error is IOException or UnauthorizedAccessException)
-        {
-            // The state itself is sound, so -to may accept it.
-            _listingError = error.Message;
+            _unrestored = UnrestoredMessages.Of(_archive, _offsets) with
+            {
+                Newer = UnrestoredMessages.Of(_archiveBeforeReplay!, _offsets).Newer,
+            };
         }
         if (_heir is not null)
             RefuseDiverged(state);
@@ -233,6 +237,20 @@ internal sealed class LoggerRestore
 
     private static JsonArray JsonOf(IEnumerable<TopicCount> counts) =>
         new([.. counts.Select(one => new JsonObject { ["topic"] = one.Topic, ["messages"] = one.Messages })]);
+
+    private FolderArchive? TryOpenArchive()
+    {
+        try
+        {
+            return FolderArchive.Open(_archiveFolder, _stop);
+        }
+        catch (Exception error) when (_heir is null && error is IOException or UnauthorizedAccessException)
+        {
+            // The state itself is sound, so -to may accept it.
+            _listingError = error.Message;
+            return null;
+        }
+    }
 
     // The archive belongs to the log that the replicas have contradicted, and not to one that began after it.
     private void RefuseDiverged(ReplayedState state)

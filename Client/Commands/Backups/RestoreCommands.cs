@@ -205,6 +205,7 @@ internal sealed class RestoreCommands(CommandContext context)
     {
         Answer answer = context.AnswerFor(parsed);
         Member founder = Founder(parsed);
+        logger?.ListMessages();
         ReplayedState state =
             StateReplay.Run(source, end.Index, withUncommitted: isForced, parsed.GetValue(_custom), stop);
         ShardPart? part = ShardPart.Of(state.Store);

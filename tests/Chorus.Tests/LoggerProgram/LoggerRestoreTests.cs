@@ -279,6 +279,26 @@ public sealed class LoggerRestoreTests : IDisposable
     }
 
     [Fact]
+    public async Task Messages_that_a_running_logger_gets_during_a_restore_are_no_shortfall()
+    {
+        using var cluster = new RunningReplica("a", Folder("a"));
+        await using var store = Connect(cluster);
+        using var logger = new RunningLogger(RunningLogger.Cluster("log0", Folder("log0"), cluster.Join));
+        await store.Topic("orders").PublishAsync("before");
+        AwaitCopy(logger, "a", "orders", 1);
+        LoggerRestore restore = LoggerRestore.Of(Folder("log0"), terminal: null!, default)!;
+        restore.ListMessages();
+        ReplayedState state = StateReplay.Run(Folder("log0"), to: null, withUncommitted: false, default);
+        await store.Topic("orders").PublishAsync("meanwhile");
+        AwaitCopy(logger, "a", "orders", 2);
+
+        restore.Compare(state);
+
+        Assert.Null(restore.Shortfall(state));
+        Assert.False(restore.HasLostWrites);
+    }
+
+    [Fact]
     public async Task Boot_from_a_loggers_folder_gives_the_history_to_the_first_logger_and_lets_the_nodes_serve_it()
     {
         await RecordFilesAsync(1);
