@@ -380,7 +380,9 @@ internal sealed class RestoreCommands(CommandContext context)
         string left = state.LeftOut > 0
             ? $"{Plural.Grouped(state.LeftOut, "record")} after it left out\n"
             : "";
-        bool inherits = heirAdvice == BucketAdvice || (heirAdvice is not null && state.Store.Topics.LastId > 0);
+        // Any node of a sharded store serves the topics of all groups, also if its own has none.
+        bool mayServeTopics = state.Store.Topics.LastId > 0 || part is not null;
+        bool inherits = heirAdvice == BucketAdvice || (heirAdvice is not null && mayServeTopics);
         // The line of the command has nothing else, so that it can be pasted.
         string remark = part is null ? "" : "\neach group needs its own -hjoin port";
         string made = clusterId is { } id
