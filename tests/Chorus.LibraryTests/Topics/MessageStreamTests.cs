@@ -57,6 +57,35 @@ public sealed class MessageStreamTests
     }
 
     [Fact]
+    public void A_Logger_with_a_limit_removes_deleted_topics_and_never_gets_them_again_from_its_upstream()
+    {
+        StreamWorld.Logger first = Start();
+        _world.KeepBytes = 30_000;
+        StreamWorld.Logger second = Start("b", "a");
+        for (int number = 0; number < 10; number++)
+        {
+            Topic task = _world.Create($"task{number}");
+            _world.Publish(task.Partitions[0], bytes: 10_000);
+            _world.RunUntil(second.HasAll);
+            _world.Delete(task);
+        }
+        _world.Run(3_000);
+        Assert.InRange(second.Archive.Bytes, 10_000, 30_000);
+        Assert.InRange(first.Archive.Bytes, 100_000, long.MaxValue);
+        int topics = second.Archive.Topics.Count;
+
+        second.Near = [];
+        _world.Run(100);
+        long before = second.Stream.ReceivedBytes;
+        second.Near = ["a"];
+        _world.Create("another");
+        _world.Run(5_000);
+
+        Assert.Equal(("a", topics + 1), (second.Worker.StreamSource, second.Archive.Topics.Count));
+        Assert.InRange(second.Stream.ReceivedBytes - before, 0, 10_000);
+    }
+
+    [Fact]
     public void A_Logger_passes_new_topics_partitions_and_messages_on_to_the_next()
     {
         Start();

@@ -48,6 +48,9 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
     /// <summary>The log of the Loggers that start from now on; null: they ask for no references.</summary>
     public LogView? Log { get; private set; }
 
+    /// <summary>The limit of the Loggers that start from now on.</summary>
+    public long? KeepBytes { get; set; }
+
     public ulong Index { get; private set; }
 
     public long MonotonicMicros { get; private set; }
@@ -194,7 +197,7 @@ internal sealed class StreamWorld : IClock, IMessageSink, IMessageSource
         public Logger(StreamWorld world, string name)
         {
             _world = world;
-            Archive = new TopicArchive(Directory, Disk, keepBytes: null);
+            Archive = new TopicArchive(Directory, Disk, world.KeepBytes);
             Archive.Load(world.UnixMicros, default);
             Stream = new DelayedNetwork.Client(world.Network);
             _requests = new DelayedNetwork.Client(world.Network) { Sent = Requests.Add };

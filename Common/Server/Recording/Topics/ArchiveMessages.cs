@@ -20,7 +20,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
         return archive.IsLoaded && freshness.State != ArchiveState.Diverged ? StatusOf(freshness) : null;
     }
 
-    // Deleted topics are listed like the others, so that a Logger that follows this one learns their names.
+    // Deleted topics are listed among the others, so that a Logger that follows this one learns their names.
     public TopicCatalog Catalog(TopicCatalogRequest request)
     {
         TopicCatalog catalog = StatusOf(judge());
@@ -32,6 +32,7 @@ internal sealed class ArchiveMessages(TopicArchive archive, Func<ArchiveFreshnes
         foreach (TopicInfo topic in archive.Topics)
         {
             TopicInfo listed = topic.Clone();
+            listed.Deleted = archive.IsEnded(topic);
             for (uint number = 0; number < topic.Settings.Partitions; number++)
                 listed.Partitions.Add(RangeOf(new PartitionKey(topic.Files, number)));
             catalog.Topics.Add(listed);

@@ -262,6 +262,7 @@ internal sealed class ArchiveReads(TopicArchive archive, IOldMessages? old = nul
         if (AwaitsListing && info.Partitions.Any(partition => partition.First > 0))
             return null;
         info.Compacted = IsCompacted(topic);
+        info.Deleted = archive.IsEnded(topic);
         foreach ((int number, PartitionInfo range) in info.Partitions.Index())
         {
             ArchivedPartition partition = FindPartition(topic, (uint)number)!;

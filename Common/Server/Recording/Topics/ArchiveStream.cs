@@ -347,6 +347,7 @@ internal sealed class ArchiveStream(
                 Partitions = { _unsent.Take(PositionsPerFollow) },
                 More = _unsent.Count > PositionsPerFollow,
                 DeletedAfter = _archive.DeletedAfter,
+                ForgottenUntil = _archive.ForgottenUntil,
                 Urgent = isUrgent,
                 TakesDifferences = true,
                 ReferencesFrom = referencesFrom,

@@ -114,6 +114,9 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Topics with a higher id are younger than the archive, so all their messages belong into it.</summary>
     public ulong SinceId { get; private set; }
 
+    /// <summary>A deleted topic up to this id that is not here was removed for room, and must not come back.</summary>
+    public ulong ForgottenUntil => HasLimit || HasRemoved ? LastId : 0;
+
     /// <summary>The index of the last deletion of a topic that a source has described.</summary>
     public ulong DeletedAfter { get; private set; }
 
@@ -140,6 +143,10 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
     /// <summary>Whether files are those of a companion, whose old blocks no reader or restore can miss.</summary>
     public bool IsCompanion(ulong files) =>
         _topics.TryGetValue(files, out TopicInfo? one) && Companions.IsName(one.Name);
+
+    /// <summary>See <see cref="TopicInfo.Deleted"/>.</summary>
+    public bool IsEnded(TopicInfo topic) => Enumerable.Range(0, (int)topic.Settings.Partitions)
+        .All(number => Find(topic.Files, number) is null or { IsDeleted: true, Lag: 0 });
 
     /// <summary>Where a message file is, for people.</summary>
     public string PathOf(ExtentKey key) => Path.Combine(storage.Location, key.FileName);
@@ -191,6 +198,8 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             foreach (TopicInfo topic in catalog.Topics.Concat(catalog.Deletions?.Topics ?? [])
                 .Where(topic => topic.Partitions.Count == topic.Settings?.Partitions && !Erased.Contains(topic.Files)))
             {
+                if (topic.Deleted && topic.Files <= ForgottenUntil && Find(topic.Files, 0) is null)
+                    continue;
                 Add(topic);
                 foreach ((int number, PartitionInfo info) in topic.Partitions.Index())
                     Note(Add(topic.Files, number), info);
@@ -198,12 +207,13 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
             foreach (ExtentInfo last in catalog.Deleted.Where(
                 last => catalog.Deletions is null && last.Partition < TopicLimits.PartitionsMax))
                 Note(Add(last.Files, (int)last.Partition), new PartitionInfo { First = last.End, End = last.End });
-            HashSet<ulong> present = [.. catalog.Topics.Select(topic => topic.Files)];
+            HashSet<ulong> present = [.. catalog.Topics.Where(topic => !topic.Deleted).Select(topic => topic.Files)];
             foreach (ArchivedPartition partition in Partitions)
             {
+                bool wasDeleted = partition.IsDeleted;
                 partition.IsDeleted |= partition.Files <= catalog.LastId && !present.Contains(partition.Files);
                 ulong end = Math.Max(partition.Next, partition.SourceEnd);
-                if (!partition.IsDeleted || partition.TrimmedUntil == end)
+                if (!partition.IsDeleted || (wasDeleted && partition.TrimmedUntil == end))
                     continue;
                 partition.TrimmedUntil = end;
                 Mark(partition);
@@ -579,7 +589,13 @@ internal sealed class TopicArchive(IStorage directory, IStorage storage, long? k
         partition.SourceEnd = Math.Max(partition.SourceEnd, range.End);
     }
 
-    private void Mark(ArchivedPartition partition) => Marks.MarkPartition(partition.Files, partition.Number);
+    private void Mark(ArchivedPartition partition)
+    {
+        Marks.MarkPartition(partition.Files, partition.Number);
+        // Only a catalog tells the Loggers that follow this one that a topic has ended.
+        if (partition is { IsDeleted: true, Lag: 0 })
+            Marks.MarkCatalog();
+    }
 
     private void Settle()
     {

@@ -94,6 +94,7 @@ internal sealed class MessageServing : PacedServing
         if (!_hasBegun)
         {
             _deletedAfter = follow.DeletedAfter;
+            _positions.ForgottenUntil = follow.ForgottenUntil;
             _catalog = follow.TakesDifferences ? new StreamCatalog() : null;
         }
         _hasBegun |= !follow.More;

@@ -20,6 +20,9 @@ internal sealed class StreamPositions(IMessageSource source)
 
     public int Count => _positions.Count;
 
+    /// <summary>See <see cref="MessageFollow.ForgottenUntil"/>.</summary>
+    public ulong ForgottenUntil { get; set; }
+
     /// <summary>Whether some partition waits for its turn.</summary>
     public bool HasMore => _news.Count + _backlogs.Count > 0;
 
@@ -40,6 +43,8 @@ internal sealed class StreamPositions(IMessageSource source)
         _lastId = catalog.LastId;
         foreach (TopicInfo topic in catalog.Topics.Concat(catalog.Deletions?.Topics ?? []))
         {
+            if (topic.Deleted && topic.Files <= ForgottenUntil && !_positions.ContainsKey(new(topic.Files, 0)))
+                continue;
             foreach ((int number, PartitionInfo range) in topic.Partitions.Index())
                 FindOrAdd(new PartitionKey(topic.Files, (uint)number)).End = range.End;
         }
