@@ -1,7 +1,9 @@
 using Chorus.Common.Hosting;
 using Chorus.Common.KeyValue;
+using Chorus.Common.Log;
 using Chorus.Common.Protocol;
 using Chorus.Common.Transfer;
+using Google.Protobuf;
 
 namespace Chorus.Tests.Topics;
 
@@ -83,6 +85,27 @@ public sealed class MessageStreamTests
 
         Assert.Equal(("a", topics + 1), (second.Worker.StreamSource, second.Archive.Topics.Count));
         Assert.InRange(second.Stream.ReceivedBytes - before, 0, 10_000);
+    }
+
+    [Theory]
+    [InlineData(7, false)]
+    [InlineData(8, true)]
+    public void A_quiet_log_stands_still_only_if_it_lacks_the_record_of_a_chunk(ulong index, bool isStopped)
+    {
+        _world.ShowLog(lastIndex: 7);
+        var archive = new TopicArchive(new MemoryStorage(), new MemoryStorage(), keepBytes: null);
+        var waiting = new WaitingChunks(archive, _world.Log!, _world);
+        var reference = new BatchReference { Index = index, Header = ByteString.CopyFrom(new byte[40]) };
+        var piece = new MessagePiece { Bytes = 40, References = { reference } };
+
+        for (int second = 0; second < 15; second++)
+        {
+            waiting.TryAdd(new MessageChunk { Pieces = { piece } }, [], heardAtMicros: null);
+            waiting.TakeReady(knownIndex: 7);
+            _world.Run(1_000);
+        }
+
+        Assert.Equal(isStopped, waiting.Policy.IsLogStopped);
     }
 
     [Fact]

@@ -69,7 +69,9 @@ internal sealed class WaitingChunks(TopicArchive archive, LogView view, IClock c
     {
         long now = clock.MonotonicMicros;
         LogExtent log = _reader.Refresh();
-        Policy.Watch(log, isAwaited: knownIndex > log.Limit.Index.Value || !IsEmpty);
+        // Chunks whose records are here wait only for the disk of the archive, however long the log has been quiet.
+        ulong neededIndex = IsEmpty ? knownIndex : Math.Max(knownIndex, _chunks.Peek().LastIndex);
+        Policy.Watch(log, isAwaited: neededIndex > log.Limit.Index.Value);
         _lookAtMicros = now + Math.Clamp((now - _waitsSinceMicros) / LooksPerWait, LookMicrosMin, LookMicrosMax);
         ulong lastIndex = Policy.IsLogStopped ? ulong.MaxValue : log.Limit.Index.Value;
         List<WaitingChunk> ready = [];
